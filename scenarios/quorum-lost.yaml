@@ -4,7 +4,8 @@ description: |
   Two of three masters lose power at once. etcd has no quorum, so the API must not answer. Then they come back.
 
   A failure means that the cluster accepted writes without a quorum, lost acknowledged writes, or did not recover by
-  itself after a larger power cut. Have a written procedure for restoring etcd from a snapshot.
+  itself after a larger power cut. Have a written procedure for restoring etcd from a snapshot, and test it: see
+  restored-snapshot.
 topology: stacked-3
 always:
   - writes: { none-lost: true }

@@ -6,6 +6,7 @@ export DEBIAN_FRONTEND=noninteractive
 # Only Debian unstable has VirtualBox. Vagrant's package breaks it, see `vagrant` below.
 virtualbox() {
   local needed
+  apt-get --quiet update
   needed=$(apt-cache show virtualbox/sid | sed -n 's/^Depends: //p')
   printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d
   chmod 755 /usr/sbin/policy-rc.d
@@ -36,11 +37,13 @@ vagrant() {
   folder=$(dirname "$(find /usr/lib -path '*/gems/vagrant-2*/version.txt')")
   sed -i 's/^\( *\)"7.0" => Version_7_0,/&\n\1"7.2" => Version_7_0,/' "$folder/plugins/providers/virtualbox/driver/meta.rb"
   echo 2.4.9 > "$folder/version.txt"
-  # While a machine boots, Vagrant asks for its state every second, which slows it down a lot.
+  # While a machine boots, Vagrant asks for its state and address every second, which slows it down a lot.
   sed -i '0,/sleep 1$/s//sleep 60/' "$folder/lib/vagrant/action/builtin/wait_for_communicator.rb"
+  find /usr/share -path '*/vagrant-libvirt/driver.rb' -exec sed -i 's/^\( *\)domain.wait_for(2) do/\1sleep 60\n&/' {} +
 }
 
 configure() {
+  mkdir -p /etc/vbox
   echo '* 0.0.0.0/0 ::/0' > /etc/vbox/networks.conf
   echo '/dev/vda / ext4 defaults 0 0' > /etc/fstab
   echo emulated-host > /etc/hostname

@@ -5,7 +5,7 @@
 //!
 //! This is a separate crate so that even development builds optimize it: a run spends most of its CPU time here.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,10 +15,11 @@ use http::{Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use rustls::ClientConfig;
-use rustls::client::Resumption;
-use rustls::pki_types::ServerName;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
@@ -30,6 +31,11 @@ pub type Collected = http_body_util::Collected<Bytes>;
 
 /// The time limit for opening a TCP connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// When a server has been silent for this long, the clients of Kubernetes ping it.
+/// Source: staging/src/k8s.io/apimachinery/pkg/util/net/http.go of Kubernetes.
+const PING_AFTER: Duration = Duration::from_secs(30);
+/// If the server does not answer the ping within this time, they close the connection.
+const PING_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Why a request got no usable response.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +49,9 @@ pub enum RequestError {
     /// The TLS handshake failed.
     #[error("TLS handshake failed: {0}")]
     Tls(std::io::Error),
+    /// The server has no certificate, or one that cannot be read.
+    #[error("the server has no readable certificate")]
+    NoCertificate,
     /// The connection ended, or the response was not HTTP.
     #[error(transparent)]
     Http(#[from] hyper::Error),
@@ -87,6 +96,12 @@ pub struct Connection {
     authority: String,
     certificate: Vec<u8>,
     task: JoinHandle<()>,
+}
+
+/// Sends all requests over one HTTP/2 connection, like kubelets and controllers. Opens another one only after that has failed.
+pub struct ReusedConnection {
+    connector: Connector,
+    sender: Mutex<Option<http2::SendRequest<Full<Bytes>>>>,
 }
 
 impl Connector {
@@ -138,6 +153,26 @@ impl Connector {
         Ok(Connection { sender, authority: self.authority(), certificate, task })
     }
 
+    /// Opens a new connection, and returns when the certificate expires that the server uses for it, in seconds since 1970. It may
+    /// have expired already.
+    ///
+    /// # Errors
+    /// If there is no connection, or the certificate is invalid for another reason.
+    pub async fn certificate_expiry(&self) -> Result<u64, RequestError> {
+        let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
+        match self.open(tls, &tls.http1).await {
+            Ok(stream) => {
+                let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+                certificate.and_then(|certificate| expiry(certificate)).ok_or(RequestError::NoCertificate)
+            }
+            Err(RequestError::Tls(error)) => {
+                let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+                cause.and_then(expired).ok_or(RequestError::Tls(error))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// Sends one request over a new HTTP/2 connection.
     ///
     /// # Errors
@@ -154,6 +189,18 @@ impl Connector {
             response = response => response,
             Err(error) = connection => Err(error.into()),
         }
+    }
+
+    /// Opens an HTTP/2 connection for many requests. It closes when the last sender is dropped.
+    async fn http2(&self) -> Result<http2::SendRequest<Full<Bytes>>, RequestError> {
+        let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
+        let stream = TokioIo::new(self.open(tls, &tls.http2).await?);
+        let mut builder = http2::Builder::new(TokioExecutor::new());
+        builder.timer(TokioTimer::new()).keep_alive_interval(PING_AFTER).keep_alive_timeout(PING_TIMEOUT);
+        let (sender, connection) = builder.handshake(stream).await?;
+        // Errors are also returned to the callers that wait for a response.
+        tokio::spawn(async move { _ = connection.await });
+        Ok(sender)
     }
 
     /// The URI of a path on this server.
@@ -212,8 +259,59 @@ impl Connection {
     }
 }
 
+impl ReusedConnection {
+    /// Connects when the first request is sent.
+    pub fn new(connector: Connector) -> Self {
+        Self { connector, sender: Mutex::default() }
+    }
+
+    /// Sends a GET request, even if others are still waiting for their response.
+    ///
+    /// # Errors
+    /// If there is no response.
+    pub async fn get(&self, path: &str) -> Result<StatusCode, RequestError> {
+        let open = self.sender().clone().filter(|sender| !sender.is_closed());
+        let mut sender = match open {
+            Some(sender) => sender,
+            None => {
+                let new = self.connector.http2().await?;
+                *self.sender() = Some(new.clone());
+                new
+            }
+        };
+        let request = Request::get(self.connector.uri(path)).body(Full::default())?;
+        let response = sender.send_request(request).await?;
+        let status = response.status();
+        response.into_body().collect().await?;
+        Ok(status)
+    }
+
+    fn sender(&self) -> MutexGuard<'_, Option<http2::SendRequest<Full<Bytes>>>> {
+        self.sender.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl Drop for Connection {
     fn drop(&mut self) {
         self.task.abort();
+    }
+}
+
+/// When a certificate expires, in seconds since 1970.
+pub fn expiry(certificate: &[u8]) -> Option<u64> {
+    let certificate = CertificateDer::from(certificate);
+    let certificate = ParsedCertificate::try_from(&certificate).ok()?;
+    // rustls reads the date, but reports it only for certificates that have expired. At the end of time, all have.
+    let end = UnixTime::since_unix_epoch(Duration::MAX);
+    expired(&verify_server_cert_signed_by_trust_anchor(&certificate, &RootCertStore::empty(), &[], end, &[]).err()?)
+}
+
+/// When a certificate has expired, if it was rejected for that.
+fn expired(error: &rustls::Error) -> Option<u64> {
+    match error {
+        rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
+            Some(not_after.as_secs())
+        }
+        _ => None,
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use quorate::history::log;
-use quorate::report::terminal::{Mode, Options, Terminal};
+use quorate::report::terminal::{Mode, Terminal};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut args = std::env::args().skip(1);
@@ -19,14 +19,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         Some("json") => Mode::Json,
         Some(other) => return Err(format!("no mode `{other}`").into()),
     };
-    let events = log::read(Path::new(&path))?.events;
-    let mut terminal = Terminal::new(Options::detect(mode));
+    let path = Path::new(&path);
+    let events = log::read(path)?.events;
+    let mut terminal = Terminal::new(mode);
     let start = Instant::now();
     for event in &events {
         let due = Duration::from_secs_f64(event.at / speed);
         std::thread::sleep(due.saturating_sub(start.elapsed()));
         terminal.event(event);
     }
-    terminal.conclude();
+    terminal.conclude(path.parent().unwrap_or(path));
     Ok(())
 }

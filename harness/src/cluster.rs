@@ -23,12 +23,9 @@ pub enum AccessError {
     /// The client cannot be created.
     #[error("cannot create a client for the cluster: {0}")]
     Client(#[from] kube::Error),
-    /// The kubeconfig for etcd is invalid.
-    #[error("cannot use the credentials of etcd: {0}")]
-    Etcd(#[from] serde_json::Error),
     /// The kubeconfig cannot be written.
     #[error("cannot write the cluster's kubeconfig: {0}")]
-    File(std::io::Error),
+    File(#[from] std::io::Error),
     /// The connections of the observers need a certificate.
     #[error(
         "the kubeconfig has no client certificate, and Quorate cannot use tokens and plugins\n  fix: use the kubeconfig of an administrator, such as /etc/kubernetes/admin.conf"
@@ -72,8 +69,8 @@ impl Access {
             return Err(AccessError::NoCertificate);
         }
         set_server(&mut kubeconfig, server);
-        let text = serde_json::to_string(&kubeconfig)?;
-        std::fs::write(self.kubeconfig(), text).map_err(AccessError::File)
+        let text = serde_json::to_string(&kubeconfig).map_err(std::io::Error::from)?;
+        Ok(std::fs::write(self.kubeconfig(), text)?)
     }
 
     /// A file of etcd's client credentials: `ca.crt`, `client.crt` or `client.key`.
@@ -109,18 +106,15 @@ impl Access {
 
     /// Connects to the etcd member at an address.
     pub async fn etcd_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
-        connector(self.kubeconfig_of_etcd(address)?).await
-    }
-
-    fn kubeconfig_of_etcd(&self, address: Ipv4Addr) -> Result<Kubeconfig, AccessError> {
         let path = |file: &str| self.etcd(file).display().to_string();
-        Ok(serde_json::from_value(serde_json::json!({
+        let kubeconfig = serde_json::json!({
             "clusters": [{ "name": "etcd", "cluster": {
                 "server": format!("https://{address}:2379"), "certificate-authority": path("ca.crt") } }],
             "users": [{ "name": "etcd", "user": { "client-certificate": path("client.crt"), "client-key": path("client.key") } }],
             "contexts": [{ "name": "etcd", "context": { "cluster": "etcd", "user": "etcd" } }],
             "current-context": "etcd",
-        }))?)
+        });
+        connector(Kubeconfig::from_yaml(&kubeconfig.to_string())?).await
     }
 }
 

@@ -9,10 +9,13 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 
-use crate::comparison::Comparison;
+use crate::check::Judgement;
+use crate::compare::Comparison;
+use crate::fault::Verb;
 use crate::model::named::named;
-use crate::model::{Part, State, Verb};
+use crate::model::{Part, State};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;
@@ -20,10 +23,7 @@ pub const FORMAT: u32 = 2;
 /// The reason that an interrupted run reports.
 pub const INTERRUPTED: &str = "the run was interrupted";
 
-/// The start of the notice with the command for using the cluster. It is outdated once the machines are removed.
-pub(crate) const USE_CLUSTER: &str = "to use the cluster, run: ";
-
-/// Vagrant's output while it removed machines, in the folder of the run that removed them.
+/// Vagrant's output while it removed the machines, in the folder of the run that created them.
 pub const REMOVAL_LOG: &str = "logs/removal.log";
 
 /// The title of the last span of the scenario.
@@ -152,6 +152,28 @@ pub enum FileRole {
     PodLogs,
 }
 
+/// The provider of the machines.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Provider {
+    /// Its name.
+    pub name: String,
+    /// Why it was chosen.
+    pub reason: String,
+}
+
+/// Software that the cluster was made of.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Artifact {
+    /// Its name.
+    pub name: String,
+    /// Its version.
+    pub version: String,
+    /// Where it came from.
+    pub source: String,
+    /// Lower-case hexadecimal SHA-256 sums by file name.
+    pub sha256: BTreeMap<String, String>,
+}
+
 /// A pod of a DaemonSet or a Deployment.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Pod {
@@ -183,10 +205,8 @@ pub struct Etcd {
     /// How many members it knows.
     pub members: Option<usize>,
     /// Its term: the number of elections.
-    #[serde(default)]
     pub term: Option<u64>,
     /// Its latest revision.
-    #[serde(default)]
     pub revision: Option<u64>,
     /// The active alarms, for example `NOSPACE`.
     #[serde(default)]
@@ -207,7 +227,10 @@ pub struct WritesAudit {
     pub lost: usize,
     /// How many of them have a different revision than the acknowledged one, or are out of order.
     pub disordered: usize,
-    /// Some of the lost and disordered ones.
+    /// How many of them still exist, although they are newer than the snapshot of etcd that was restored.
+    #[serde(default)]
+    pub leftover: usize,
+    /// Some of the lost, disordered and leftover ones.
     pub examples: Vec<String>,
 }
 
@@ -228,37 +251,18 @@ pub struct Readyz {
     pub error: Option<String>,
 }
 
-/// A connection test between the pods of a DaemonSet, over HTTP.
+/// A test of the cluster for a check, because the observers do not see what it needs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Reach {
-    pub of: String,
-    pub port: u16,
-    /// The machines of the pods.
-    pub machines: Vec<String>,
-    /// A message for each pair that failed.
-    pub failed: Vec<String>,
-}
-
-/// A test of the cluster's DNS: lookups of a Service in pods.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Dns {
-    /// The machines of the pods.
-    pub machines: Vec<String>,
-    /// A message for each machine on which a lookup failed.
-    pub failed: Vec<String>,
-}
-
-/// A test of the controllers: whether they react to a new Service.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Controllers {
-    /// Whether the Service got its Endpoints; none if the API did not answer.
-    pub working: Option<bool>,
-    /// Seconds since the Service was created.
-    pub took: f64,
-    /// The machines whose API servers lack the Service in their watch cache, if it got no Endpoints.
-    pub stale: Vec<String>,
-    /// Why the API did not answer.
-    pub error: Option<String>,
+pub struct Test {
+    /// The check in words.
+    pub check: String,
+    /// When it began, in seconds since the run started.
+    pub began: f64,
+    #[serde(flatten)]
+    pub judgement: Judgement,
+    /// What it found. Its keys depend on the check.
+    #[serde(default, skip_serializing_if = "Json::is_null")]
+    pub found: Json,
 }
 
 /// What happened. Machines and nodes have the names of the topology.
@@ -280,28 +284,15 @@ pub enum What {
         #[serde(default)]
         seed: u64,
         /// The file of the user's own cluster, if the run uses one.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<String>,
         /// The options of the command line that influence how the cluster is built.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         options: Vec<String>,
     },
-    /// The provider was chosen.
-    Provider {
-        name: String,
-        /// Why it was chosen.
-        reason: String,
-    },
-    /// A part of the cluster's software.
-    Artifact {
-        /// What it is, for example `kubernetes` or `node-image`.
-        name: String,
-        version: String,
-        /// Where it came from.
-        source: String,
-        /// Lower-case hexadecimal SHA-256 sums by file name.
-        sha256: BTreeMap<String, String>,
-    },
+    Provider(Provider),
+    /// A part of the cluster's software, for example `kubernetes` or `node-image`.
+    Artifact(Artifact),
     /// The settings that can influence the run's numbers.
     Settings {
         /// Values by name.
@@ -363,7 +354,7 @@ pub enum What {
         /// The provider's output that proves it.
         proof: String,
         /// When the state changed, by the host's clock, if the provider reports it.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         since: Option<Timestamp>,
     },
     /// A step injected a fault into a machine or reverted one, and this was proven.
@@ -393,7 +384,7 @@ pub enum What {
         /// How they were chosen.
         part: Part,
         /// The name of the choice.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "Option::is_none")]
         name: Option<String>,
         /// The chosen machines.
         machines: Vec<String>,
@@ -460,11 +451,10 @@ pub enum What {
         /// Milliseconds until it succeeded or failed.
         latency_ms: f64,
         /// The machine of the server that answered, if its certificate says so.
-        #[serde(default)]
         server: Option<String>,
         error: Option<String>,
     },
-    /// One attempt to use an application, over a new connection.
+    /// One attempt to use an application, or the API in another way than [`What::ApiSample`].
     AppSample {
         /// What was used.
         app: String,
@@ -507,9 +497,7 @@ pub enum What {
         relisted: u64,
         error: Option<String>,
     },
-    Reach(Reach),
-    Dns(Dns),
-    Controllers(Controllers),
+    Test(Test),
     EtcdHash(EtcdHash),
     Etcd(Etcd),
     /// The run writes a file into its folder.
@@ -521,6 +509,10 @@ pub enum What {
         machine: Option<String>,
         /// The text of a configuration file, without secrets.
         text: Option<String>,
+    },
+    /// `kubectl` can use the cluster with this file, until the machines are removed.
+    Kubeconfig {
+        path: String,
     },
     /// Something the user should know that does not change the verdict.
     Notice {
@@ -554,7 +546,6 @@ pub enum What {
         invariant: String,
         message: String,
         /// When the violation began, in seconds since the run started, if that was earlier.
-        #[serde(default)]
         since: Option<f64>,
     },
     /// The last event of every run that was not killed. Only comparisons follow it.
@@ -566,4 +557,7 @@ pub enum What {
     Compared {
         comparison: Comparison,
     },
+    /// An event of another version of Quorate.
+    #[serde(other)]
+    Other,
 }

@@ -74,12 +74,6 @@ impl Haproxy {
     }
 
     fn adapt(text: &str, topology: &Topology) -> Result<Self, BadHaproxy> {
-        let variable = |line: &str| Some(line[..line.find('#').unwrap_or(line.len())].split_once("${")?.1.to_owned());
-        if let Some((line, found)) = text.lines().enumerate().find_map(|(at, line)| Some((at, variable(line)?))) {
-            let name = found.split('}').next().unwrap_or_default();
-            let problem = format!("Quorate does not know the environment variable `{name}` of your balancer");
-            return Err(bad(line, problem, "write its value"));
-        }
         // Only OpenSSL of Fedora and its relatives has this profile.
         let text = &text.replace("PROFILE=SYSTEM", "DEFAULT");
         let sections = sections(text);
@@ -87,15 +81,14 @@ impl Haproxy {
         check_names(&sections)?;
         let api = api_servers(&sections)?;
         let frontend = frontend(&sections, api)?;
-        let port = check_frontend(&sections, frontend, api, topology.network)?;
+        let port = check_frontend(frontend, api, topology.network)?;
         check_values(&sections)?;
         check_servers(&sections, api)?;
         let mut changed = moved_lines(&sections, frontend, topology);
         changed.extend(master_lines(api, topology));
         let lines = text.lines().enumerate().map(|(at, line)| changed.get(&at).map_or(line, String::as_str));
         let text = lines.map(|line| format!("{line}\n")).collect();
-        let behavior = Behavior::of(&sections, frontend, api);
-        Ok(Self { text, port, behavior })
+        Ok(Self { text, port, behavior: Behavior::of(frontend, api) })
     }
 }
 
@@ -126,7 +119,9 @@ fn moved_lines(sections: &[Section<'_>], frontend: &Section<'_>, topology: &Topo
             if moved != *addresses {
                 // HAProxy may listen on the same port itself. Nothing listens on port 1.
                 let moved = if words[0] == "server" { "127.0.0.1:1" } else { &moved };
-                changed.insert(*at, replaced(words, &[(place, moved)]));
+                let mut words = words.clone();
+                words[place] = moved;
+                changed.insert(*at, format!("    {}", words.join(" ")));
             }
         }
     }
@@ -153,11 +148,13 @@ fn master_lines(api: &Section<'_>, topology: &Topology) -> BTreeMap<usize, Strin
                 _ => format!("{name}{}", if is_taken { "-again" } else { "" }),
             };
             let server = format!("{ip}:{API_PORT}");
-            let mut new = vec![(1, name.as_str()), (2, server.as_str())];
+            let mut words = words.clone();
+            (words[1], words[2]) = (&name, &server);
             // The address and the port for checks.
-            new.extend(words.iter().position(|word| *word == "addr").map(|at| (at + 1, ip.as_str())));
-            new.extend(words.iter().position(|word| *word == "port").map(|at| (at + 1, check_port.as_str())));
-            replaced(words, &new)
+            for (option, value) in [("addr", ip), ("port", &check_port)] {
+                words.iter_mut().skip_while(|word| **word != option).nth(1).into_iter().for_each(|word| *word = value);
+            }
+            format!("    {}", words.join(" "))
         };
         let lines: Vec<String> = masters.iter().skip(index).take(count).enumerate().map(line).collect();
         (*at, lines.join("\n"))
@@ -166,7 +163,7 @@ fn master_lines(api: &Section<'_>, topology: &Topology) -> BTreeMap<usize, Strin
 }
 
 /// A line without its comment, as words.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Line<'a> {
     at: usize,
     words: Vec<&'a str>,
@@ -179,45 +176,30 @@ struct Section<'a> {
     kind: &'a str,
     name: &'a str,
     lines: Vec<Line<'a>>,
+    /// The lines of the last `defaults` before it.
+    defaults: Vec<Line<'a>>,
 }
 
-/// What begins a section.
-const KINDS: [&str; 19] = [
-    "listen",
-    "frontend",
-    "backend",
-    "defaults",
-    "global",
-    "peers",
-    "resolvers",
-    "mailers",
-    "userlist",
-    "program",
-    "http-errors",
-    "ring",
-    "cache",
-    "fcgi-app",
-    "log-forward",
-    "log-profile",
-    "traces",
-    "crt-store",
-    "acme",
-];
+fn begins_section(word: &str) -> bool {
+    const KINDS: &str = "listen frontend backend defaults global peers resolvers mailers userlist program http-errors ring cache \
+                         fcgi-app log-forward log-profile traces crt-store acme";
+    KINDS.split(' ').any(|kind| kind == word)
+}
 
 fn sections(text: &str) -> Vec<Section<'_>> {
-    let mut sections = Vec::new();
+    let mut sections: Vec<Section<'_>> = Vec::new();
     for (at, line) in text.lines().enumerate() {
         let words = line.split_whitespace().take_while(|word| !word.starts_with('#'));
         let words: Vec<&str> = words.map(|word| word.trim_matches('"')).collect();
-        match (words.first(), sections.last_mut()) {
-            (None, _) => {}
-            (Some(kind), _) if KINDS.contains(kind) => {
-                let name = words.get(1).copied().unwrap_or_default();
-                sections.push(Section { at, kind, name, lines: Vec::new() });
-            }
-            (_, Some(Section { lines, .. })) => lines.push(Line { at, words }),
+        let Some(kind) = words.first() else { continue };
+        if begins_section(kind) {
+            let name = words.get(1).copied().unwrap_or_default();
+            let defaults = sections.iter().rfind(|section| section.kind == "defaults");
+            let defaults = defaults.map(|defaults| defaults.lines.clone()).unwrap_or_default();
+            sections.push(Section { at, kind, name, lines: Vec::new(), defaults });
+        } else if let Some(section) = sections.last_mut() {
             // HAProxy itself refuses a line outside of a section.
-            (_, None) => {}
+            section.lines.push(Line { at, words });
         }
     }
     sections
@@ -232,10 +214,26 @@ impl<'a> Section<'a> {
     fn servers(&self) -> impl Iterator<Item = &Line<'a>> {
         self.all(&["server"]).filter(|line| line.words.len() > 2)
     }
+
+    /// The last line with a setting here, or else in the `defaults`.
+    fn setting(&self, words: &[&str]) -> Option<&Line<'a>> {
+        self.all(words).last().or_else(|| self.defaults.iter().rfind(|line| line.words.starts_with(words)))
+    }
+
+    /// The option that says how servers are checked. The last one counts.
+    fn check(&self) -> Option<&str> {
+        let options = ["httpchk", "ssl-hello-chk", "tcp-check"].map(|option| self.setting(&["option", option]));
+        options.into_iter().flatten().max_by_key(|line| (line.at > self.at, line.at)).map(|line| line.words[1])
+    }
 }
 
 fn bad(line: usize, problem: impl Into<String>, fix: impl Into<String>) -> BadHaproxy {
     BadHaproxy::Config { line, problem: problem.into(), fix: fix.into() }
+}
+
+/// Fails if there is such a line.
+fn refuse(line: Option<&Line<'_>>, problem: &str, fix: &str) -> Result<(), BadHaproxy> {
+    line.map_or(Ok(()), |line| Err(bad(line.at, problem, fix)))
 }
 
 /// The section with the API servers: those with their usual port, or the only servers.
@@ -276,41 +274,26 @@ fn frontend<'a, 'b>(sections: &'a [Section<'b>], api: &'a Section<'b>) -> Result
 }
 
 /// Fails if clients of the API cannot use this frontend. Returns its port.
-fn check_frontend<'a, 'b>(
-    sections: &'a [Section<'b>],
-    frontend: &'a Section<'b>,
-    api: &'a Section<'b>,
-    network: Ipv4Net,
-) -> Result<u16, BadHaproxy> {
-    for section in [frontend, api] {
-        if let Some(line) = setting(sections, section, &["mode"])
-            && line.words.get(1) == Some(&"http")
-        {
-            let problem =
-                format!("`{} {}` uses `mode http`, but clients of the API need TLS", section.kind, section.name);
-            return Err(bad(line.at, problem, format!("write `mode tcp` in `{} {}`", section.kind, section.name)));
+fn check_frontend(frontend: &Section<'_>, api: &Section<'_>, network: Ipv4Net) -> Result<u16, BadHaproxy> {
+    for section @ Section { kind, name, .. } in [frontend, api] {
+        if let Some(line) = section.setting(&["mode"]).filter(|line| line.words.get(1) == Some(&"http")) {
+            let problem = format!("`{kind} {name}` uses `mode http`, but clients of the API need TLS");
+            return Err(bad(line.at, problem, format!("write `mode tcp` in `{kind} {name}`")));
         }
     }
-    if let Some(line) = [frontend, api].into_iter().find_map(|section| allow_list(section, network)) {
-        let problem = "clients of the test cluster have other addresses than yours, and this line would reject them";
-        return Err(bad(line.at, problem, "remove this line"));
-    }
+    let problem = "clients of the test cluster have other addresses than yours, and this line would reject them";
+    refuse(allow_list(frontend, network).or_else(|| allow_list(api, network)), problem, "remove this line")?;
     let ports = frontend.all(&["bind"]).flat_map(|line| {
         let addresses = line.words.get(1).copied().unwrap_or_default().split(',');
         addresses.filter_map(port).map(move |port| (line, port))
     });
     // The others may belong to something else.
     let Some((line, port)) = ports.min_by_key(|(_, port)| *port != API_PORT) else {
-        return Err(bad(
-            frontend.at,
-            format!("`{}` listens on no port", frontend.name),
-            format!("write `bind *:{API_PORT}`"),
-        ));
+        let problem = format!("`{}` listens on no port", frontend.name);
+        return Err(bad(frontend.at, problem, format!("write `bind *:{API_PORT}`")));
     };
-    if line.words.contains(&"ssl") {
-        let problem = "HAProxy terminates TLS here, so the API server does not see the certificates of its clients";
-        return Err(bad(line.at, problem, "remove `ssl` and its options"));
-    }
+    let problem = "HAProxy terminates TLS here, so the API server does not see the certificates of its clients";
+    refuse(Some(line).filter(|line| line.words.contains(&"ssl")), problem, "remove `ssl` and its options")?;
     Ok(port)
 }
 
@@ -334,29 +317,28 @@ fn allow_list<'a, 'b>(section: &'a Section<'b>, network: Ipv4Net) -> Option<&'a 
     })
 }
 
-/// What HAProxy 2.6 refuses, and what to write instead.
-const REMOVED: [(&[&str], &str); 7] = [
-    (&["nbproc"], "remove this line"),
-    (&["block"], "remove this line"),
-    (&["contimeout"], "write `timeout connect`"),
-    (&["clitimeout"], "write `timeout client`"),
-    (&["srvtimeout"], "write `timeout server`"),
-    (&["redispatch"], "write `option redispatch`"),
-    (&["option", "forceclose"], "write `option httpclose`"),
-];
-
-/// Fails at a line that Quorate or today's HAProxy does not support.
+/// Fails at a line that Quorate or HAProxy 2.6 does not support.
 fn check_keywords(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
-    for section in sections {
-        if let Some(line) = section.all(&["server-template"]).next() {
-            let fix = "write one `server` line for each master";
-            return Err(bad(line.at, "Quorate does not support `server-template`", fix));
+    for Line { at, words } in sections.iter().flat_map(|section| &section.lines) {
+        if let Some((_, name)) = words.iter().find_map(|word| word.split_once("${")) {
+            let name = name.split('}').next().unwrap_or_default();
+            let problem = format!("Quorate does not know the environment variable `{name}` of your balancer");
+            return Err(bad(*at, problem, "write its value"));
         }
-        if let Some((line, words, fix)) =
-            REMOVED.iter().find_map(|(words, fix)| Some((section.all(words).next()?, words, *fix)))
-        {
-            return Err(bad(line.at, format!("today's HAProxy does not know `{}` any more", words.join(" ")), fix));
-        }
+        let (keyword, fix) = match words[..] {
+            ["server-template", ..] => {
+                let fix = "write one `server` line for each master";
+                return Err(bad(*at, "Quorate does not support `server-template`", fix));
+            }
+            [keyword @ ("nbproc" | "block"), ..] => (keyword, "remove this line"),
+            [keyword @ "contimeout", ..] => (keyword, "write `timeout connect`"),
+            [keyword @ "clitimeout", ..] => (keyword, "write `timeout client`"),
+            [keyword @ "srvtimeout", ..] => (keyword, "write `timeout server`"),
+            [keyword @ "redispatch", ..] => (keyword, "write `option redispatch`"),
+            ["option", "forceclose", ..] => ("option forceclose", "write `option httpclose`"),
+            _ => continue,
+        };
+        return Err(bad(*at, format!("HAProxy no longer supports `{keyword}`"), fix));
     }
     Ok(())
 }
@@ -380,49 +362,36 @@ fn check_names(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
 
 /// Fails if the masters would never count as alive, or nobody could use them.
 fn check_servers(sections: &[Section<'_>], api: &Section<'_>) -> Result<(), BadHaproxy> {
-    let shared = setting(sections, api, &["default-server"]);
-    let find = |option: &str| api.servers().chain(shared).find(|line| line.words.contains(&option));
-    if let Some(line) = find("ssl") {
-        let problem = "HAProxy would wrap the TLS of its clients in its own, which API servers do not understand";
-        return Err(bad(line.at, problem, "write `check-ssl` instead of `ssl`"));
-    }
-    if let Some(line) = find("send-proxy").or_else(|| find("send-proxy-v2")) {
-        return Err(bad(line.at, "API servers do not understand the PROXY protocol", "remove `send-proxy`"));
-    }
+    let servers = || api.servers().chain(api.setting(&["default-server"]));
+    let find = |option: &str| servers().find(|line| line.words.contains(&option));
+    let problem = "HAProxy would wrap the TLS of its clients in its own, which API servers do not understand";
+    refuse(find("ssl"), problem, "write `check-ssl` instead of `ssl`")?;
+    let proxy = find("send-proxy").or_else(|| find("send-proxy-v2"));
+    refuse(proxy, "API servers do not understand the PROXY protocol", "remove `send-proxy`")?;
     let other_port = |line: &&Line<'_>| {
         let own = line.words.get(2).and_then(|address| port(address)).unwrap_or(API_PORT);
         option(line, "port").is_some_and(|checked| checked.parse() != Ok(own))
     };
-    if let Some(line) = api.servers().chain(shared).find(other_port) {
-        let problem = "the masters of the test cluster do not listen on the port of this health check";
-        return Err(bad(line.at, problem, "remove `port` and its number"));
-    }
-    let unverified = |line: &Line<'_>| line.words.contains(&"verify") || line.words == ["ssl-server-verify", "none"];
-    let anywhere = || sections.iter().filter(|section| section.kind == "global").flat_map(|section| &section.lines);
-    if let Some(line) = find("check-ssl")
-        && !api.servers().chain(shared).chain(anywhere()).any(unverified)
-    {
+    let problem = "the masters of the test cluster do not listen on the port of this health check";
+    refuse(servers().find(other_port), problem, "remove `port` and its number")?;
+    let is_unverified = |line: &Line<'_>| line.words.contains(&"verify") || line.words == ["ssl-server-verify", "none"];
+    let global = sections.iter().filter(|section| section.kind == "global").flat_map(|section| &section.lines);
+    if !servers().chain(global).any(is_unverified) {
         let problem = "HAProxy has no authority with which it could verify the API servers";
-        return Err(bad(line.at, problem, "write `verify none` after `check-ssl`"));
+        refuse(find("check-ssl"), problem, "write `verify none` after `check-ssl`")?;
     }
-    let secret = |line: &&Line<'_>| line.words.iter().any(|word| word.starts_with("Authorization"));
-    if let Some(line) =
-        api.lines.iter().filter(|line| line.words[0].ends_with("check") || line.words[0] == "option").find(secret)
-    {
-        let problem = "the test cluster does not know the token of this health check";
-        return Err(bad(line.at, problem, "remove the header: `/readyz` needs none"));
+    let has_secret = |line: &&Line<'_>| {
+        (line.words[0].ends_with("check") || line.words[0] == "option")
+            && line.words.iter().any(|word| word.starts_with("Authorization"))
+    };
+    let problem = "the test cluster does not know the token of this health check";
+    refuse(api.lines.iter().find(has_secret), problem, "remove the header: `/readyz` needs none")?;
+    let connects = api.setting(&["http-check", "connect"]).is_some_and(|line| line.words.contains(&"ssl"));
+    if api.check() == Some("httpchk") && find("check").is_some() && find("check-ssl").is_none() && !connects {
+        let problem = "this health check uses no TLS, so API servers answer it with an error";
+        refuse(api.setting(&["option", "httpchk"]), problem, "add `check-ssl verify none` to the `server` lines")?;
     }
-    let connects = setting(sections, api, &["http-check", "connect"]);
-    match check(sections, api) {
-        Some(line) if line.words[1] == "httpchk" && find("check-ssl").is_none() => {
-            if connects.is_some_and(|connect| connect.words.contains(&"ssl")) || find("check").is_none() {
-                return Ok(());
-            }
-            let problem = "this health check uses no TLS, so API servers answer it with an error";
-            Err(bad(line.at, problem, "add `check-ssl verify none` to the `server` lines"))
-        }
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 /// Fails if a duration cannot be read, or a file is not on the balancer of the test cluster.
@@ -442,11 +411,8 @@ fn check_values(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
                 "server" | "default-server" => "write `verify none` instead",
                 _ => "remove this line, unless it belongs to the API",
             };
-            return Err(bad(
-                line.at,
-                format!("the balancer of the test cluster does not have your file `{file}`"),
-                fix,
-            ));
+            let problem = format!("the balancer of the test cluster does not have your file `{file}`");
+            return Err(bad(line.at, problem, fix));
         }
     }
     Ok(())
@@ -455,18 +421,6 @@ fn check_values(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
 /// The word after an option.
 fn option<'a>(line: &Line<'a>, name: &str) -> Option<&'a str> {
     line.words.iter().skip_while(|word| **word != name).nth(1).copied()
-}
-
-/// The option that says how servers are checked. The last one counts.
-fn check<'a, 'b>(sections: &'a [Section<'b>], api: &'a Section<'b>) -> Option<&'a Line<'b>> {
-    let options = ["httpchk", "ssl-hello-chk", "tcp-check"].map(|option| setting(sections, api, &["option", option]));
-    options.into_iter().flatten().max_by_key(|line| (line.at > api.at, line.at))
-}
-
-/// The last line with a setting in a section, or else in the `defaults` before it.
-fn setting<'a, 'b>(sections: &'a [Section<'b>], section: &'a Section<'b>, words: &[&str]) -> Option<&'a Line<'b>> {
-    let defaults = sections.iter().rfind(|other| other.kind == "defaults" && other.at < section.at);
-    section.all(words).last().or_else(|| defaults?.all(words).last())
 }
 
 fn port(address: &str) -> Option<u16> {
@@ -495,60 +449,52 @@ fn moved(address: &str, own: Ipv4Addr, network: Ipv4Net) -> String {
     if stays { address.to_owned() } else { format!("{own}{port}") }
 }
 
-/// A line with other words at some places.
-fn replaced(words: &[&str], new: &[(usize, &str)]) -> String {
-    let word = |(at, word): (usize, &&str)| {
-        new.iter().find(|(place, _)| *place == at).map_or(*word, |(_, new)| *new).to_owned()
-    };
-    format!("    {}", words.iter().enumerate().map(word).collect::<Vec<_>>().join(" "))
+/// What health checks try. `check_ssl`: whether the servers have this option.
+fn checked(api: &Section<'_>, check_ssl: bool) -> String {
+    // Such a line does not use the options of the server, unless it says so.
+    let connect = api.setting(&["tcp-check", "connect"]).filter(|_| api.check() == Some("tcp-check"));
+    let uses_tls =
+        connect.map_or(check_ssl, |line| line.words.contains(&"ssl") || line.words.contains(&"default") && check_ssl);
+    match api.check() {
+        Some("httpchk") => {
+            let asked = [api.setting(&["option", "httpchk"]), api.setting(&["http-check", "send"])];
+            let mut words = asked.into_iter().flatten().flat_map(|line| &line.words);
+            words.find(|word| word.starts_with('/')).unwrap_or(&"/").to_string()
+        }
+        Some("ssl-hello-chk") => "a TLS greeting".to_owned(),
+        _ if uses_tls => "a TLS handshake".to_owned(),
+        _ => "a TCP connection".to_owned(),
+    }
 }
 
 impl Behavior {
-    fn of(sections: &[Section<'_>], frontend: &Section<'_>, api: &Section<'_>) -> Self {
-        let word = |name: &[&str]| Some(setting(sections, api, name)?.words.get(name.len())?.to_string());
+    fn of(frontend: &Section<'_>, api: &Section<'_>) -> Self {
+        let word = |name: &[&str]| api.setting(name)?.words.get(name.len()).copied();
         // Options of the first server that is no backup, or else those of all servers.
         let first = api.servers().min_by_key(|server| server.words.contains(&"backup"));
-        let servers: Vec<&Line<'_>> = first.into_iter().chain(setting(sections, api, &["default-server"])).collect();
+        let servers: Vec<&Line<'_>> = first.into_iter().chain(api.setting(&["default-server"])).collect();
         let has = |option: &str| servers.iter().any(|line| line.words.contains(&option));
         let option = |name: &str| servers.iter().find_map(|line| option(line, name));
-        let count = |name: &str, default| option(name).and_then(|count| count.parse().ok()).unwrap_or(default);
-        let path = || {
-            let asked = [&["option", "httpchk"][..], &["http-check", "send"]];
-            let lines = asked.into_iter().filter_map(|words| setting(sections, api, words));
-            lines.flat_map(|line| &line.words).find(|word| word.starts_with('/')).map(|path| (*path).to_owned())
-        };
-        let kind = check(sections, api).map(|line| line.words[1]);
-        let handshake = || {
-            // Such a line does not use the options of the server, unless it says so.
-            let connect = setting(sections, api, &["tcp-check", "connect"]).filter(|_| kind == Some("tcp-check"));
-            let uses = |word| connect.is_none_or(|line| line.words.contains(&word));
-            uses("default") && has("check-ssl") || connect.is_some() && uses("ssl")
-        };
-        let check = match kind {
-            Some("httpchk") => path().unwrap_or_else(|| "/".to_owned()),
-            Some("ssl-hello-chk") => "a TLS greeting".to_owned(),
-            _ if handshake() => "a TLS handshake".to_owned(),
-            _ => "a TCP connection".to_owned(),
-        };
+        let count = |number: Option<&str>, default| number.and_then(|it| it.parse().ok()).unwrap_or(default);
         let pause = option("inter").and_then(duration).unwrap_or(Duration::from_secs(2));
         let timeout = |name: &'static str| {
             let section = if name == "client" { frontend } else { api };
-            Some((name, duration(setting(sections, section, &["timeout", name])?.words.get(2)?)?))
+            Some((name, duration(section.setting(&["timeout", name])?.words.get(2)?)?))
         };
         // Only with `timeout check`, the limit for connections counts for checks.
         let limit = timeout("check").and_then(|_| timeout("connect")).map_or(pause, |(_, connect)| connect);
         Self {
-            check: has("check").then_some(check),
+            check: has("check").then(|| checked(api, has("check-ssl"))),
             balance: match api.all(&["stick", "on"]).next() {
                 Some(line) => line.words.join(" "),
-                None => word(&["balance"]).unwrap_or_else(|| "roundrobin".to_owned()),
+                None => word(&["balance"]).unwrap_or("roundrobin").to_owned(),
             },
-            retries: word(&["retries"]).and_then(|retries| retries.parse().ok()).unwrap_or(3),
-            redispatches: setting(sections, api, &["option", "redispatch"]).is_some(),
+            retries: count(word(&["retries"]), 3),
+            redispatches: api.setting(&["option", "redispatch"]).is_some(),
             patience: pause.min(limit),
             pauses: [pause, option("fastinter").and_then(duration).unwrap_or(pause)],
-            fall: count("fall", 3),
-            rise: count("rise", 2),
+            fall: count(option("fall"), 3),
+            rise: count(option("rise"), 2),
             timeouts: TIMEOUTS.into_iter().filter_map(timeout).collect(),
         }
     }
@@ -577,11 +523,8 @@ impl fmt::Display for Behavior {
             return write!(f, ". It does not check servers, so a dead master gets new connections for ever");
         };
         let [pause, least, most] = [pauses[0], least, most].map(format_duration);
-        write!(
-            f,
-            ". It checks {check} every {pause} (fall {fall}, rise {rise}), so a dead master gets new connections "
-        )?;
-        write!(f, "for {least} to {most}")
+        write!(f, ". It checks {check} every {pause} (fall {fall}, rise {rise})")?;
+        write!(f, ", so a dead master gets new connections for {least} to {most}")
     }
 }
 

@@ -35,7 +35,8 @@ const TAIL: usize = 12;
 type OnLine = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// A program to run.
-#[derive(Clone)]
+#[derive(Clone, Default)]
+#[must_use]
 pub struct Command {
     program: OsString,
     args: Vec<OsString>,
@@ -69,19 +70,7 @@ enum Input {
 impl Command {
     /// A program on the PATH, or the path of a program. Its deadline is one minute.
     pub fn new(program: impl AsRef<OsStr>) -> Self {
-        Self {
-            program: program.as_ref().to_owned(),
-            args: Vec::new(),
-            env: Vec::new(),
-            dir: None,
-            stdin: None,
-            deadline: MINUTE,
-            kills_leftovers: false,
-            log: None,
-            on_line: None,
-            label: None,
-            stdout: None,
-        }
+        Self { program: program.as_ref().to_owned(), deadline: MINUTE, ..Self::default() }
     }
 
     /// A program that needs root. Other users run it with `sudo`, without a password.
@@ -90,49 +79,42 @@ impl Command {
     }
 
     /// Adds an argument.
-    #[must_use]
     pub fn arg(mut self, arg: impl AsRef<OsStr>) -> Self {
         self.args.push(arg.as_ref().to_owned());
         self
     }
 
     /// Adds arguments.
-    #[must_use]
     pub fn args<I: IntoIterator<Item = S>, S: AsRef<OsStr>>(mut self, args: I) -> Self {
         self.args.extend(args.into_iter().map(|arg| arg.as_ref().to_owned()));
         self
     }
 
     /// Sets an environment variable. The program inherits all others.
-    #[must_use]
     pub fn env(mut self, name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
         self.env.push((name.as_ref().to_owned(), value.as_ref().to_owned()));
         self
     }
 
     /// Sets the working directory.
-    #[must_use]
     pub fn dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.dir = Some(dir.into());
         self
     }
 
     /// Sets the standard input. The default is empty.
-    #[must_use]
     pub fn stdin(mut self, bytes: impl Into<Vec<u8>>) -> Self {
         self.stdin = Some(Input::Bytes(bytes.into()));
         self
     }
 
     /// Reads the standard input from a file.
-    #[must_use]
     pub fn stdin_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.stdin = Some(Input::File(path.into()));
         self
     }
 
     /// Sets the time limit.
-    #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
@@ -140,35 +122,30 @@ impl Command {
 
     /// Kills background processes that still hold its output open a few seconds after it has ended. By default, they count as
     /// part of the program. Daemons with their own session survive, but are not waited for.
-    #[must_use]
     pub fn kill_leftovers(mut self) -> Self {
         self.kills_leftovers = true;
         self
     }
 
     /// Appends its output to a file, each line with a timestamp.
-    #[must_use]
     pub fn log(mut self, path: impl Into<PathBuf>) -> Self {
         self.log = Some(path.into());
         self
     }
 
     /// Calls a function for each line of output and standard error.
-    #[must_use]
     pub fn on_line(mut self, on_line: impl Fn(&str) + Send + Sync + 'static) -> Self {
         self.on_line = Some(Arc::new(on_line));
         self
     }
 
     /// Writes its standard output to a file, byte for byte.
-    #[must_use]
     pub fn stdout_to(mut self, path: impl Into<PathBuf>) -> Self {
         self.stdout = Some(path.into());
         self
     }
 
     /// Sets its name in error messages. The default is the command line.
-    #[must_use]
     pub fn label(mut self, label: impl Into<String>) -> Self {
         self.label = Some(label.into());
         self
@@ -189,6 +166,11 @@ impl Command {
         std::process::Command::new(&self.program).args(&self.args).exec()
     }
 
+    /// Runs it until it ends or the future is dropped.
+    pub(crate) async fn output(self) -> Result<Output, ProcessError> {
+        self.run_async(&CancellationToken::new()).await
+    }
+
     /// Runs it without blocking. The program ends if the future is dropped.
     pub async fn run_async(self, cancel: &CancellationToken) -> Result<Output, ProcessError> {
         let cancel = cancel.child_token();
@@ -205,19 +187,21 @@ impl Command {
         if !self.is_there() {
             return Err(self.start_error(std::io::ErrorKind::NotFound.into()));
         }
-        let (mut child, mut streams) = self.start()?;
+        let failed = |source| ProcessError::Output { command: self.display(), source };
+        let mut streams = [Stream::default(), Stream::default()];
+        let mut command = self.prepare(&mut streams).map_err(failed)?;
+        let mut child = command.spawn().map_err(|source| self.start_error(source))?;
+        // It holds the pipes open.
+        drop(command);
         let ended = self.follow(&child, &mut streams, cancel);
         if ended.is_err() {
             signal(&child, Signal::KILL);
         }
         // After this, another process may get the same id, so no signals from here on.
-        let status = child.wait().map_err(|source| self.output_error(source))?;
-        let ended = ended.map_err(|source| self.output_error(source))?;
+        let status = child.wait().map_err(failed)?;
+        let ended = ended.map_err(failed)?;
         let [stdout, stderr] = streams.map(Stream::close);
-        let output = Output {
-            stdout: stdout.map_err(|source| self.output_error(source))?,
-            stderr: stderr.map_err(|source| self.output_error(source))?,
-        };
+        let output = Output { stdout: stdout.map_err(failed)?, stderr: stderr.map_err(failed)? };
         let (command, tail, log) = (self.display(), tail(&output), self.log.clone());
         match ended {
             Ended::Itself if status.success() => Ok(output),
@@ -235,13 +219,6 @@ impl Command {
     fn is_there(&self) -> bool {
         let path = Path::new(&self.program);
         if path.components().count() > 1 { path.is_file() } else { is_on_path(&self.program.to_string_lossy()) }
-    }
-
-    fn start(&self) -> Result<(Child, [Stream; 2]), ProcessError> {
-        let mut streams = [Stream::default(), Stream::default()];
-        let mut command = self.prepare(&mut streams).map_err(|source| self.output_error(source))?;
-        let child = command.spawn().map_err(|source| self.start_error(source))?;
-        Ok((child, streams))
     }
 
     fn prepare(&self, [stdout, stderr]: &mut [Stream; 2]) -> std::io::Result<std::process::Command> {
@@ -302,10 +279,6 @@ impl Command {
 
     fn start_error(&self, source: std::io::Error) -> ProcessError {
         ProcessError::Start { program: self.program.to_string_lossy().into_owned(), source }
-    }
-
-    fn output_error(&self, source: std::io::Error) -> ProcessError {
-        ProcessError::Output { command: self.display(), source }
     }
 }
 

@@ -16,16 +16,12 @@ use crate::syntax::duration::format_duration;
 /// Records events. Clones write to the same log.
 #[derive(Debug, Clone)]
 pub struct Recorder {
-    inner: Arc<Inner>,
-}
-
-#[derive(Debug)]
-struct Inner {
+    /// When the run started.
     epoch: Instant,
-    log: Mutex<Log>,
+    log: Arc<Mutex<Log>>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Log {
     file: Option<File>,
     failure: Option<Arc<std::io::Error>>,
@@ -48,8 +44,7 @@ impl Recorder {
     }
 
     fn with(file: Option<File>) -> Self {
-        let log = Log { file, failure: None, followers: Vec::new(), spans: 0, latest: 0.0 };
-        Self { inner: Arc::new(Inner { epoch: Instant::now(), log: Mutex::new(log) }) }
+        Self { epoch: Instant::now(), log: Arc::new(Mutex::new(Log { file, ..Log::default() })) }
     }
 
     /// Receives all events from now on. The channel closes when the last clone of the recorder is dropped.
@@ -61,7 +56,7 @@ impl Recorder {
 
     /// Seconds since the run started.
     pub fn now(&self) -> f64 {
-        self.inner.epoch.elapsed().as_secs_f64()
+        self.epoch.elapsed().as_secs_f64()
     }
 
     /// The time of the latest event, in seconds since the run started.
@@ -71,7 +66,7 @@ impl Recorder {
 
     /// When the run started.
     pub fn clock(&self) -> Instant {
-        self.inner.epoch
+        self.epoch
     }
 
     /// Records an event. Errors of the log are kept for [`Recorder::failure`].
@@ -79,7 +74,7 @@ impl Recorder {
         let mut log = self.log();
         let event = Event { at: rounded(self.now()), wall: Timestamp::now(), what };
         log.latest = event.at;
-        if let Err(error) = log.write(&event) {
+        if let Some(Err(error)) = log.file.as_mut().map(|file| write(file, &event)) {
             log.failure.get_or_insert(Arc::new(error));
         }
         log.followers.retain(|follower| follower.send(event.clone()).is_ok());
@@ -109,23 +104,17 @@ impl Recorder {
 
     /// Starts a span. It ends with [`Span::end`], or as interrupted when it is dropped.
     pub fn span(&self, phase: Phase, title: impl Into<String>) -> Span {
-        self.span_about(phase, title, None, None)
+        self.span_about(phase, title.into(), None, None)
     }
 
     /// Starts a span that is about a machine or a step of the scenario.
-    pub(crate) fn span_about(
-        &self,
-        phase: Phase,
-        title: impl Into<String>,
-        machine: Option<String>,
-        step: Option<usize>,
-    ) -> Span {
+    pub(crate) fn span_about(&self, phase: Phase, title: String, machine: Option<String>, step: Option<usize>) -> Span {
         let id = {
             let mut log = self.log();
             log.spans += 1;
             SpanId(log.spans)
         };
-        self.record(What::SpanStarted { span: id, phase, title: title.into(), machine, step });
+        self.record(What::SpanStarted { span: id, phase, title, machine, step });
         Span {
             id,
             recorder: self.clone(),
@@ -136,28 +125,26 @@ impl Recorder {
     }
 
     fn log(&self) -> MutexGuard<'_, Log> {
-        self.inner.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Log {
-    fn write(&mut self, event: &Event) -> std::io::Result<()> {
-        let Some(file) = &mut self.file else { return Ok(()) };
-        let mut line = serde_json::to_vec(event)?;
-        line.push(b'\n');
-        // A partial line would corrupt the next one.
-        let whole = file.metadata()?.len();
-        file.write_all(&line).inspect_err(|_| drop(file.set_len(whole)))
-    }
+fn write(file: &mut File, event: &Event) -> std::io::Result<()> {
+    let mut line = serde_json::to_vec(event)?;
+    line.push(b'\n');
+    // A partial line would corrupt the next one.
+    let whole = file.metadata()?.len();
+    file.write_all(&line).inspect_err(|_| drop(file.set_len(whole)))
 }
 
-/// Adds an event to the log of a run that has ended.
-pub fn append(path: &Path, end: &Event, what: What) -> std::io::Result<()> {
+/// Adds an event to the log of a run that has ended, and returns it.
+pub fn append(path: &Path, end: &Event, what: What) -> std::io::Result<Event> {
     let wall = Timestamp::now();
     let since = wall.duration_since(end.wall).as_secs_f64().max(0.0);
     let event = Event { at: rounded(end.at + since), wall, what };
-    let file = File::options().append(true).open(path)?;
-    Log { file: Some(file), failure: None, followers: Vec::new(), spans: 0, latest: 0.0 }.write(&event)
+    let mut file = File::options().append(true).open(path)?;
+    write(&mut file, &event)?;
+    Ok(event)
 }
 
 /// A span of work in progress.

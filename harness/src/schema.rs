@@ -1,59 +1,73 @@
-//! The JSON Schemas of files and output that Quorate writes for programs.
+//! The JSON Schemas of the files that Quorate reads, and of its output for programs.
 
+use clap::ValueEnum;
 use schemars::{JsonSchema, generate::SchemaSettings};
+use serde_json::{Value as Json, json};
 
 use crate::compare::baseline::Baseline;
 use crate::machine::doctor::Examination;
 use crate::plan::outline::Outline;
 use crate::report::{Summary, json::Report};
+use crate::scenario::{CLUSTER, SCENARIO, topology_schema};
 
-/// The schema of `report.json`.
-pub fn report() -> String {
-    text::<Report<Summary>>("Quorate report")
+/// What has a schema.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Kind {
+    Scenario,
+    Topology,
+    Cluster,
+    Report,
+    Baseline,
+    /// Output of `quorate doctor --json`
+    Doctor,
+    /// Output of `quorate plan --json`
+    Plan,
 }
 
-/// The schema of a baseline.
-pub fn baseline() -> String {
-    text::<Baseline>("Quorate baseline")
+impl Kind {
+    pub(crate) fn schema(self) -> Json {
+        let mut schema = match self {
+            Self::Scenario => SCENARIO.schema(),
+            Self::Topology => topology_schema(),
+            Self::Cluster => CLUSTER.schema(),
+            Self::Report => derived::<Report<Summary>>(),
+            Self::Baseline => derived::<Baseline>(),
+            Self::Doctor => derived::<Examination>(),
+            Self::Plan => derived::<Outline>(),
+        };
+        schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
+        schema["title"] = ("Quorate ".to_owned() + &format!("{self:?}").to_lowercase()).into();
+        schema
+    }
 }
 
-/// The schema of `quorate doctor --json`.
-pub fn doctor() -> String {
-    text::<Examination>("Quorate doctor")
-}
-
-/// The schema of `quorate plan --json`.
-pub fn plan() -> String {
-    text::<Outline>("Quorate plan")
-}
-
-fn text<T: JsonSchema>(title: &str) -> String {
-    let mut schema = SchemaSettings::draft2020_12().into_generator().into_root_schema_for::<T>();
-    schema.insert("title".to_owned(), title.into());
-    format!("{:#}\n", schema.to_value())
+fn derived<T: JsonSchema>() -> Json {
+    SchemaSettings::draft2020_12().into_generator().into_root_schema_for::<T>().to_value()
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::path::Path;
 
-    use serde_json::{Value, json};
+    use boon::{Compiler, Schemas};
 
     use super::*;
-    use crate::report::{json, support};
+    use crate::report::{json, testing};
 
-    fn errors(schema: &str, instance: &Value) -> Vec<String> {
-        let validator = jsonschema::validator_for(&serde_json::from_str(schema).unwrap()).unwrap();
-        validator.iter_errors(instance).map(|error| error.to_string()).collect()
+    fn validate(report: &Json) -> Result<(), String> {
+        let (mut schemas, mut compiler) = (Schemas::new(), Compiler::new());
+        compiler.add_resource("report.json", Kind::Report.schema()).unwrap();
+        let schema = compiler.compile("report.json", &mut schemas).unwrap();
+        schemas.validate(report, schema).map_err(|error| error.to_string())
     }
 
-    fn reports() -> Vec<Value> {
+    fn reports() -> Vec<Json> {
         let logs = [
-            support::passed(),
-            support::failed(),
-            support::broken(),
-            support::interrupted(),
-            support::regressed(),
+            testing::passed(),
+            testing::failed(),
+            testing::broken(),
+            testing::interrupted(),
+            testing::regressed(),
             Vec::new(),
         ];
         logs.iter()
@@ -65,20 +79,30 @@ mod tests {
             .collect()
     }
 
+    /// Asserts that a file of this repository has this text, or writes it if `UPDATE_DOCS` is set.
+    pub(crate) fn assert_current(file: &str, text: &str) {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file);
+        if std::env::var_os("UPDATE_DOCS").is_some() {
+            return std::fs::write(path, text).unwrap();
+        }
+        let is_current = std::fs::read_to_string(path).is_ok_and(|there| there == text);
+        assert!(is_current, "{file} is out of date: run this test with UPDATE_DOCS=1");
+    }
+
     #[test]
     fn checked_in_schemas_are_current() {
-        for (kind, text) in [("report", report()), ("baseline", baseline()), ("doctor", doctor()), ("plan", plan())] {
-            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../docs/schema/{kind}.json"));
-            let there = std::fs::read_to_string(&path).unwrap_or_default();
-            let command = format!("quorate schema {kind} > docs/schema/{kind}.json");
-            assert!(there == text, "{} is out of date: run `{command}`", path.display());
+        for kind in Kind::value_variants() {
+            let folder =
+                if matches!(kind, Kind::Scenario | Kind::Topology | Kind::Cluster) { "scenarios" } else { "docs" };
+            let name = kind.to_possible_value().unwrap();
+            assert_current(&format!("{folder}/schema/{}.json", name.get_name()), &format!("{:#}\n", kind.schema()));
         }
     }
 
     #[test]
     fn reports_match_their_schema() {
         for report in reports() {
-            assert_eq!(errors(&super::report(), &report), Vec::<String>::new());
+            assert_eq!(validate(&report), Ok(()));
         }
     }
 
@@ -89,15 +113,15 @@ mod tests {
             ("/schema", json!(1)),
             ("/summary/verdict", json!("splendid")),
             ("/summary/run/seconds", json!("long")),
-            ("/summary/steps/0/outcome", Value::Null),
+            ("/summary/steps/0/outcome", Json::Null),
             ("/summary/numbers/0/name", json!("spaceship")),
         ] {
             let mut bad = good.clone();
             *bad.pointer_mut(path).unwrap() = value;
-            assert!(!errors(&super::report(), &bad).is_empty(), "{path}");
+            assert!(validate(&bad).is_err(), "{path}");
         }
         let mut bad = good;
         bad["summary"].as_object_mut().unwrap().remove("verdict");
-        assert!(!errors(&super::report(), &bad).is_empty(), "without a verdict");
+        assert!(validate(&bad).is_err(), "without a verdict");
     }
 }

@@ -125,26 +125,6 @@ fn edited_limits_apply_and_survive_a_new_baseline() {
 }
 
 #[test]
-fn all_commands_read_compressed_runs() {
-    let state = State::new();
-    let runs = state.runs("01", "kill", &BEFORE);
-    let long = "x".repeat(8000);
-    for run in &runs {
-        let log = state.0.path().join("runs").join(run).join("events.jsonl");
-        let text = std::fs::read_to_string(&log).unwrap().replace("\"as expected\"", &format!("\"{long}\""));
-        std::fs::write(log, text).unwrap();
-    }
-    let report = |run: &str| state.output(&["report", run, "--format", "json"], 0);
-    let (before, listed) = (report(&runs[0]), state.output(&["runs"], 0));
-    state.output(&["clean", "--keep-size", "off"], 0);
-    let folder = state.0.path().join("runs").join(&runs[0]);
-    assert!(is_packed(&folder) && !is_packed(&state.0.path().join("runs").join(&runs[4])));
-    assert_eq!((report(&runs[0]), state.output(&["runs"], 0)), (before, listed));
-    state.output(&["report", folder.to_str().unwrap()], 0);
-    state.baseline(&runs);
-}
-
-#[test]
 fn clean_deletes_old_runs_only_on_request() {
     let state = State::new();
     let runs = state.runs("01", "kill", &BEFORE);
@@ -169,8 +149,4 @@ fn a_run_with_a_bad_baseline_does_not_start() {
         assert!(text.contains(message), "{text}");
     }
     assert_eq!(std::fs::read_dir(state.0.path().join("runs")).unwrap().count(), runs.len());
-}
-
-fn is_packed(folder: &Path) -> bool {
-    folder.join("events.jsonl.gz").is_file() && !folder.join("events.jsonl").exists()
 }

@@ -87,7 +87,7 @@ fn files_outside_of_the_repository_are_refused_and_never_quoted() {
     }
     let link = quorate(&["validate", folder.path().join("repository/scenarios/link.yaml").to_str().unwrap()]);
     let printed = String::from_utf8(link.stderr).unwrap();
-    assert!(printed.contains("a link to a file outside") && !printed.contains(SECRET), "{printed}");
+    assert!(printed.contains("or a link that leads there") && !printed.contains(SECRET), "{printed}");
 }
 
 #[test]

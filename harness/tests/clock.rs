@@ -26,8 +26,9 @@ impl FakeMachine {
     fn run_script(&self, args: &[&str]) -> Output {
         let harness = Path::new(env!("CARGO_MANIFEST_DIR"));
         let path = format!("{}:{}", harness.join("tests/clock").display(), std::env::var("PATH").unwrap());
+        let text = |name| std::fs::read_to_string(harness.join("src/fault").join(name)).unwrap();
         let mut command = Command::new("bash");
-        command.arg(harness.join("src/fault/clock.sh")).args(args).env("PATH", path);
+        command.args(["-c", &(text("common.sh") + &text("clock.sh")), "clock.sh"]).args(args).env("PATH", path);
         command.env("CLOCK", self.file("clock")).env("UNITS", self.file("units"));
         command.env("RUNTIME_DIRECTORY", self.file("run")).output().unwrap()
     }

@@ -12,9 +12,9 @@ use quorate::machine::doctor::{self, Examination};
 use quorate::machine::finding::{Finding, Status};
 use quorate::machine::host::Host;
 use quorate::machine::providers;
-use quorate::scenario::{LoadOptions, Topology, load_topology};
+use quorate::model::Topology;
+use quorate::scenario::{LoadOptions, load_topology};
 use tempfile::TempDir;
-use tokio_util::sync::CancellationToken;
 
 /// A made-up host.
 struct Fake(TempDir);
@@ -118,7 +118,7 @@ impl Fake {
     }
 
     async fn examine(&self, provider: Option<&str>) -> Examination {
-        doctor::examine(&self.host(), provider, &topology(), &CancellationToken::new()).await.unwrap()
+        doctor::examine(&self.host(), provider, &topology()).await.unwrap()
     }
 
     /// All problems with a provider.
@@ -315,16 +315,14 @@ async fn findings_are_printed_as_text() {
 async fn a_provider_with_a_problem_is_never_chosen() {
     let fake = Fake::virtualbox("2.3.4", "7.1.4r165100");
     fake.file("etc/vbox/networks.conf", "* 10.0.0.0/8\n");
-    let cancel = CancellationToken::new();
-    let error =
-        providers::choose(&fake.host(), Some("virtualbox"), &topology(), &cancel).await.unwrap_err().to_string();
+    let error = providers::choose(&fake.host(), Some("virtualbox"), &topology()).await.unwrap_err().to_string();
     for text in ["Vagrant 2.3.4 does not support VirtualBox 7.1", "`* 172.27.11.0/24`"] {
         assert!(error.contains(text), "{text} is not in {error}");
     }
     let fake = Fake::docker();
-    assert_eq!(providers::choose(&fake.host(), None, &topology(), &cancel).await.unwrap().provider.name(), "docker");
+    assert_eq!(providers::choose(&fake.host(), None, &topology()).await.unwrap().provider.name(), "docker");
     fake.remove("bin/vagrant");
-    let error = providers::choose(&fake.host(), None, &topology(), &cancel).await.unwrap_err().to_string();
+    let error = providers::choose(&fake.host(), None, &topology()).await.unwrap_err().to_string();
     assert!(error.starts_with("vagrant is not on the PATH") && error.contains("fix: install it"), "{error}");
 }
 
@@ -355,8 +353,10 @@ fn the_exit_code_says_whether_a_run_can_start() {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let schema = quorate(&fake, &["schema", "doctor"]).stdout;
-    let validator = jsonschema::validator_for(&serde_json::from_slice(&schema).unwrap()).unwrap();
-    assert_eq!(validator.iter_errors(&report).map(|error| error.to_string()).collect::<Vec<_>>(), Vec::<String>::new());
+    let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
+    compiler.add_resource("schema.json", serde_json::from_slice(&schema).unwrap()).unwrap();
+    let schema = compiler.compile("schema.json", &mut schemas).unwrap();
+    assert!(schemas.validate(&report, schema).is_ok(), "{report:#}");
     assert_eq!(report["takes"], serde_json::Value::Null);
     assert_eq!(quorate(&fake, &["doctor", "--provider", "dokcer"]).status.code(), Some(2));
     assert_eq!(quorate(&fake, &["doctor", "no-such-file.yaml"]).status.code(), Some(2));

@@ -6,7 +6,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use quorate::scenario::{Action, Check, LoadOptions, Rendering, Target, load, load_topology, validate};
+use quorate::check::Check;
+use quorate::check::EtcdIs;
+use quorate::model::Target;
+use quorate::scenario::{Action, LoadOptions, Rendering, load, load_topology, validate};
 
 fn shipped_files() -> Vec<PathBuf> {
     ["../scenarios", "../scenarios/topologies"]
@@ -117,7 +120,8 @@ fn etcd_members_and_targets(etcd_machines: &str) -> (Vec<String>, Vec<String>) {
     let scenario = load(&path, &LoadOptions::default()).unwrap().scenario;
     let members: Vec<_> = scenario.topology.members().map(|machine| machine.name.to_string()).collect();
     let Action::Fault(fault) = &scenario.steps[0].action else { panic!("{:?}", scenario.steps[0]) };
-    let Action::Expect { check: Check::EtcdHealthy { members: expected }, .. } = scenario.steps[1].action else {
+    let Action::Expect { check: Check::Etcd(EtcdIs::Healthy { members: expected }), .. } = scenario.steps[1].action
+    else {
         panic!("{:?}", scenario.steps[1])
     };
     assert_eq!(expected, members.len());
@@ -166,6 +170,25 @@ fn every_step_is_read_with_its_line() {
     fs::write(folder.path().join("two-kinds.yaml"), include_str!("good/two-kinds.yaml")).unwrap();
     let loaded = load(&path, &LoadOptions::default()).unwrap_or_else(|e| panic!("{}", e.render(Rendering::Plain)));
     insta::assert_debug_snapshot!(loaded.scenario.steps);
+}
+
+#[test]
+fn limits_on_the_api_can_be_about_another_client() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("x.yaml");
+    for (limit, expected) in [
+        ("outage-below: 30s", "API outages stay below 30s"),
+        ("outage-below: 30s, connection: new", "API outages stay below 30s"),
+        ("outage-below: 30s, connection: reused", "outages of the API over a reused connection stay below 30s"),
+        ("latency-p99-below: 2s, from: master1", "the p99 latency of the API from a pod on master1 stays below 2s"),
+    ] {
+        let steps = "steps: [{ expect: { nodes: ready, within: 5m } }]";
+        fs::write(&path, format!("name: x\ntopology: stacked-3\nalways: [{{ api: {{ {limit} }} }}]\n{steps}\n"))
+            .unwrap();
+        let scenario = load(&path, &LoadOptions::default()).unwrap().scenario;
+        assert_eq!(scenario.invariants()[0].to_string(), expected);
+        assert!(!scenario.needs_dns(), "{limit}");
+    }
 }
 
 proptest! {

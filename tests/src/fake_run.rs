@@ -2,7 +2,8 @@
 
 use jiff::{SignedDuration, Timestamp};
 use quorate::event::{Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, Verdict, What};
-use quorate::model::{State, Verb};
+use quorate::fault::Verb;
+use quorate::model::State;
 
 /// Builds the event log of a run. Events can be added in any order.
 #[derive(Debug)]

@@ -26,12 +26,10 @@ use quorate::history::log;
 use quorate::machine::host::Host;
 use quorate::machine::network::{self, Reservation};
 use quorate::machine::providers;
-use quorate::pack;
 use quorate::report::Summary;
 use quorate::scenario::{LoadOptions, load_topology};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use tokio_util::sync::CancellationToken;
 
 /// How long a run may take on a busy host.
 const RUN_TIMEOUT: Duration = Duration::from_secs(900);
@@ -52,9 +50,9 @@ pub fn fixture(name: &str) -> PathBuf {
 /// A free network for something other than a run. No run uses it until the reservation is dropped.
 pub fn free_network() -> (Ipv4Net, Reservation) {
     let mut topology = load_topology(None, &LoadOptions::default()).unwrap();
-    let (host, docker, cancel) = (Host::here(), providers::by_name("docker").unwrap(), CancellationToken::new());
+    let (host, docker) = (Host::here(), providers::by_name("docker").unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let reservation = runtime.block_on(network::reserve(&host, docker.as_ref(), &mut topology, &cancel));
+    let reservation = runtime.block_on(network::reserve(&host, docker.as_ref(), &mut topology));
     (topology.network, reservation.expect("a free network"))
 }
 
@@ -387,6 +385,12 @@ impl Finished {
         self
     }
 
+    /// Asserts that the report names this as the likely cause.
+    pub fn assert_cause(&self, text: &str) {
+        let cause = self.summary().failure.and_then(|failure| failure.cause).unwrap_or_default();
+        assert!(cause.contains(text), "the cause is not `{text}` but `{cause}`{}", self.details());
+    }
+
     /// Another run of the same command.
     pub fn other_run(&self, folder: &Path) -> Self {
         let log = log::read(&folder.join("events.jsonl"));
@@ -444,5 +448,5 @@ pub fn label(folder: &Path) -> String {
 /// The folders of all runs that have an event log.
 fn runs(state: &Path) -> BTreeSet<PathBuf> {
     let entries = std::fs::read_dir(state.join("runs")).into_iter().flatten().flatten().map(|entry| entry.path());
-    entries.filter(|path| pack::find(&path.join("events.jsonl")).is_some()).collect()
+    entries.filter(|path| path.join("events.jsonl").is_file()).collect()
 }

@@ -8,14 +8,13 @@ use quorate::machine::host::Host;
 use quorate::machine::provider::Provider;
 use quorate::machine::providers;
 use quorate::process::is_on_path;
-use tokio_util::sync::CancellationToken;
 
 /// Why a provider does not work on this host.
 pub async fn problem(provider: &dyn Provider) -> Option<String> {
     if !is_on_path("vagrant") {
         return Some("vagrant is not on the PATH".into());
     }
-    let findings = provider.findings(&Host::here(), None, &CancellationToken::new()).await;
+    let findings = provider.findings(&Host::here(), None).await;
     findings.into_iter().find(Finding::blocks).map(|finding| finding.found)
 }
 

@@ -44,7 +44,7 @@ fn an_application_with_pods_on_two_workers_survives_when_one_dies() {
     run.assert(Verdict::Passed).assert_clean(&bench);
     let summary = run.summary();
     // Until Kubernetes notices, half of the requests go to pods that are gone.
-    let app = &summary.apps[0];
+    let app = &summary.apps[0].requests;
     assert!(app.failed > 20 && app.longest_outage < 10.0, "{app:?}");
 }
 
@@ -63,10 +63,15 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
     let reason = ["http://master1:30080/ from a pod on master3 did not work for", "(limit 30s)"];
     run.assert(Verdict::Failed).assert_reason(&reason).assert_clean(&bench);
     let summary = run.summary();
-    let outage = |name| summary.apps.iter().find(|app| app.name == name && app.samples > 100).unwrap().longest_outage;
+    let outage = |name| {
+        let app = summary.apps.iter().find(|app| app.name == name && app.requests.samples > 100);
+        app.unwrap().requests.longest_outage
+    };
     let reported = outage("http://master1:30080/");
     assert!(reported > 10.0, "{reported}");
     assert!(outage("master1:30080 from a pod on master3") > 25.0, "{:?}", summary.apps);
+    // The other two API servers answer all the time.
+    assert!(outage("the API from a pod on master3") < 25.0, "{:?}", summary.apps);
     assert!(outage("the lookup of 127.0.0.1 from a pod on master3") < 5.0, "{:?}", summary.apps);
     // Quorate asks four times a second.
     let agreed = seen.start() - 0.5..=seen.end() + 0.5;

@@ -89,9 +89,9 @@ fn a_dead_node_that_stays_ready_is_named() {
 
 #[test]
 fn pods_on_a_dead_worker_are_named_and_do_not_count() {
-    let reason =
-        ["step 3", "`kill worker1` is still active", " on worker1 since ", "the API still reports them as running"];
+    let reason = ["step 3", " on worker1 since ", "the API still reports them as running"];
     let run = assert_fails("pods-on-a-dead-worker.yaml", &reason);
+    run.assert_cause("kill worker1 (step ");
     assert_eq!(run.reason().matches("web-").count(), 2, "{}", run.details());
 }
 
@@ -103,7 +103,7 @@ fn a_controller_manager_that_ignores_new_objects_is_named() {
 
 #[test]
 fn the_last_output_of_a_failed_procedure_is_the_reason() {
-    assert_fails("procedure-fails.yaml", &["step 5 (line 15): ", "there is no member master9"]);
+    assert_fails("procedure-fails.yaml", &["step 5 (line 15, ", "there is no member master9"]);
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault() {
 
 #[test]
 fn a_killed_etcd_machine_is_named() {
-    let run = assert_fails("etcd-machine-killed.yaml", &["step 3", "expected etcd healthy with 3 members", "etcd2"]);
+    let run = assert_fails("etcd-machine-killed.yaml", &["step 3", "expect etcd healthy with 3 members", "etcd2"]);
     assert!(!run.reason().contains("on etcd1") && !run.reason().contains("on etcd3"), "{}", run.details());
 }
 
@@ -147,37 +147,49 @@ mod full {
         assert_fails("dns-stopped.yaml", &["step 4", "a pod on master1 cannot look up kubernetes.default.svc: "]);
     }
 
+    /// Runs a changed copy of a scenario that ships with Quorate.
+    fn assert_fails_if_changed(name: &str, reason: &[&str], change: impl FnOnce(&str) -> String) {
+        let scenario = std::fs::read_to_string(workspace().join(format!("scenarios/{name}.yaml"))).unwrap();
+        let bench = Bench::new(QUORATE);
+        let file = bench.folder().join(format!("{name}.yaml"));
+        std::fs::write(&file, change(&scenario)).unwrap();
+        let run = bench.run(&file, &DOCKER);
+        run.assert(Verdict::Failed).assert_reason(reason).assert_clean(&bench);
+    }
+
     #[test]
     fn a_dead_master_cannot_be_replaced_while_etcd_still_lists_it() {
-        let scenario = std::fs::read_to_string(workspace().join("scenarios/replace-dead-master.yaml")).unwrap();
-        let (before, rest) = scenario.split_once("  - run:\n      on: etcd-leader").unwrap();
-        let (_, after) = rest.split_once("  # The new machine").unwrap();
-        let bench = Bench::new(QUORATE);
-        let file = bench.folder().join("replace-dead-master.yaml");
-        std::fs::write(&file, format!("{before}  # The new machine{after}")).unwrap();
-        let run = bench.run(&file, &DOCKER);
-        run.assert(Verdict::Failed).assert_reason(&["join the new machine", "check-etcd"]).assert_clean(&bench);
+        assert_fails_if_changed("replace-dead-master", &["join the new machine", "check-etcd"], |scenario| {
+            let (before, rest) = scenario.split_once("  - run:\n      on: etcd-leader").unwrap();
+            let (_, after) = rest.split_once("  # The new machine").unwrap();
+            format!("{before}  # The new machine{after}")
+        });
+    }
+
+    #[test]
+    fn a_restored_snapshot_must_not_reuse_revisions() {
+        assert_fails_if_changed("restored-snapshot", &[" out of order of "], |scenario| {
+            let (before, after) = scenario.split_once(" --bump-revision 1000000000 --mark-compacted").unwrap();
+            format!("{before}{after}")
+        });
     }
 
     /// Somebody forgot to enable kubelet.
     #[test]
     fn a_master_that_does_not_come_back_after_a_crash_is_named() {
-        let scenario = std::fs::read_to_string(workspace().join("scenarios/crashed-master.yaml")).unwrap();
-        let (before, after) = scenario.split_once("  - crash: one-master\n").unwrap();
-        let forget =
-            "  - run: { command: systemctl disable kubelet, on: masters, within: 1m }\n  - crash: one-master\n";
-        let after = after.replacen("on: chosen, within: 5m", "on: chosen, within: 1m", 1);
-        let bench = Bench::new(QUORATE);
-        let file = bench.folder().join("crashed-master.yaml");
-        std::fs::write(&file, format!("{before}{forget}{after}")).unwrap();
-        let run = bench.run(&file, &DOCKER);
-        run.assert(Verdict::Failed).assert_reason(&["step 4", "the API server on master"]).assert_clean(&bench);
+        assert_fails_if_changed("crashed-master", &["step 4", "the API server on master"], |scenario| {
+            let (before, after) = scenario.split_once("  - crash: one-master\n").unwrap();
+            let forget =
+                "  - run: { command: systemctl disable kubelet, on: masters, within: 1m }\n  - crash: one-master\n";
+            let after = after.replacen("on: chosen, within: 5m", "on: chosen, within: 1m", 1);
+            format!("{before}{forget}{after}")
+        });
     }
 
     #[test]
     fn a_killed_master_is_named_and_its_journal_is_linked() {
         let bench = Bench::new(QUORATE);
-        let reason = ["step 3", "expected all nodes Ready within 1m", "master2"];
+        let reason = ["step 3", "expect all nodes Ready within 1m", "master2"];
         let run = assert_fails_on(&bench, "killed-master-still-expected.yaml", &reason);
         assert!(!run.reason().contains("master1") && !run.reason().contains("master3"), "{}", run.details());
         // The journal of the killed machine is part of the evidence, and the report links to it.
@@ -185,7 +197,7 @@ mod full {
         assert!(journal.contains("containerd["), "{journal}");
         let page = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
         assert!(page.contains("machines&#x2f;master2&#x2f;journal.txt#:~:text="), "{}", run.details());
-        run.assert_reason(&["`kill master2` is still active"]);
+        run.assert_cause("kill master2 (step ");
     }
 
     #[test]
@@ -206,9 +218,17 @@ mod full {
     fn an_isolated_master_is_named() {
         let run = assert_fails(
             "isolated-master-still-expected.yaml",
-            &["step 3", "expected all nodes Ready within 1m", "master2"],
+            &["step 3", "expect all nodes Ready within 1m", "master2"],
         );
         assert!(!run.reason().contains("master1") && !run.reason().contains("master3"), "{}", run.details());
+    }
+
+    #[test]
+    fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master() {
+        let reason = ["the API over a reused connection did not work for", "(limit 20s); last error: no answer within"];
+        let run = assert_fails("reused-connection-hangs.yaml", &reason);
+        let new = run.summary().api.unwrap();
+        assert!(new.longest_outage < 20.0, "{new:?}");
     }
 
     #[test]
@@ -219,9 +239,8 @@ mod full {
 
     #[test]
     fn a_pod_on_an_isolated_master_is_named_and_does_not_count() {
-        let reason =
-            ["step 3", "`isolate master2` is still active", "nobody has heard from sh-cgi-", " on master2 since "];
-        assert_fails("pod-on-an-isolated-master.yaml", &reason);
+        let reason = ["step 3", "nobody has heard from sh-cgi-", " on master2 since "];
+        assert_fails("pod-on-an-isolated-master.yaml", &reason).assert_cause("isolate master2 (step ");
     }
 
     #[test]
@@ -284,8 +303,21 @@ mod full {
     }
 
     #[test]
+    fn an_api_server_without_memory_is_named() {
+        let run = assert_fails("server-without-memory.yaml", &["step 5", "the API server on master1"]);
+        run.assert_cause("eat-memory master1 leaving 64MiB (step 3");
+    }
+
+    #[test]
     fn a_missing_etcd_alarm_is_reported() {
         assert_fails("no-alarm.yaml", &["step 2", "no etcd member has raised an alarm"]);
+    }
+
+    #[test]
+    fn an_api_server_that_was_not_restarted_after_its_certificate_was_renewed_is_named() {
+        let reason = ["step 5", "the API server on master2 serves a certificate that expired on 2020-01-02"];
+        let run = assert_fails("api-server-not-restarted.yaml", &reason);
+        assert!(!run.reason().contains("master1") && !run.reason().contains("master3"), "{}", run.details());
     }
 
     #[test]

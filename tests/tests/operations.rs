@@ -31,7 +31,7 @@ fn a_fault_that_ends_before_its_command_breaks_the_run() {
     run.assert(Verdict::Broken).assert_reason(&reason).assert_clean(&bench);
 }
 
-/// Only `--profile full` runs these tests. They need two releases of Kubernetes, which a Debian mirror does not have.
+/// Only `--profile full` runs these tests. Upgrades need two releases of Kubernetes, which a Debian mirror does not have.
 mod full {
     use super::*;
 
@@ -57,5 +57,20 @@ mod full {
         let run = bench.run(&fixture("upgrade-without-master3.yaml"), &DOCKER);
         let reason = ["step 4", "upgrade Kubernetes on master1", "[master3]"];
         run.assert(Verdict::Failed).assert_reason(&reason).assert_clean(&bench);
+    }
+
+    #[test]
+    fn all_servers_use_renewed_certificates_after_a_restart() {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(&fixture("renewed-certificates.yaml"), &DOCKER);
+        run.assert(Verdict::Passed).assert_clean(&bench);
+        let mut seen = run.events.iter().filter_map(|event| match &event.what {
+            What::Test(test) if test.check.starts_with("all certificates valid") => test.found.as_object(),
+            _ => None,
+        });
+        let (before, after) = (seen.clone().next().unwrap(), seen.next_back().unwrap());
+        assert_eq!(after.len(), 6, "{after:?}");
+        let mut expiry = before.values().zip(after.values());
+        assert!(expiry.all(|(old, new)| old.as_str() < new.as_str()), "{before:?}\n{after:?}");
     }
 }

@@ -115,7 +115,7 @@ fn mouse_touch_and_keyboard_show_details() {
     let (x, y) = place(&mut browser, ".chart .outage");
     browser.move_mouse(x, y);
     let text = panel(&mut browser);
-    assert!(text.contains("API outage of 3.008 s") && text.contains("failed after 8 ms: connection refused"), "{text}");
+    assert!(text.contains("outage of 3.008 s") && text.contains("failed after 8 ms: connection refused"), "{text}");
 
     browser.eval("document.querySelector('.lane[data-machine=master2] .node .bar').focus()");
     for text in ["but the machine is stopped", "node master2 is NotReady"] {

@@ -8,7 +8,8 @@ use quorate::machine::provider::Provider;
 use quorate::machine::providers;
 use quorate::machine::site::{Site, VmBox};
 use quorate::machine::vagrant::{self, Vagrant};
-use quorate::scenario::{self, LoadOptions, Rendering, Topology};
+use quorate::model::Topology;
+use quorate::scenario::{self, LoadOptions, Rendering};
 use quorate_scenarios::{host, workspace};
 use tokio_util::sync::CancellationToken;
 
@@ -27,19 +28,19 @@ fn combinations() -> Vec<(Topology, Box<dyn Provider>)> {
     all
 }
 
-fn site(topology: &Topology, folder: &Path) -> Site {
+fn site(topology: &Topology, provider: &str, folder: &Path) -> Site {
+    let name = if provider == "docker" { "quorate/node:not-built" } else { "quorate-node" };
     Site {
         run: "20260102-030405-abcd".into(),
         folder: folder.to_owned(),
         log: folder.join("vagrant.log"),
         network: topology.network,
-        vm_box: VmBox { name: "quorate-node".into(), file: None },
+        vm_box: VmBox { name: name.into(), file: None },
     }
 }
 
 fn vagrantfile(topology: &Topology, provider: &dyn Provider, folder: &Path) -> String {
-    let site = site(topology, folder);
-    vagrant::render(topology, &site, provider.name(), provider.rendering(topology, &site, None)).unwrap()
+    vagrant::render(topology, &site(topology, provider.name(), folder), provider.name()).unwrap()
 }
 
 async fn assert_valid(topology: &Topology, provider: &dyn Provider) {

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use libtest_mimic::{Arguments, Failed, Trial};
-use quorate::machine::power::State;
-use quorate::machine::provider::{Provider, ProviderError};
+use quorate::machine::MachineError;
+use quorate::machine::power::{State, Switch};
+use quorate::machine::provider::Provider;
 use quorate::machine::providers;
 use quorate::machine::site::{Site, VmBox};
 use quorate::process::is_on_path;
 use quorate_scenarios::host;
 use tempfile::TempDir;
-use tokio_util::sync::CancellationToken;
 
 const TOOL: &str = "VBoxManage";
 /// The maximum age of a state that has just changed. The tool's clock may differ from ours.
@@ -76,15 +76,14 @@ async fn test() -> Result<(), Failed> {
 }
 
 async fn test_state_and_cable(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
-    let cancel = CancellationToken::new();
-    let observed = provider.state(&vm.name, &cancel).await?;
+    let observed = provider.state(&vm.name).await?;
     check(observed.state == State::Stopped, &format!("the machine must be stopped: {observed:?}"))?;
     let age = observed.since.map(|since| Timestamp::now().duration_since(since).unsigned_abs());
     check(age.is_some_and(|age| age < JUST_NOW), &format!("it must have stopped just now: {observed:?}"))?;
-    let link = provider.link(&vm.name, vm.site.network, &cancel).await?;
+    let link = provider.link(&vm.name, vm.site.network).await?;
     check(link.up && link.proof == "cableconnected2=\"on\"", &format!("the cable must be connected: {link:?}"))?;
     host::output(TOOL, &["modifyvm", &vm.name, "--cable-connected2", "off"]);
-    let link = provider.link(&vm.name, vm.site.network, &cancel).await?;
+    let link = provider.link(&vm.name, vm.site.network).await?;
     check(!link.up && link.proof == "cableconnected2=\"off\"", &format!("the cable must be disconnected: {link:?}"))?;
     let listed = provider.list(&vm.site.prefix()).await?;
     check(listed == [format!("VM {}", vm.name)], &format!("the machine must be listed: {listed:?}"))
@@ -93,13 +92,12 @@ async fn test_state_and_cable(provider: &dyn Provider, vm: &Vm) -> Result<(), Fa
 /// Tests the calls that only work on running machines. The tool reports that the machine is off before it reads the rest of
 /// the command line, so this compares the command line with the tool's help.
 async fn test_calls_for_running_machines(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
-    let cancel = CancellationToken::new();
     for (call, result) in [
-        ("kill", provider.kill(&vm.name, &cancel).await),
-        ("pause", provider.pause(&vm.name, &cancel).await),
-        ("resume", provider.resume(&vm.name, &cancel).await),
-        ("disconnect the cable", provider.set_link(&vm.name, vm.site.network, false, &cancel).await),
-        ("connect the cable", provider.set_link(&vm.name, vm.site.network, true, &cancel).await),
+        ("kill", provider.switch(&vm.name, Switch::Off).await),
+        ("pause", provider.switch(&vm.name, Switch::Pause).await),
+        ("resume", provider.switch(&vm.name, Switch::Resume).await),
+        ("disconnect the cable", provider.set_link(&vm.name, vm.site.network, false).await),
+        ("connect the cable", provider.set_link(&vm.name, vm.site.network, true).await),
     ] {
         let error = expected_error(call, result)?;
         check(
@@ -131,13 +129,13 @@ fn check_synopsis(vm: &str, error: &str) -> Result<(), Failed> {
 
 async fn test_removal(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
     provider.remove("quorate-of-somebody-else").await?;
-    let observed = provider.state(&vm.name, &CancellationToken::new()).await?;
+    let observed = provider.state(&vm.name).await?;
     check(
         observed.state == State::Stopped,
         &format!("removing another run must not remove the machine: {observed:?}"),
     )?;
     provider.remove(&vm.site.prefix()).await?;
-    let observed = provider.state(&vm.name, &CancellationToken::new()).await?;
+    let observed = provider.state(&vm.name).await?;
     check(observed.state == State::Absent, &format!("the machine must be gone: {observed:?}"))?;
     let listed = provider.list(&vm.site.prefix()).await?;
     check(listed.is_empty(), &format!("nothing must be listed: {listed:?}"))
@@ -148,12 +146,9 @@ fn check(holds: bool, requirement: &str) -> Result<(), Failed> {
 }
 
 /// The error of a call that must fail, but not because the tool does not understand it.
-fn expected_error(call: &str, result: Result<(), ProviderError>) -> Result<String, Failed> {
+fn expected_error(call: &str, result: Result<(), MachineError>) -> Result<String, Failed> {
     let Err(error) = result else { return Err(format!("{call} must fail on a machine that is off").into()) };
-    let error = match &error {
-        ProviderError::Process(error) => format!("{error}\n{}", error.tail().join("\n")),
-        other => other.to_string(),
-    };
+    let error = error.to_string();
     match USAGE_ERRORS.iter().find(|usage_error| error.contains(**usage_error)) {
         Some(_) => Err(format!("VBoxManage does not understand {call}: {error}").into()),
         None => Ok(error),

@@ -4,7 +4,6 @@
 //! `kubernetes/mirror-1f0c9a3e-v1.36.2`. The name of an incomplete folder ends with `.part` or `.work`. The file `origin`
 //! inside records where the release came from.
 
-use std::fmt::Display;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,18 +12,24 @@ use semver::Version;
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use super::error::ArtifactError;
+use super::error::{ArtifactError, Result};
 use super::source::Context;
 use super::{hex, parse_version};
+use crate::machine::memory::gib;
 use crate::paths;
-use crate::record::Span;
 
 const LOCK_RETRY: Duration = Duration::from_millis(200);
 const ORIGIN: &str = "origin";
 /// A log that is larger than this is deleted before its next use.
 const LOG_SIZE: u64 = 4 << 20;
+/// The folders with releases.
+pub(super) const RELEASES: [&str; 5] = ["kubernetes", "etcd", "containerd", "coredns", "calico"];
+/// The folder for the Debian tree, the boxes, the bundles, and the scripts that build them.
+pub(super) const NODE: &str = "node";
+/// The folder that records when each part of the cache was last used, see [`super::unused`].
+pub(super) const USED: &str = "used";
 
-/// The folders of the cache.
+/// The user's cache.
 #[derive(Debug, Clone)]
 pub(super) struct Cache {
     root: PathBuf,
@@ -32,17 +37,14 @@ pub(super) struct Cache {
 
 impl Cache {
     /// The user's cache, which may not exist yet.
-    pub(super) fn of_user() -> Result<Self, ArtifactError> {
+    pub(super) fn of_user() -> Result<Self> {
         let root = paths::cache();
         Ok(Self { root: std::path::absolute(&root).map_err(ArtifactError::file("find", &root))? })
     }
 
     /// Creates the folders that are missing.
-    pub(super) fn create(self) -> Result<Self, ArtifactError> {
-        let log = self.root.join("log");
-        for folder in self.releases().into_iter().chain([self.node(), self.used(), log]) {
-            create_folder(&folder)?;
-        }
+    pub(super) fn create(self) -> Result<Self> {
+        RELEASES.iter().chain(&[NODE, USED, "log"]).try_for_each(|name| create_folder(&self.folder(name)))?;
         Ok(self)
     }
 
@@ -51,49 +53,14 @@ impl Cache {
         Self { root: root.to_owned() }.create().unwrap()
     }
 
-    /// The folders with releases.
-    pub(super) fn releases(&self) -> [PathBuf; 5] {
-        [self.kubernetes(), self.etcd(), self.containerd(), self.coredns(), self.calico()]
-    }
-
-    pub(super) fn kubernetes(&self) -> PathBuf {
-        self.root.join("kubernetes")
-    }
-
-    pub(super) fn etcd(&self) -> PathBuf {
-        self.root.join("etcd")
-    }
-
-    pub(super) fn containerd(&self) -> PathBuf {
-        self.root.join("containerd")
-    }
-
-    pub(super) fn coredns(&self) -> PathBuf {
-        self.root.join("coredns")
-    }
-
-    pub(super) fn calico(&self) -> PathBuf {
-        self.root.join("calico")
-    }
-
-    /// The Debian tree, the bundles, and the scripts that build node images.
-    pub(super) fn node(&self) -> PathBuf {
-        self.root.join("node")
-    }
-
-    /// When each part of the cache was last used, see [`super::unused`].
-    pub(super) fn used(&self) -> PathBuf {
-        self.root.join("used")
-    }
-
-    /// The private configuration of apt for a Debian release.
-    pub(super) fn apt(&self, suite: &str) -> PathBuf {
-        self.root.join("apt").join(suite)
+    /// A folder of the cache. For releases, `name` is the name of the component.
+    pub(super) fn folder(&self, name: &str) -> PathBuf {
+        self.root.join(name.to_lowercase())
     }
 
     /// The log file of a script.
     pub(super) fn log(&self, name: &str) -> PathBuf {
-        let path = self.root.join("log").join(format!("{name}.log"));
+        let path = self.folder("log").join(format!("{name}.log"));
         if std::fs::metadata(&path).is_ok_and(|file| file.len() > LOG_SIZE) {
             let _ = std::fs::remove_file(&path);
         }
@@ -107,23 +74,32 @@ impl Cache {
     }
 
     /// Fails unless the disk of the cache has this many free bytes.
-    pub(super) fn require_space(&self, what: &str, need: u64) -> Result<(), ArtifactError> {
+    pub(super) fn require_space(&self, what: &str, need: u64) -> Result<()> {
         require_space(&self.root, what, need)
+    }
+
+    /// The newest release of a component with an accepted version. `origin` is the start of its name.
+    pub(super) fn newest(&self, component: &str, origin: &str, accepts: impl Fn(&Version) -> bool) -> Option<PathBuf> {
+        let mut releases = releases(&self.folder(component), origin).into_iter().rev();
+        releases.find(|(version, _)| accepts(version)).map(|(_, folder)| folder)
     }
 }
 
 /// Fails unless the disk of a folder has this many free bytes.
-pub(super) fn require_space(folder: &Path, what: &str, need: u64) -> Result<(), ArtifactError> {
+pub(super) fn require_space(folder: &Path, what: &str, need: u64) -> Result<()> {
     let stat = rustix::fs::statvfs(folder).map_err(std::io::Error::from);
     let stat = stat.map_err(ArtifactError::file("get the free space of", folder))?;
     let free = stat.f_bavail.saturating_mul(stat.f_frsize);
     if free < need {
-        return Err(ArtifactError::Space { what: what.to_owned(), folder: folder.to_owned(), need, free });
+        return Err(ArtifactError::new(
+            format!("not enough space to {what}: {} has {} free and needs {}", folder.display(), gib(free), gib(need)),
+            "free some space, for example with `quorate clean --unused-for 7d`, or move the cache with QUORATE_CACHE",
+        ));
     }
     Ok(())
 }
 
-pub(super) fn create_folder(path: &Path) -> Result<(), ArtifactError> {
+pub(super) fn create_folder(path: &Path) -> Result<()> {
     std::fs::create_dir_all(path).map_err(ArtifactError::file("create", path))
 }
 
@@ -146,43 +122,64 @@ pub(super) fn releases(folder: &Path, origin: &str) -> Vec<(Version, PathBuf)> {
 }
 
 /// Where a release in the cache came from, as reports show it.
-pub(super) fn origin(release: &Path) -> Result<String, ArtifactError> {
+pub(super) fn origin(release: &Path) -> Result<String> {
     let path = release.join(ORIGIN);
     std::fs::read_to_string(&path).map_err(ArtifactError::file("read", &path))
 }
 
-/// A release that is being downloaded. Other processes wait before they download from the same site.
-pub(super) struct NewRelease {
-    /// The folder of the complete release. It already exists if another process has downloaded it in the meantime.
-    pub(super) path: PathBuf,
-    /// The folder for the files until the release is complete. It may hold files of an interrupted attempt.
-    pub(super) part: PathBuf,
-    _lock: File,
+/// A release on a download site.
+pub(super) struct Remote<'a> {
+    pub(super) component: &'a str,
+    pub(super) url: &'a str,
+    pub(super) version: &'a Version,
+    /// The space that it needs while it is downloaded and unpacked, rounded up.
+    pub(super) space: u64,
 }
 
-impl NewRelease {
-    pub(super) async fn begin(
-        folder: &Path,
-        url: &str,
-        version: &impl Display,
+impl Remote<'_> {
+    /// Returns its folder in the cache. If it is missing or not complete, `download` fills a new one, which may already hold files of an
+    /// interrupted attempt.
+    pub(super) async fn get<F: Future<Output = Result<()>>>(
+        &self,
         context: &Context,
-    ) -> Result<Self, ArtifactError> {
-        let site = site_name(url);
-        let lock = lock(&folder.join(format!("{site}.lock")), &context.span, &context.cancel).await?;
-        let path = folder.join(format!("{site}-v{version}"));
-        Ok(Self { part: folder.join(format!("{site}-v{version}.part")), path, _lock: lock })
-    }
-
-    /// Moves the complete release to its place.
-    pub(super) fn finish(&self, url: &str) -> Result<(), ArtifactError> {
-        let origin = self.part.join(ORIGIN);
-        std::fs::write(&origin, url).map_err(ArtifactError::file("write", &origin))?;
-        std::fs::rename(&self.part, &self.path).map_err(ArtifactError::file("rename", &self.part))
+        is_complete: impl Fn(&Path) -> bool,
+        download: impl FnOnce(PathBuf) -> F,
+    ) -> Result<PathBuf> {
+        let Self { component, url, version, space } = self;
+        let (folder, site) = (context.cache.folder(component), site_name(url));
+        let release = folder.join(format!("{site}-v{version}"));
+        if is_complete(&release) {
+            return Ok(release);
+        }
+        let wait =
+            || context.span().progress("waiting for another quorate process that is downloading from the same site");
+        let _lock = lock(&folder.join(format!("{site}.lock")), &context.cancel, wait).await?;
+        // The other process may have downloaded it.
+        if is_complete(&release) {
+            return Ok(release);
+        }
+        context.span().progress(format!("downloading {component} {version}"));
+        context.cache.require_space(&format!("download {component} {version}"), *space)?;
+        let part = folder.join(format!("{site}-v{version}.part"));
+        create_folder(&part)?;
+        download(part.clone()).await?;
+        if release.exists() {
+            std::fs::remove_dir_all(&release).map_err(ArtifactError::file("remove", &release))?;
+        }
+        keep(&part, &release, url)?;
+        Ok(release)
     }
 }
 
-/// Locks a file until the returned handle is dropped or this process ends.
-pub(super) async fn lock(path: &Path, span: &Span, cancel: &CancellationToken) -> Result<File, ArtifactError> {
+/// Moves a complete release to its place.
+pub(super) fn keep(part: &Path, release: &Path, origin: &str) -> Result<()> {
+    std::fs::write(part.join(ORIGIN), origin).map_err(ArtifactError::file("write to", part))?;
+    std::fs::rename(part, release).map_err(ArtifactError::file("rename", part))
+}
+
+/// Locks a file until the returned handle is dropped or this process ends. Calls `wait` if another process has locked it.
+pub(crate) async fn lock(path: &Path, cancel: &CancellationToken, wait: impl Fn()) -> Result<File> {
+    path.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(ArtifactError::file("create the folder of", path))?;
     let file = File::options().create(true).append(true).open(path).map_err(ArtifactError::file("open", path))?;
     let mut waiting = false;
     loop {
@@ -192,7 +189,7 @@ pub(super) async fn lock(path: &Path, span: &Span, cancel: &CancellationToken) -
             Err(TryLockError::WouldBlock) => {}
         }
         if !std::mem::replace(&mut waiting, true) {
-            span.progress("waiting for another quorate process that is downloading from the same site");
+            wait();
         }
         tokio::select! {
             () = cancel.cancelled() => return Err(ArtifactError::Cancelled),
@@ -204,7 +201,6 @@ pub(super) async fn lock(path: &Path, span: &Span, cancel: &CancellationToken) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::artifact::source::tests::context;
 
     #[test]
     fn only_complete_releases_are_found() {
@@ -227,20 +223,20 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         require_space(folder.path(), "test", 1).unwrap();
         let error = require_space(folder.path(), "test", u64::MAX).unwrap_err();
-        assert!(matches!(error, ArtifactError::Space { .. }), "{error}");
+        assert!(error.to_string().starts_with("not enough space to test: "), "{error}");
     }
 
     #[tokio::test]
     async fn only_one_process_gets_the_lock_and_waiting_can_be_interrupted() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("lock");
-        let Context { span, cancel, .. } = context(&Cache::at(folder.path()));
-        let held = lock(&path, &span, &cancel).await.unwrap();
-        let second = tokio::time::timeout(Duration::from_millis(500), lock(&path, &span, &cancel));
+        let cancel = CancellationToken::new();
+        let held = lock(&path, &cancel, || {}).await.unwrap();
+        let second = tokio::time::timeout(Duration::from_millis(500), lock(&path, &cancel, || {}));
         assert!(second.await.is_err(), "the lock was acquired twice");
         cancel.cancel();
-        assert!(lock(&path, &span, &cancel).await.is_err_and(|error| error.is_cancelled()));
+        assert!(matches!(lock(&path, &cancel, || {}).await, Err(ArtifactError::Cancelled)));
         drop(held);
-        lock(&path, &span, &CancellationToken::new()).await.unwrap();
+        lock(&path, &CancellationToken::new(), || {}).await.unwrap();
     }
 }

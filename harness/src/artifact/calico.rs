@@ -3,21 +3,20 @@
 //! A release is one archive, e.g. `release-v3.32.1.tgz`, with all manifests and all images (in the format of `docker save`):
 //! <https://github.com/projectcalico/calico/releases>. The cache keeps only `calico.yaml` and the images that it uses.
 
-use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use async_trait::async_trait;
-use flate2::read::GzDecoder;
 use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
-use super::cache::{self, Cache, NewRelease, create_folder};
+use super::cache::{self, Remote};
 use super::download::{self, checksums};
-use super::error::ArtifactError;
+use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
-use super::source::{Component, Context, Source};
+use super::parse_version;
+use super::programs::Programs;
+use super::source::{Component, Context, Source, upstream_url, user_folder};
 use crate::model::CalicoRelease;
 
 const UPSTREAM: &str = "https://github.com/projectcalico/calico/releases/download";
@@ -35,18 +34,12 @@ const SPACE: u64 = 4 << 30;
 /// A release of Calico.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Calico {
-    /// Its version, e.g. `3.32.1`.
-    pub version: String,
-    /// Where it came from, as reports show it.
-    pub source: String,
-    /// Its folder.
-    pub folder: PathBuf,
+    /// Its version, source, folder and checksums: of the archive, or of all files if a user unpacked it.
+    pub programs: Programs,
     /// The file `calico.yaml`.
     pub manifest: PathBuf,
     /// The images that the manifest uses.
     pub images: Vec<CalicoImage>,
-    /// SHA-256 sums by file name, in lower-case hexadecimal: of the archive, or of all files if a user unpacked it.
-    pub sha256: BTreeMap<String, String>,
 }
 
 /// A container image of Calico.
@@ -68,17 +61,16 @@ struct Saved {
 }
 
 /// Fails if this version of Kubernetes is too old for Calico, whose manifest needs server-side apply.
-pub(super) fn require_support(kubernetes: &Kubernetes) -> Result<(), ArtifactError> {
+pub(super) fn require_support(kubernetes: &Kubernetes) -> Result<()> {
     if !kubernetes.release().calico {
-        return Err(ArtifactError::Host {
-            problem: format!("Kubernetes {} is too old for Calico", kubernetes.version),
-            fix: "choose a newer one, for example `--kubernetes-version 1.34`, or use `network-plugin: bridge`".into(),
-        });
+        return Err(ArtifactError::new(
+            format!("Kubernetes {} is too old for Calico", kubernetes.programs.version),
+            "choose a newer one, for example `--kubernetes-version 1.34`, or use `network-plugin: bridge`",
+        ));
     }
     Ok(())
 }
 
-#[async_trait]
 impl Component for CalicoRelease {
     type Found = Calico;
 
@@ -90,90 +82,83 @@ impl Component for CalicoRelease {
         format!("Calico {}", self.version)
     }
 
-    fn fix(&self) -> String {
-        "check the connection to the internet, or add a source that has it: `--calico-from mirror:URL`, or use `network-plugin: bridge`".into()
+    async fn get(&self, source: &Source, context: &Context) -> Result<Calico> {
+        let missing = || ArtifactError::Unavailable(format!("does not have {}", self.version));
+        let url = match source {
+            Source::Folder(path) => return in_folder(path, self, &context.cancel).await,
+            Source::Cache => {
+                let releases = cache::releases(&context.cache.folder("calico"), "");
+                return releases.iter().find_map(|(_, folder)| in_cache(folder, self)).ok_or_else(missing);
+            }
+            Source::Mirror(url) => url,
+            Source::Upstream => upstream_url(UPSTREAM),
+            Source::CondaForge | Source::Debian => return Err(missing()),
+        };
+        let version = parse_version(&self.version).ok_or_else(missing)?;
+        let release = Remote { component: self.name(), url, version: &version, space: SPACE };
+        let download = |part| download(url, self, part, context);
+        let folder = release.get(context, |folder| in_cache(folder, self).is_some(), download).await?;
+        in_cache(&folder, self).ok_or_else(missing)
     }
+}
 
-    async fn find(
-        &self,
-        source: &Source,
-        cache: &Cache,
-        cancel: &CancellationToken,
-    ) -> Result<Option<Calico>, ArtifactError> {
-        match source {
-            Source::CondaForge | Source::Debian => Err(ArtifactError::Unavailable("does not have Calico".into())),
-            Source::Folder(path) => in_folder(path, self, cancel).await.map(Some),
-            Source::Mirror(_) | Source::Upstream => Ok(in_cache(source.url(UPSTREAM), self, cache)),
-            Source::Cache => match in_cache(None, self, cache) {
-                None => Err(ArtifactError::Unavailable(format!("does not have {}", self.version))),
-                found => Ok(found),
-            },
-        }
+/// Downloads a release from a site with the same layout as Calico's own: `URL/v3.32.1/release-v3.32.1.tgz` with `SHA256SUMS` beside it.
+/// Keeps the manifest and the images that it uses.
+async fn download(url: &str, release: &CalicoRelease, to: PathBuf, context: &Context) -> Result<()> {
+    let version = &release.version;
+    let (folder, name) = (format!("{url}/v{version}"), archive_name(version));
+    let published = download::published_checksum(&folder, "SHA256SUMS", &name, context).await?;
+    if let Some(expected) = release.sha256.as_ref().filter(|expected| **expected != published) {
+        return Err(ArtifactError::new(
+            format!("wrong checksum for Calico {version}: expected {expected}, but {folder} publishes {published}"),
+            "find out which one is right, and write it after `@sha256:` in `network-plugin`",
+        ));
     }
-
-    /// Downloads a release from a site with the same layout as Calico's own: `URL/v3.32.1/release-v3.32.1.tgz` with
-    /// `SHA256SUMS` beside it.
-    async fn make(&self, source: &Source, context: &Context) -> Result<Calico, ArtifactError> {
-        let (site, version, cancel) = (source.url(UPSTREAM).unwrap_or(UPSTREAM), &self.version, &context.cancel);
-        let release = NewRelease::begin(&context.cache.calico(), site, version, context).await?;
-        if let Some(calico) = in_cache(Some(site), self, &context.cache) {
-            return Ok(calico);
+    let archive = to.join(&name);
+    download::fetch(&format!("{folder}/{name}"), &archive, &published, context).await?;
+    let wanted = |path: &Path| {
+        // Everything is in a folder named `release-vVERSION`.
+        let path: PathBuf = path.components().skip(1).collect();
+        let is_image = path.parent() == Some(Path::new(IMAGES)) && path.extension() == Some(OsStr::new("tar"));
+        (is_image || path == Path::new(MANIFEST)).then_some(path)
+    };
+    download::unpack(archive, context, wanted).await?;
+    let (_, used) = contents(&to, version)?;
+    let finish = || {
+        for entry in std::fs::read_dir(to.join(IMAGES))? {
+            let path = entry?.path();
+            if !used.iter().any(|image| image.archive == path) {
+                std::fs::remove_file(path)?;
+            }
         }
-        let (folder, name) = (format!("{site}/v{version}"), archive_name(version));
-        let published = download::published_checksum(&folder, "SHA256SUMS", &name, cancel).await?;
-        if let Some(expected) = self.sha256.as_ref().filter(|expected| **expected != published) {
-            return Err(ArtifactError::Host {
-                problem: format!(
-                    "wrong checksum for Calico {version}: expected {expected}, but {folder} publishes {published}"
-                ),
-                fix: "find out which one is right, and write it after `@sha256:` in `network-plugin`".into(),
-            });
-        }
-        context.cache.require_space(&format!("download Calico {version}"), SPACE)?;
-        create_folder(&release.part)?;
-        let archive = release.part.join(&name);
-        download::fetch(&format!("{folder}/{name}"), &archive, &published, 0o644, context).await?;
-        context.span.progress(format!("unpacking Calico {version}"));
-        let (of, stop) = (version.clone(), cancel.clone());
-        download::blocking(cancel, move || unpack(&archive, &of, &stop)).await?;
-        let checksum = release.part.join(CHECKSUM);
-        std::fs::write(&checksum, &published).map_err(ArtifactError::file("write", &checksum))?;
-        // An existing folder is damaged, or comes from another archive of the same version.
-        if release.path.exists() {
-            std::fs::remove_dir_all(&release.path).map_err(ArtifactError::file("remove", &release.path))?;
-        }
-        release.finish(site)?;
-        in_cache(Some(site), self, &context.cache)
-            .ok_or_else(|| ArtifactError::Unavailable(format!("{} was deleted", release.path.display())))
-    }
+        std::fs::write(to.join(CHECKSUM), published)
+    };
+    finish().map_err(ArtifactError::file("write to", &to))
 }
 
 /// Uses a release that the user has unpacked, without copying it.
-async fn in_folder(path: &Path, release: &CalicoRelease, cancel: &CancellationToken) -> Result<Calico, ArtifactError> {
+async fn in_folder(path: &Path, release: &CalicoRelease, cancel: &CancellationToken) -> Result<Calico> {
     if release.sha256.is_some() {
         return Err(ArtifactError::Unavailable("is unpacked, so the checksum of the archive cannot be checked".into()));
     }
-    let folder = std::path::absolute(path).map_err(ArtifactError::file("find", path))?;
+    let (folder, source) = user_folder(path)?;
     let (manifest, images) = contents(&folder, &release.version)?;
     let files: Vec<PathBuf> = images.iter().map(|image| image.archive.clone()).chain([manifest.clone()]).collect();
     let sha256 = checksums(&files, cancel).await?;
-    let (version, source) = (release.version.clone(), format!("folder {}", folder.display()));
-    Ok(Calico { version, source, folder, manifest, images, sha256 })
+    let version = parse_version(&release.version).ok_or_else(|| ArtifactError::Unavailable("has no version".into()))?;
+    Ok(Calico { programs: Programs { version, source, folder: Some(folder), sha256 }, manifest, images })
 }
 
-/// Finds a release in the cache, from the given site or from any.
-fn in_cache(site: Option<&str>, release: &CalicoRelease, cache: &Cache) -> Option<Calico> {
-    let releases = cache::releases(&cache.calico(), &site.map(cache::site_name).unwrap_or_default());
-    releases.into_iter().filter(|(version, _)| version.to_string() == release.version).find_map(|(_, folder)| {
-        let checksum = std::fs::read_to_string(folder.join(CHECKSUM)).ok()?;
-        if release.sha256.as_ref().is_some_and(|expected| *expected != checksum) {
-            return None;
-        }
-        let (manifest, images) = contents(&folder, &release.version).ok()?;
-        let (version, source) = (release.version.clone(), cache::origin(&folder).ok()?);
-        let sha256 = [(archive_name(&version), checksum)].into();
-        Some(Calico { version, source, folder, manifest, images, sha256 })
-    })
+/// Reads a release in the cache. None if it is damaged, or comes from another archive.
+fn in_cache(folder: &Path, release: &CalicoRelease) -> Option<Calico> {
+    let checksum = std::fs::read_to_string(folder.join(CHECKSUM)).ok()?;
+    if release.sha256.as_ref().is_some_and(|expected| *expected != checksum) {
+        return None;
+    }
+    let (manifest, images) = contents(folder, &release.version).ok()?;
+    let (version, source) = (parse_version(&release.version)?, cache::origin(folder).ok()?);
+    let sha256 = [(archive_name(&release.version), checksum)].into();
+    Some(Calico { programs: Programs { version, source, folder: Some(folder.to_owned()), sha256 }, manifest, images })
 }
 
 fn archive_name(version: &str) -> String {
@@ -181,7 +166,7 @@ fn archive_name(version: &str) -> String {
 }
 
 /// Finds the manifest and its images in an unpacked release.
-fn contents(folder: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage>), ArtifactError> {
+fn contents(folder: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage>)> {
     let unavailable = |reason| Err(ArtifactError::Unavailable(reason));
     let manifest = folder.join(MANIFEST);
     let Ok(text) = std::fs::read_to_string(&manifest) else { return unavailable(format!("lacks {MANIFEST}")) };
@@ -248,44 +233,6 @@ fn names_in(archive: &Path) -> std::io::Result<Vec<String>> {
         }
     }
     Ok(Vec::new())
-}
-
-/// Replaces the archive of a release with its manifest and the images that the manifest uses.
-fn unpack(archive: &Path, version: &str, cancel: &CancellationToken) -> Result<(), ArtifactError> {
-    let folder = archive.parent().unwrap_or(archive);
-    let images = folder.join(IMAGES);
-    create_folder(&images)?;
-    create_folder(folder.join(MANIFEST).parent().unwrap_or(folder))?;
-    let take = || {
-        for entry in tar::Archive::new(GzDecoder::new(File::open(archive)?)).entries()? {
-            if cancel.is_cancelled() {
-                break;
-            }
-            let mut entry = entry?;
-            // Everything is in a folder named `release-vVERSION`.
-            let path: PathBuf = entry.path()?.components().skip(1).collect();
-            let is_image = path.parent() == Some(Path::new(IMAGES)) && path.extension() == Some(OsStr::new("tar"));
-            if entry.header().entry_type().is_file() && (is_image || path == Path::new(MANIFEST)) {
-                entry.unpack(folder.join(&path))?;
-            }
-        }
-        Ok(())
-    };
-    take().map_err(ArtifactError::file("unpack", archive))?;
-    if cancel.is_cancelled() {
-        return Err(ArtifactError::Cancelled);
-    }
-    let (_, used) = contents(folder, version)?;
-    let clear = || {
-        for entry in std::fs::read_dir(&images)? {
-            let path = entry?.path();
-            if !used.iter().any(|image| image.archive == path) {
-                std::fs::remove_file(path)?;
-            }
-        }
-        std::fs::remove_file(archive)
-    };
-    clear().map_err(ArtifactError::file("clear", &images))
 }
 
 #[cfg(test)]

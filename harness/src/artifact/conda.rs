@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use semver::Version;
-use tempfile::TempDir;
 
-use super::error::ArtifactError;
+use super::cache::keep;
+use super::error::{ArtifactError, Result};
 use super::source::Context;
 use crate::process::{Command, is_on_path};
 
@@ -17,49 +17,25 @@ const CLIENTS: [&str; 4] = ["micromamba", "mamba", "conda", "pixi"];
 const DEADLINE: Duration = Duration::from_secs(900);
 
 /// The client on this host.
-pub(super) fn client() -> Result<&'static str, ArtifactError> {
+pub(super) fn client() -> Result<&'static str> {
     let client = CLIENTS.into_iter().find(|client| is_on_path(client));
     client.ok_or_else(|| ArtifactError::Unavailable(format!("this host has none of {}", CLIENTS.join(", "))))
 }
 
-/// Installed programs that are not in the cache yet.
-pub(super) struct Installed {
-    work: TempDir,
-    /// The folder of the cache.
-    folder: PathBuf,
-}
-
-impl Installed {
-    /// The folder with the programs.
-    pub(super) fn bin(&self) -> PathBuf {
-        self.work.path().join("bin")
-    }
-
-    /// Keeps the programs as a release in the cache, and returns its folder.
-    pub(super) fn keep(self, version: &Version) -> Result<PathBuf, ArtifactError> {
-        let (bin, release) = (self.bin(), self.folder.join(format!("{CHANNEL}-v{version}")));
-        std::fs::write(bin.join("origin"), CHANNEL).map_err(ArtifactError::file("write to", &bin))?;
-        match std::fs::rename(&bin, &release) {
-            Err(error) if !release.is_dir() => Err(ArtifactError::file("rename", &bin)(error)),
-            // Another process may have been faster.
-            _ => Ok(release),
-        }
-    }
-}
-
-/// Installs packages, and copies programs from them. The user's environments and caches stay as they are. `folder` is the one of the
-/// cache for these programs.
-pub(super) async fn install(
+/// Gets packages, and keeps their programs as a release in the cache. Returns its folder. The user's environments and caches stay as
+/// they are. `version` asks the programs in a folder for their version.
+pub(super) async fn install<F: Future<Output = Result<Version>>>(
+    component: &str,
     packages: &[String],
     programs: &[&str],
-    folder: &Path,
-    Context { span, cancel, .. }: &Context,
-) -> Result<Installed, ArtifactError> {
+    context: &Context,
+    version: impl FnOnce(PathBuf) -> F,
+) -> Result<PathBuf> {
     let client = client()?;
-    let work = tempfile::Builder::new().prefix(CHANNEL).suffix(".part").tempdir_in(folder);
-    let work = work.map_err(ArtifactError::file("create a folder in", folder))?;
-    let installed = Installed { work, folder: folder.to_owned() };
-    let work = installed.work.path();
+    let (folder, cancel) = (context.cache.folder(component), &context.cancel);
+    let temp = tempfile::Builder::new().prefix(CHANNEL).suffix(".part").tempdir_in(&folder);
+    let temp = temp.map_err(ArtifactError::file("create a folder in", &folder))?;
+    let (work, kept) = (temp.path(), temp.path().join("bin"));
     let failed = |what: &str| {
         let what = format!("{what} {}", packages.join(" "));
         move |error: crate::process::ProcessError| match ArtifactError::command(&what)(error) {
@@ -67,7 +43,7 @@ pub(super) async fn install(
             error => ArtifactError::Unavailable(error.to_string()),
         }
     };
-    span.progress(format!("downloading {} with {client}", packages.join(" and ")));
+    context.span().progress(format!("downloading {} with {client}", packages.join(" and ")));
     let command = Command::new(client).deadline(DEADLINE);
     let environment = work.join("environment");
     let bin = if client == "pixi" {
@@ -84,12 +60,17 @@ pub(super) async fn install(
         environment.join("bin")
     };
     let files: Vec<PathBuf> = programs.iter().map(|name| bin.join(name)).collect();
-    let install = Command::new("install").args(["-D", "-m", "755", "-t"]).arg(installed.bin()).args(files);
+    let install = Command::new("install").args(["-D", "-m", "755", "-t"]).arg(&kept).args(files);
     install.run_async(cancel).await.map_err(failed("copy the programs of"))?;
     if client != "pixi" {
         // Clients keep a list of all environments.
         let remove = Command::new(client).args(["env", "remove", "--yes", "--quiet", "--prefix"]).arg(&environment);
         remove.run_async(cancel).await.map_err(failed("remove the environment of"))?;
     }
-    Ok(installed)
+    let release = folder.join(format!("{CHANNEL}-v{}", version(kept.clone()).await?));
+    match keep(&kept, &release, CHANNEL) {
+        Err(error) if !release.is_dir() => Err(error),
+        // Another process may have been faster.
+        _ => Ok(release),
+    }
 }

@@ -8,12 +8,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use flate2::read::GzDecoder;
 use tokio_util::sync::CancellationToken;
 use ureq::http::header::{CONTENT_RANGE, RANGE};
 use ureq::http::uri::Scheme;
 use ureq::http::{StatusCode, Uri};
 
-use super::error::ArtifactError;
+use super::error::{ArtifactError, Result};
 use super::source::Context;
 use crate::process::Command;
 
@@ -35,13 +36,7 @@ pub(super) fn architecture() -> &'static str {
 
 /// Downloads a file and verifies its published SHA-256 sum. `to` is created when the download is complete. If it already
 /// exists, it is only verified.
-pub(super) async fn fetch(
-    url: &str,
-    to: &Path,
-    sha256: &str,
-    mode: u32,
-    context: &Context,
-) -> Result<(), ArtifactError> {
+pub(super) async fn fetch(url: &str, to: &Path, sha256: &str, context: &Context) -> Result<()> {
     let cancel = &context.cancel;
     if to.is_file() {
         if checksum(to, cancel).await? == sha256 {
@@ -55,18 +50,18 @@ pub(super) async fn fetch(
     let found = checksum(&part, cancel).await?;
     if found != sha256 {
         std::fs::remove_file(&part).map_err(ArtifactError::file("remove", &part))?;
-        return Err(ArtifactError::Checksum { url: url.to_owned(), expected: sha256.to_owned(), found });
+        return Err(ArtifactError::new(
+            format!("{url} has the wrong checksum: expected {sha256}, got {found}"),
+            "try again. If it happens again, do not trust this site: use another source",
+        ));
     }
-    std::fs::set_permissions(&part, std::fs::Permissions::from_mode(mode))
+    std::fs::set_permissions(&part, std::fs::Permissions::from_mode(0o755))
         .map_err(ArtifactError::file("set the mode of", &part))?;
     std::fs::rename(&part, to).map_err(ArtifactError::file("rename", &part))
 }
 
 /// The SHA-256 sums of files in lower-case hexadecimal, by file name.
-pub(super) async fn checksums(
-    files: &[PathBuf],
-    cancel: &CancellationToken,
-) -> Result<BTreeMap<String, String>, ArtifactError> {
+pub(super) async fn checksums(files: &[PathBuf], cancel: &CancellationToken) -> Result<BTreeMap<String, String>> {
     let output = Command::new("sha256sum").arg("--").args(files).run_async(cancel).await;
     let output = output.map_err(ArtifactError::command("compute checksums"))?;
     let sum = |line: &str| {
@@ -76,7 +71,7 @@ pub(super) async fn checksums(
     Ok(output.stdout.lines().filter_map(sum).collect())
 }
 
-async fn checksum(file: &Path, cancel: &CancellationToken) -> Result<String, ArtifactError> {
+async fn checksum(file: &Path, cancel: &CancellationToken) -> Result<String> {
     Ok(checksums(&[file.to_owned()], cancel).await?.into_values().next().unwrap_or_default())
 }
 
@@ -97,7 +92,7 @@ fn get(url: &str) -> ureq::RequestBuilder<ureq::typestate::WithoutBody> {
 }
 
 /// Downloads a small text file.
-pub(super) async fn text(url: String, cancel: &CancellationToken) -> Result<String, ArtifactError> {
+pub(super) async fn text(url: String, cancel: &CancellationToken) -> Result<String> {
     blocking(cancel, move || {
         let mut response = get(&url).call().map_err(|error| cannot_download(&url, &error))?;
         if !response.status().is_success() {
@@ -114,13 +109,8 @@ fn cannot_download(url: &str, error: &ureq::Error) -> ArtifactError {
 }
 
 /// The SHA-256 sum of a file, from the file `sums` beside it.
-pub(super) async fn published_checksum(
-    folder: &str,
-    sums: &str,
-    name: &str,
-    cancel: &CancellationToken,
-) -> Result<String, ArtifactError> {
-    let list = text(format!("{folder}/{sums}"), cancel).await?;
+pub(super) async fn published_checksum(folder: &str, sums: &str, name: &str, context: &Context) -> Result<String> {
+    let list = text(format!("{folder}/{sums}"), &context.cancel).await?;
     let published = list.lines().find_map(|line| {
         let (sum, file) = line.split_once(char::is_whitespace)?;
         (file.trim_start_matches([' ', '*']) == name).then(|| sum.to_ascii_lowercase())
@@ -128,22 +118,47 @@ pub(super) async fn published_checksum(
     published.ok_or_else(|| ArtifactError::Unavailable(format!("{folder}/{sums} does not list {name}")))
 }
 
-/// Runs blocking work on its own thread, and stops waiting for it when interrupted.
-pub(super) async fn blocking<T: Send + 'static>(
+/// Extracts files from an archive to its folder, and deletes it. `wanted` returns the path of a file in the folder.
+pub(super) async fn unpack(
+    archive: PathBuf,
+    context: &Context,
+    wanted: impl Fn(&Path) -> Option<PathBuf> + Send + 'static,
+) -> Result<()> {
+    context.span().progress(format!("unpacking {}", archive.file_name().unwrap_or_default().display()));
+    let cancel = context.cancel.clone();
+    let extract = move |archive: &Path| {
+        for entry in tar::Archive::new(GzDecoder::new(File::open(archive)?)).entries()? {
+            let mut entry = entry?;
+            if cancel.is_cancelled() {
+                return Ok(());
+            }
+            if let Some(path) = wanted(&entry.path()?).filter(|_| entry.header().entry_type().is_file()) {
+                let to = archive.with_file_name(path);
+                std::fs::create_dir_all(to.parent().unwrap_or(&to))?;
+                entry.unpack(to)?;
+            }
+        }
+        std::fs::remove_file(archive)
+    };
+    blocking(&context.cancel, move || extract(&archive).map_err(ArtifactError::file("unpack", &archive))).await
+}
+
+/// Runs blocking work on its own thread. When it is interrupted, nobody waits for the result.
+async fn blocking<T: Send + 'static>(
     cancel: &CancellationToken,
-    work: impl FnOnce() -> Result<T, ArtifactError> + Send + 'static,
-) -> Result<T, ArtifactError> {
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     tokio::select! {
+        biased;
         () = cancel.cancelled() => Err(ArtifactError::Cancelled),
         result = tokio::task::spawn_blocking(work) => result.unwrap_or_else(|panic| {
-            let problem = format!("a download ended unexpectedly: {panic}");
-            Err(ArtifactError::Host { problem, fix: "report this bug".into() })
+            Err(ArtifactError::new(format!("a download ended unexpectedly: {panic}"), "report this bug"))
         }),
     }
 }
 
 /// Downloads the rest of a file and appends it to `part`.
-fn receive(url: &str, part: &Path, context: &Context) -> Result<(), ArtifactError> {
+fn receive(url: &str, part: &Path, context: &Context) -> Result<()> {
     let mut file = File::options().create(true).append(true).open(part).map_err(ArtifactError::file("open", part))?;
     let mut size = file.metadata().map_err(ArtifactError::file("read", part))?.len();
     let request = get(url);
@@ -181,18 +196,35 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<(), ArtifactErro
         size += count as u64;
         let percent = total.map(|total| size * 100 / total.max(1));
         if shown != percent {
-            context.span.advance(&message, size, total, "bytes");
+            context.span().advance(&message, size, total, "bytes");
             shown = percent;
         }
     }
 }
 
 #[cfg(test)]
-pub(super) mod site;
+pub(super) mod testing;
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::artifact::cache::Cache;
+    use crate::artifact::source::tests::context;
+
+    #[test]
+    fn a_download_starts_again_if_the_site_cannot_continue_it() {
+        let temp = tempfile::tempdir().unwrap();
+        let (part, context) = (temp.path().join("etcd.part"), context(&Cache::at(temp.path())));
+        for ignores_ranges in [true, false] {
+            std::fs::write(&part, "all").unwrap();
+            let mut site = testing::Site::default();
+            site.files.insert("/etcd".to_owned(), b"all of it".to_vec());
+            site.ignores_ranges = ignores_ranges;
+            let (url, _) = site.serve();
+            receive(&format!("{url}/etcd"), &part, &context).unwrap();
+            assert_eq!(std::fs::read_to_string(&part).unwrap(), "all of it", "{ignores_ranges}");
+        }
+    }
 
     #[test]
     fn only_https_and_this_host_are_safe() {

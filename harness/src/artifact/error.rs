@@ -1,10 +1,11 @@
 //! Why there is no Kubernetes or no node image, and how to fix it.
 
-use std::path::{Path, PathBuf};
+use std::fmt::Display;
+use std::path::Path;
 
-use super::source::Source;
-use crate::model::BadVersion;
 use crate::process::ProcessError;
+
+pub(super) type Result<T, E = ArtifactError> = std::result::Result<T, E>;
 
 /// Why something could not be downloaded or built.
 #[derive(Debug, thiserror::Error)]
@@ -15,135 +16,69 @@ pub enum ArtifactError {
     /// A source cannot be used, for example because it does not have the requested version. The next source is tried.
     #[error("{0}")]
     Unavailable(String),
-    /// No source has the requested version.
-    #[error("no source has {wanted}:{}\n  fix: {fix}", list(answers))]
-    NotFound {
-        /// The requested component and version.
-        wanted: String,
-        /// Each source with the reason why it cannot be used.
-        answers: Vec<(Source, String)>,
-        /// How to fix it.
-        fix: String,
-    },
-    /// Quorate does not support this version of Kubernetes.
-    #[error(transparent)]
-    Version(#[from] BadVersion),
-    /// A download does not match its published checksum.
-    #[error(
-        "{url} has the wrong checksum: expected {expected}, got {found}\n  \
-         fix: try again. If it happens again, do not trust this site: use another source"
-    )]
-    Checksum {
-        /// Where the file came from.
-        url: String,
-        /// The published SHA-256 sum in lower-case hexadecimal.
-        expected: String,
-        /// The SHA-256 sum of the download.
-        found: String,
-    },
-    /// A program failed.
-    #[error("failed to {what}: {source}{}", fix_line(*fix))]
-    Command {
-        /// What it was supposed to do.
-        what: String,
-        /// How it failed.
-        source: Box<ProcessError>,
-        /// How to fix it, if its output contains a known error.
-        fix: Option<&'static str>,
-    },
-    /// Something is wrong with this host, or with the input.
-    #[error("{problem}\n  fix: {fix}")]
-    Host {
-        /// What is wrong.
-        problem: String,
-        /// How to fix it.
-        fix: String,
-    },
-    /// A disk has too little free space.
-    #[error(
-        "not enough space to {what}: {} has {} GiB free and needs {} GiB\n  \
-         fix: free some space, for example with `quorate clean --unused-for 7d`, or move the cache with QUORATE_CACHE",
-        folder.display(), gib(*free), gib(*need)
-    )]
-    Space {
-        /// What needs the space.
-        what: String,
-        /// A folder on the disk.
-        folder: PathBuf,
-        /// The bytes that are needed.
-        need: u64,
-        /// The bytes that are free.
-        free: u64,
-    },
-    /// A file or folder could not be used.
-    #[error("failed to {what} {}: {source}{}", path.display(), fix_line(if_full(source)))]
-    File {
-        /// The operation that failed, e.g. `read`.
-        what: &'static str,
-        /// The file or folder.
-        path: PathBuf,
-        /// The error of the system.
-        source: std::io::Error,
-    },
+    /// Anything else: what is wrong, and how to fix it.
+    #[error("{0}")]
+    Failed(String),
 }
 
 impl ArtifactError {
-    /// Whether the user interrupted the work.
-    pub fn is_cancelled(&self) -> bool {
-        matches!(self, Self::Cancelled)
+    pub(super) fn new(problem: impl Display, fix: impl Display) -> Self {
+        Self::Failed(format!("{problem}\n  fix: {fix}"))
     }
 
     /// For `map_err`: adds the operation and the file to an I/O error.
-    pub(super) fn file(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
-        let path = path.to_owned();
-        move |source| Self::File { what, path, source }
+    pub(super) fn file(what: &str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
+        let problem = format!("failed to {what} {}", path.display());
+        move |error| match error.kind() {
+            std::io::ErrorKind::StorageFull => Self::new(format!("{problem}: {error}"), DISK_FULL),
+            _ => Self::Failed(format!("{problem}: {error}")),
+        }
     }
 
-    /// For `map_err`: adds the purpose of a program to its error.
+    /// For `map_err`: adds the purpose of a program to its error, and the fix if its output contains a known error.
     pub(super) fn command(what: &str) -> impl FnOnce(ProcessError) -> Self {
-        let what = what.to_owned();
-        move |source| match source {
-            ProcessError::Cancelled { .. } => Self::Cancelled,
-            source => {
-                let fix = source.tail().iter().find_map(|line| known_fix(line));
-                Self::Command { what, source: Box::new(source), fix }
-            }
+        let problem = format!("failed to {what}");
+        move |error| match error.tail().iter().find_map(|line| known_fix(line)) {
+            _ if error.is_cancelled() => Self::Cancelled,
+            Some(fix) => Self::new(format!("{problem}: {error}"), fix),
+            None => Self::Failed(format!("{problem}: {error}")),
         }
     }
 }
 
-/// How to fix an error that a program printed, if it is a known one.
-pub(super) fn known_fix(line: &str) -> Option<&'static str> {
-    let has = |patterns: &[&str]| patterns.iter().any(|pattern| line.contains(pattern));
-    if has(&["No space left on device", "no space left on device"]) {
-        Some(DISK_FULL)
-    } else if has(&["Cannot connect to the Docker daemon", "permission denied while trying to connect"]) {
-        Some("start the docker daemon, or join the group docker and log in again: `sudo usermod -aG docker $USER`")
-    } else if has(&[
-        "Temporary failure resolving",
-        "Could not resolve",
-        "Unable to connect",
-        "Could not connect",
-        "Failed to fetch",
-        "unable to download",
-        "Couldn't download",
-        "Failed getting release file",
-        "connection timed out",
-    ]) {
-        Some(
-            "this host cannot reach its Debian mirror: make `apt-get update` work here, or copy the cache folder from a host \
-             where it works",
-        )
-    } else if has(&["Keyring-based check was requested", "specified keyring file", "gpgv not installed"]) {
-        Some(
-            "install the keys that Debian's packages are signed with: `apt-get install --no-install-recommends \
-             debian-archive-keyring gpgv`",
-        )
-    } else if has(&["a password is required", "a terminal is required"]) {
-        Some(NEEDS_ROOT)
-    } else {
-        None
-    }
+/// Errors that programs print, and how to fix them.
+const KNOWN: &[(&[&str], &str)] = &[
+    (&["No space left on device", "no space left on device"], DISK_FULL),
+    (
+        &["Cannot connect to the Docker daemon", "permission denied while trying to connect"],
+        "start the docker daemon, or join the group docker and log in again: `sudo usermod -aG docker $USER`",
+    ),
+    (
+        &[
+            "Temporary failure resolving",
+            "Could not resolve",
+            "Unable to connect",
+            "Could not connect",
+            "Failed to fetch",
+            "unable to download",
+            "Couldn't download",
+            "Failed getting release file",
+            "connection timed out",
+        ],
+        "this host cannot reach its Debian mirror: make `apt-get update` work here, or copy the cache folder from a host \
+         where it works",
+    ),
+    (
+        &["Keyring-based check was requested", "specified keyring file", "gpgv not installed"],
+        "install the keys that Debian's packages are signed with: `apt-get install --no-install-recommends \
+         debian-archive-keyring gpgv`",
+    ),
+    (&["a password is required", "a terminal is required"], NEEDS_ROOT),
+];
+
+fn known_fix(line: &str) -> Option<&'static str> {
+    let known = KNOWN.iter().find(|(errors, _)| errors.iter().any(|error| line.contains(error)));
+    known.map(|(_, fix)| *fix)
 }
 
 const DISK_FULL: &str = "the disk is full: free some space, or move the cache with QUORATE_CACHE. The next attempt continues \
@@ -151,22 +86,6 @@ const DISK_FULL: &str = "the disk is full: free some space, or move the cache wi
 
 pub(super) const NEEDS_ROOT: &str = "building the node image needs root for chroot and mounts: run this as root, allow sudo \
                                      without a password, or run `sudo -v` first";
-
-fn list(answers: &[(Source, String)]) -> String {
-    answers.iter().map(|(source, reason)| format!("\n    {source}: {reason}")).collect()
-}
-
-fn fix_line(fix: Option<&str>) -> String {
-    fix.map(|fix| format!("\n  fix: {fix}")).unwrap_or_default()
-}
-
-fn if_full(error: &std::io::Error) -> Option<&'static str> {
-    (error.kind() == std::io::ErrorKind::StorageFull).then_some(DISK_FULL)
-}
-
-fn gib(bytes: u64) -> String {
-    format!("{:.1}", bytes as f64 / f64::from(1 << 30))
-}
 
 #[cfg(test)]
 mod tests {
@@ -176,17 +95,9 @@ mod tests {
     fn every_error_says_what_is_wrong_and_how_to_fix_it() {
         let errors = [
             ArtifactError::Cancelled,
-            ArtifactError::NotFound {
-                wanted: "Kubernetes 1.31.2".into(),
-                answers: vec![(Source::Cache, "has 1.20.2".into()), (Source::Debian, "has 1.20.2".into())],
-                fix: "add a source".into(),
-            },
-            BadVersion::unsupported("1.99.0").into(),
-            ArtifactError::Checksum { url: "http://m/kubelet".into(), expected: "aa".into(), found: "bb".into() },
-            ArtifactError::Space { what: "build Kubernetes".into(), folder: "/c".into(), need: 6 << 30, free: 3 << 29 },
             ArtifactError::file("write", Path::new("/c/k"))(std::io::ErrorKind::StorageFull.into()),
             ArtifactError::file("read", Path::new("/c/k"))(std::io::ErrorKind::NotFound.into()),
-            ArtifactError::Host { problem: "sudo needs a password".into(), fix: NEEDS_ROOT.into() },
+            ArtifactError::new("sudo needs a password", NEEDS_ROOT),
         ];
         let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
         insta::assert_snapshot!(texts.join("\n\n"));

@@ -1,45 +1,31 @@
 //! Runs the build scripts: as root if they need it, and in a namespace, so that nothing they started outlives them.
 
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::error::{ArtifactError, NEEDS_ROOT};
+use super::error::{ArtifactError, NEEDS_ROOT, Result};
+use super::source::Context;
 use crate::process::{Command, ProcessError};
-use crate::record::Span;
 
 /// The time limit for a script, even on a slow machine.
 const DEADLINE: Duration = Duration::from_secs(60 * 60);
 
-/// A script to run.
-pub(super) struct Script<'a> {
-    /// What it does, as a phrase that fits after "failed to".
-    pub(super) what: &'a str,
-    /// Its name in errors.
-    pub(super) name: &'a str,
-    /// The command that runs it.
-    pub(super) command: Command,
-    /// The log file for its output.
-    pub(super) log: PathBuf,
-}
-
-impl Script<'_> {
-    /// Runs it, and shows its progress.
-    pub(super) async fn run(self, span: &Arc<Span>, cancel: &CancellationToken) -> Result<(), ArtifactError> {
-        let shown = Arc::clone(span);
-        let command =
-            self.command.deadline(DEADLINE).label(self.name).log(&self.log).on_line(move |line| match parse(line) {
-                Some(Progress::Message(message)) => shown.progress(message),
-                Some(Progress::Amount { done, total, unit, message }) => {
-                    shown.advance(message, done, Some(total), unit);
-                }
-                None => {}
-            });
-        let result = command.run_async(cancel).await.map_err(without_progress);
-        result.map(drop).map_err(ArtifactError::command(self.what))
-    }
+/// Runs a script and shows its progress. `what` is the work as a phrase that fits after "failed to". `log` is the name of its log file.
+pub(super) async fn run(what: &str, script: Command, log: &str, context: &Context) -> Result<()> {
+    // Some scripts take a while until they report something.
+    context.span();
+    let shown = context.clone();
+    let script = script.deadline(DEADLINE).log(context.cache.log(log)).on_line(move |line| match parse(line) {
+        Some(Progress::Message(message)) => shown.span().progress(message),
+        Some(Progress::Amount { done, total, unit, message }) => {
+            shown.span().advance(message, done, Some(total), unit);
+        }
+        None => {}
+    });
+    let result = script.run_async(&context.cancel).await.map_err(without_progress);
+    result.map(drop).map_err(ArtifactError::command(what))
 }
 
 /// Options of `unshare` that make the kernel kill all descendants of a program when it ends.
@@ -54,17 +40,22 @@ pub(super) async fn as_user(script: &Path, apt: &Path, cancel: &CancellationToke
         Ok(_) => Command::new("unshare").args(own).args(NAMESPACE).args(["bash", "--"]).arg(script),
         Err(_) => Command::new("bash").arg("--").arg(script),
     };
-    command.env("APT_CONFIG", apt).env("LC_ALL", "C.UTF-8")
+    command.env("APT_CONFIG", apt).env("LC_ALL", "C.UTF-8").label(name(script))
 }
 
 /// A command for a script that needs root. `sudo` clears the environment, so `env` sets `APT_CONFIG`.
-pub(super) async fn as_root(script: &Path, apt: &Path, cancel: &CancellationToken) -> Result<Command, ArtifactError> {
+pub(super) async fn as_root(script: &Path, apt: &Path, cancel: &CancellationToken) -> Result<Command> {
     let apt = format!("APT_CONFIG={}", apt.display());
     if !rustix::process::geteuid().is_root() {
-        let refused = |_| ArtifactError::Host { problem: "sudo needs a password".into(), fix: NEEDS_ROOT.into() };
+        let refused = |_| ArtifactError::new("sudo needs a password", NEEDS_ROOT);
         Command::as_root("true").run_async(cancel).await.map_err(refused)?;
     }
-    Ok(Command::as_root("unshare").args(NAMESPACE).args(["env", &apt, "bash"]).arg(script))
+    Ok(Command::as_root("unshare").args(NAMESPACE).args(["env", &apt, "bash"]).arg(script).label(name(script)))
+}
+
+/// The name of a script in errors.
+fn name(script: &Path) -> String {
+    script.file_name().unwrap_or_default().display().to_string()
 }
 
 /// A line in which a script reports its progress: `@say MESSAGE` or `@progress DONE TOTAL UNIT MESSAGE`.

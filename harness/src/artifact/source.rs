@@ -11,20 +11,19 @@
 //! - `debian` is built to `CACHE/kubernetes/debian-HASH-v1.20.2`, with the hash of the build script. Debian's etcd and
 //!   containerd need no build: they are in every node image.
 //!
-//! The code is in `kubernetes/mod.rs`, `packaged.rs`, `coredns.rs` and `calico.rs`: [`Component::find`] looks on this host, and
-//! [`Component::make`] downloads or builds.
+//! The code is in `kubernetes/mod.rs`, `programs.rs` and `calico.rs`, in [`Component::get`].
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
-use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
 use super::cache::Cache;
-use super::error::ArtifactError;
-use super::{download, ended, start};
+use super::download;
+use super::error::{ArtifactError, Result};
+use crate::event::{Phase, Verdict};
 use crate::record::{Recorder, Span};
 
 /// A source of Kubernetes, or of other software of a cluster.
@@ -44,24 +43,14 @@ pub enum Source {
     Debian,
 }
 
-/// Why a text is not a valid source.
-#[derive(Debug, thiserror::Error)]
-pub enum NotASource {
-    /// There is no such source.
-    #[error("`{0}` is not a source\n  fix: use folder:PATH, cache, mirror:URL, upstream, conda-forge or debian")]
-    Unknown(String),
-    /// An attacker on the network could replace the programs and their checksums.
-    #[error(
-        "plain HTTP is not safe: programs from this site run on this host\n  \
-         fix: use https://, or download the release yourself and use folder:PATH"
-    )]
-    PlainHttp,
-}
+/// An attacker on the network could replace the programs and their checksums.
+const PLAIN_HTTP: &str = "plain HTTP is not safe: programs from this site run on this host\n  \
+                          fix: use https://, or download the release yourself and use folder:PATH";
 
 impl FromStr for Source {
-    type Err = NotASource;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, NotASource> {
+    fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once(':') {
             None if text == "cache" => Ok(Self::Cache),
             None if text == "upstream" => Ok(Self::Upstream),
@@ -70,9 +59,11 @@ impl FromStr for Source {
             Some(("folder", path)) if !path.is_empty() => Ok(Self::Folder(path.into())),
             Some(("mirror", url)) if url.starts_with("http://") || url.starts_with("https://") => {
                 let url = url.trim_end_matches('/').to_owned();
-                if download::is_safe(&url) { Ok(Self::Mirror(url)) } else { Err(NotASource::PlainHttp) }
+                if download::is_safe(&url) { Ok(Self::Mirror(url)) } else { Err(PLAIN_HTTP.to_owned()) }
             }
-            _ => Err(NotASource::Unknown(text.to_owned())),
+            _ => Err(format!(
+                "`{text}` is not a source\n  fix: use folder:PATH, cache, mirror:URL, upstream, conda-forge or debian"
+            )),
         }
     }
 }
@@ -90,35 +81,53 @@ impl fmt::Display for Source {
     }
 }
 
-impl Source {
-    /// The URL of a download site. `upstream` is the project's own.
-    pub(super) fn url(&self, upstream: &'static str) -> Option<&str> {
-        match self {
-            Self::Mirror(url) => Some(url),
-            Self::Upstream => Some(upstream_url(upstream)),
-            Self::Folder(_) | Self::Cache | Self::CondaForge | Self::Debian => None,
-        }
-    }
-}
-
 /// The download site of a project. Tests replace all of them with `QUORATE_UPSTREAM`.
 pub(super) fn upstream_url(project: &'static str) -> &'static str {
     static REPLACEMENT: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("QUORATE_UPSTREAM").ok());
     REPLACEMENT.as_deref().filter(|url| !url.is_empty()).map_or(project, |url| url.trim_end_matches('/'))
 }
 
-/// What a download or a build needs.
+/// What downloads and builds need.
 #[derive(Debug, Clone)]
 pub(super) struct Context {
     pub(super) cache: Cache,
-    pub(super) span: Arc<Span>,
+    pub(super) recorder: Recorder,
     pub(super) cancel: CancellationToken,
+    title: &'static str,
+    span: Arc<OnceLock<Span>>,
+}
+
+impl Context {
+    pub(super) fn new(cache: Cache, recorder: &Recorder, cancel: &CancellationToken) -> Self {
+        Self { cache, recorder: recorder.clone(), cancel: cancel.clone(), title: "", span: Arc::default() }
+    }
+
+    /// The same for a step of the work.
+    pub(super) fn step(&self, title: &'static str) -> Self {
+        Self { title, span: Arc::default(), ..self.clone() }
+    }
+
+    /// The span of this step. It starts with the first call, so a step that finds everything in the cache has none.
+    pub(super) fn span(&self) -> &Span {
+        self.span.get_or_init(|| self.recorder.span(Phase::Prepare, self.title))
+    }
+
+    /// Ends the step with the result of its work.
+    pub(super) fn end<T>(&self, result: Result<T>) -> Result<T> {
+        if let Some(span) = self.span.get() {
+            match &result {
+                Ok(_) => span.end(Verdict::Passed, None),
+                Err(ArtifactError::Cancelled) => span.end(Verdict::Interrupted, None),
+                Err(error) => span.end(Verdict::Broken, Some(error.to_string())),
+            }
+        }
+        result
+    }
 }
 
 /// The wanted version of Kubernetes, etcd, containerd, CoreDNS or Calico.
-#[async_trait]
-pub(super) trait Component: Sync {
-    type Found: Send;
+pub(super) trait Component {
+    type Found;
 
     /// The name of the component.
     fn name(&self) -> &'static str;
@@ -126,57 +135,37 @@ pub(super) trait Component: Sync {
     /// The component and version for messages, e.g. `Kubernetes 1.36`.
     fn wanted(&self) -> String;
 
-    /// What a user can do if no source has it.
-    fn fix(&self) -> String;
-
-    /// Finds it on this host. None if the source must first download or build it.
-    async fn find(
-        &self,
-        source: &Source,
-        cache: &Cache,
-        cancel: &CancellationToken,
-    ) -> Result<Option<Self::Found>, ArtifactError>;
-
-    /// Downloads or builds it.
-    async fn make(&self, source: &Source, context: &Context) -> Result<Self::Found, ArtifactError>;
+    /// Gets it from a source: finds it on this host, or downloads or builds it.
+    async fn get(&self, source: &Source, context: &Context) -> Result<Self::Found>;
 }
 
 /// Gets a component from the first source that has it.
-pub(super) async fn obtain<C: Component>(
-    component: &C,
-    sources: &[Source],
-    cache: &Cache,
-    recorder: &Recorder,
-    cancel: &CancellationToken,
-) -> Result<C::Found, ArtifactError> {
-    let (mut answers, mut obtained) = (Vec::new(), None);
-    let mut context = None;
+pub(super) async fn obtain<C: Component>(component: &C, sources: &[Source], context: &Context) -> Result<C::Found> {
+    let context = context.step(component.name());
+    context.end(try_all(component, sources, &context).await)
+}
+
+/// Like [`obtain`], but the caller ends the step.
+pub(super) async fn try_all<C: Component>(component: &C, sources: &[Source], context: &Context) -> Result<C::Found> {
+    let mut reasons = String::new();
     for source in sources {
-        let result = match component.find(source, cache, cancel).await.transpose() {
-            Some(found) => found,
-            None => {
-                let new = || Context {
-                    cache: cache.clone(),
-                    span: start(component.name(), recorder),
-                    cancel: cancel.clone(),
-                };
-                component.make(source, context.get_or_insert_with(new)).await
-            }
-        };
-        match result {
-            Err(ArtifactError::Unavailable(reason)) => answers.push((source.clone(), reason)),
-            result => {
-                obtained = Some(result);
-                break;
-            }
+        match component.get(source, context).await {
+            Err(ArtifactError::Unavailable(reason)) => reasons += &format!("\n    {source}: {reason}"),
+            result => return result,
         }
     }
-    let result = obtained
-        .unwrap_or_else(|| Err(ArtifactError::NotFound { wanted: component.wanted(), answers, fix: component.fix() }));
-    match context {
-        Some(Context { span, .. }) => ended(&span, result),
-        None => result,
-    }
+    let option = format!("--{}-from", component.name().to_lowercase());
+    Err(ArtifactError::Unavailable(format!(
+        "no source has {}:{reasons}\n  fix: check the connection to the internet, or add a source that has it: `{option} mirror:URL`",
+        component.wanted()
+    )))
+}
+
+/// The absolute path of a user's folder, and its description for reports.
+pub(super) fn user_folder(path: &Path) -> Result<(PathBuf, String)> {
+    let path = std::path::absolute(path).map_err(ArtifactError::file("find", path))?;
+    let source = format!("folder {}", path.display());
+    Ok((path, source))
 }
 
 #[cfg(test)]
@@ -185,22 +174,21 @@ pub(super) mod tests {
     use crate::artifact::kubernetes::tests::{fake_programs, wanted};
 
     pub(in crate::artifact) fn context(cache: &Cache) -> Context {
-        let span = start("test", &Recorder::unwritten());
-        Context { cache: cache.clone(), span, cancel: CancellationToken::new() }
+        Context::new(cache.clone(), &Recorder::unwritten(), &CancellationToken::new())
     }
 
     pub(in crate::artifact) async fn obtain_from<C: Component>(
         sources: &[Source],
         component: &C,
         cache: &Cache,
-    ) -> Result<C::Found, ArtifactError> {
-        obtain(component, sources, cache, &Recorder::unwritten(), &CancellationToken::new()).await
+    ) -> Result<C::Found> {
+        obtain(component, sources, &context(cache)).await
     }
 
-    /// Why the only source cannot be used.
+    /// Why a source cannot be used.
     pub(in crate::artifact) async fn refusal<C: Component>(source: Source, component: &C, cache: &Cache) -> String {
-        match obtain_from(&[source], component, cache).await {
-            Err(ArtifactError::NotFound { mut answers, .. }) => answers.remove(0).1,
+        match component.get(&source, &context(cache)).await {
+            Err(ArtifactError::Unavailable(reason)) => reason,
             Err(other) => panic!("{other}"),
             Ok(_) => panic!("the source has it"),
         }
@@ -221,9 +209,9 @@ pub(super) mod tests {
         }
         assert_eq!("mirror:http://127.0.0.1/".parse::<Source>().unwrap(), Source::Mirror("http://127.0.0.1".into()));
         for text in ["", "folder", "folder:", "mirror:", "mirror:ftp://m", "cache:x", "ubuntu"] {
-            assert!(matches!(text.parse::<Source>(), Err(NotASource::Unknown(_))), "{text}");
+            assert!(text.parse::<Source>().unwrap_err().contains("is not a source"), "{text}");
         }
-        assert!(matches!("mirror:http://m/".parse::<Source>(), Err(NotASource::PlainHttp)));
+        assert_eq!("mirror:http://m/".parse::<Source>(), Err(PLAIN_HTTP.to_owned()));
     }
 
     #[tokio::test]
@@ -233,10 +221,11 @@ pub(super) mod tests {
         let (old, new) = (temp.path().join("old"), temp.path().join("new"));
         fake_programs(&old, "1.20.2");
         fake_programs(&new, "1.31.2");
-        fake_programs(&cache.kubernetes().join("debian-x-v1.31.2"), "1.31.2");
+        fake_programs(&cache.folder("kubernetes").join("debian-x-v1.31.2"), "1.31.2");
         let sources = [Source::Folder(old.clone()), Source::Folder(new.clone()), Source::Cache];
         for (wanted, folder) in [(None, &old), (wanted("1.20"), &old), (wanted("1.31.2"), &new)] {
-            assert_eq!(&obtain_from(&sources, &wanted, &cache).await.unwrap().folder, folder);
+            let found = obtain_from(&sources, &wanted, &cache).await.unwrap();
+            assert_eq!(found.programs.folder.as_ref(), Some(folder));
         }
     }
 

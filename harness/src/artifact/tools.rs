@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::ArtifactError;
+use super::error::{ArtifactError, Result};
 use crate::process::is_on_path;
 
 /// A program and its package.
@@ -16,28 +16,19 @@ pub(super) const IMAGE: &[Tool] =
 /// For the Vagrant box, in addition to those for the node image.
 pub(crate) const BOX: &[Tool] =
     &[("apt-get", "apt"), ("mke2fs", "e2fsprogs"), ("qemu-img", "qemu-utils"), ("ssh-keygen", "openssh-client")];
-/// For the bundle of virtual machines.
-pub(super) const BUNDLE: &[Tool] = &[
-    ("gcc", "gcc and libc6-dev"),
-    ("jq", "jq"),
-    ("unshare", "util-linux"),
-    ("tar", "tar"),
-    ("apt-get", "apt"),
-    ("dpkg-deb", "dpkg"),
-];
+/// For the bundle of virtual machines, in addition to those for the node image.
+pub(super) const BUNDLE: &[Tool] = &[("apt-get", "apt"), ("dpkg-deb", "dpkg")];
 /// For Kubernetes from Debian's source package.
 pub(super) const DEBIAN: &[Tool] = &[("dpkg", "dpkg"), ("flock", "util-linux"), ("apt-get", "apt")];
 
 /// Fails if a tool is missing. `what` is the work that needs the tools, as a phrase that fits after "cannot".
-pub(super) fn require(what: &str, tools: &[Tool]) -> Result<(), ArtifactError> {
+pub(super) fn require(what: &str, tools: &[Tool]) -> Result<()> {
     let missing = missing(tools, is_installed);
     if missing.is_empty() {
         return Ok(());
     }
-    Err(ArtifactError::Host {
-        problem: format!("cannot {what}: this host lacks {}", missing.join(", ")),
-        fix: install(&missing),
-    })
+    let problem = format!("cannot {what}: this host lacks {}", missing.join(", "));
+    Err(ArtifactError::new(problem, install(&missing)))
 }
 
 /// The missing packages for a build with an empty cache, and the command that installs them. `more` are tools that not every build needs.

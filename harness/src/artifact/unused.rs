@@ -10,8 +10,8 @@ use std::time::{Duration, SystemTime};
 
 use tokio_util::sync::CancellationToken;
 
-use super::cache::Cache;
-use super::error::ArtifactError;
+use super::cache::{Cache, NODE, RELEASES, USED};
+use super::error::{ArtifactError, Result};
 use super::node;
 use crate::machine::vagrant;
 use crate::process::Command;
@@ -21,98 +21,71 @@ const REMOVED: &str = "removed";
 /// The time limit for the removal of one item.
 const DEADLINE: Duration = Duration::from_secs(600);
 
-/// An image, file or folder that has not been used for a long time.
-#[derive(Debug)]
-pub struct Unused {
-    /// The name of the image, or the path.
-    pub name: String,
-    /// The time since its last use.
-    pub idle: Duration,
-    /// Whether it was removed.
-    pub removed: Result<(), ArtifactError>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Item {
-    /// An image in the docker engine.
-    Image(String),
-    /// Files and folders in the cache.
-    Files(Vec<PathBuf>),
-}
-
 /// Marks images or files as used now, by name.
-pub(super) fn mark(cache: &Cache, names: &[String]) -> Result<(), ArtifactError> {
+pub(super) fn mark(cache: &Cache, names: &[String]) -> Result<()> {
     for name in names {
-        let path = cache.used().join(name.replace(['/', ':'], "-"));
+        let path = cache.folder(USED).join(name.replace(['/', ':'], "-"));
         std::fs::write(&path, name).map_err(ArtifactError::file("write", &path))?;
     }
     Ok(())
 }
 
+/// What happened to an unused image, file or folder: a sentence that says whether it was removed.
+type Removal = Result<String, String>;
+
 /// Removes everything that has not been used for this long. If one item cannot be removed, the others still are.
-pub async fn remove_unused(idle: Duration, cancel: &CancellationToken) -> Result<Vec<Unused>, ArtifactError> {
+pub async fn remove_unused(idle: Duration, cancel: &CancellationToken) -> Result<Vec<Removal>> {
     remove(&Cache::of_user()?.create()?, idle, cancel).await
 }
 
-async fn remove(cache: &Cache, least: Duration, cancel: &CancellationToken) -> Result<Vec<Unused>, ArtifactError> {
-    let mut unused = Vec::new();
-    for (name, item) in items(cache)? {
-        let mark = cache.used().join(&name);
-        let used = changed(&mark).or_else(|| match &item {
-            Item::Files(paths) => paths.iter().filter_map(|path| changed(path)).max(),
-            Item::Image(_) => None,
-        });
+async fn remove(cache: &Cache, least: Duration, cancel: &CancellationToken) -> Result<Vec<Removal>> {
+    let mut removals = Vec::new();
+    for (name, paths) in items(cache)? {
+        let mark = cache.folder(USED).join(&name);
+        let used = changed(&mark).or_else(|| paths.iter().filter_map(|path| changed(path)).max());
         let idle = used.and_then(|used| used.elapsed().ok()).unwrap_or_default();
         if idle < least {
             continue;
         }
-        let (name, removed) = match item {
-            Item::Image(reference) => {
+        let (name, removed) = match paths.first() {
+            Some(path) => (path.display().to_string(), remove_files(&name, &paths, cancel).await),
+            None => {
+                let reference = std::fs::read_to_string(&mark).map_err(ArtifactError::file("read", &mark))?;
                 let removed = remove_image(&reference, cancel).await;
                 (reference, removed)
-            }
-            Item::Files(paths) => {
-                let shown = paths.first().map(|path| path.display().to_string()).unwrap_or_default();
-                let removed = match remove_box(&name, cancel).await {
-                    Ok(()) => remove_files(&paths, cancel).await,
-                    failed => failed,
-                };
-                (shown, removed)
             }
         };
         if removed.is_ok() && mark.exists() {
             std::fs::remove_file(&mark).map_err(ArtifactError::file("remove", &mark))?;
         }
-        unused.push(Unused { name, idle, removed });
+        let days = idle.as_secs() / (24 * 60 * 60);
+        removals.push(match removed {
+            Ok(()) => Ok(format!("removed {name}: unused for {days} days")),
+            Err(error) => Err(format!("cannot remove {name}: {error}")),
+        });
     }
-    Ok(unused)
+    Ok(removals)
 }
 
-/// Everything that can be removed, by the names of the files in `used`.
-fn items(cache: &Cache) -> Result<BTreeMap<String, Item>, ArtifactError> {
-    let mut items = BTreeMap::new();
-    for (name, mark) in entries(&cache.used())? {
+/// Everything that can be removed, by the names of the files in `used`: files and folders in the cache, and images, which have none.
+fn items(cache: &Cache) -> Result<BTreeMap<String, Vec<PathBuf>>> {
+    let mut items: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
+    for (name, mark) in entries(&cache.folder(USED))? {
         let reference = std::fs::read_to_string(&mark).map_err(ArtifactError::file("read", &mark))?;
         if reference.starts_with(node::REPOSITORY) {
-            items.insert(name, Item::Image(reference));
+            items.insert(name, Vec::new());
         }
     }
-    for folder in cache.releases().into_iter().chain([cache.node()]) {
-        for (file, path) in entries(&folder)? {
-            // Another process may be waiting for the lock.
-            if file.ends_with(".lock") {
-                continue;
-            }
-            let name = file.split(".tar").next().unwrap_or(&file).to_owned();
-            if let Item::Files(paths) = items.entry(name).or_insert_with(|| Item::Files(Vec::new())) {
-                paths.push(path);
-            }
+    for folder in RELEASES.iter().chain(&[NODE]) {
+        // Another process may be waiting for a lock.
+        for (file, path) in entries(&cache.folder(folder))?.into_iter().filter(|(file, _)| !file.ends_with(".lock")) {
+            items.entry(file.split(".tar").next().unwrap_or(&file).to_owned()).or_default().push(path);
         }
     }
     Ok(items)
 }
 
-fn entries(folder: &Path) -> Result<Vec<(String, PathBuf)>, ArtifactError> {
+fn entries(folder: &Path) -> Result<Vec<(String, PathBuf)>> {
     let entries = std::fs::read_dir(folder).map_err(ArtifactError::file("read", folder))?.flatten();
     let mut named: Vec<_> =
         entries.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect();
@@ -125,7 +98,7 @@ fn changed(path: &Path) -> Option<SystemTime> {
 }
 
 /// Fails if a container still uses the image.
-async fn remove_image(reference: &str, cancel: &CancellationToken) -> Result<(), ArtifactError> {
+async fn remove_image(reference: &str, cancel: &CancellationToken) -> Result<()> {
     if node::image_id(reference, cancel).await?.is_none() {
         return Ok(());
     }
@@ -135,19 +108,18 @@ async fn remove_image(reference: &str, cancel: &CancellationToken) -> Result<(),
 }
 
 /// Removes what Vagrant and the provider copied from a box. Does nothing for other files.
-async fn remove_box(name: &str, cancel: &CancellationToken) -> Result<(), ArtifactError> {
+async fn remove_box(name: &str, cancel: &CancellationToken) -> Result<()> {
     let Some((_, provider)) =
         name.strip_prefix(node::BOX).and_then(|rest| rest.split_once('-')).filter(|(_, it)| !it.contains('.'))
     else {
         return Ok(());
     };
-    vagrant::remove_box(name, provider, cancel).await.map_err(|error| ArtifactError::Host {
-        problem: format!("cannot remove the Vagrant box {name}"),
-        fix: error.to_string(),
-    })
+    let removed = vagrant::remove_box(name, provider, cancel).await;
+    removed.map_err(|error| ArtifactError::Failed(format!("cannot remove the Vagrant box {name}: {error}")))
 }
 
-async fn remove_files(paths: &[PathBuf], cancel: &CancellationToken) -> Result<(), ArtifactError> {
+async fn remove_files(name: &str, paths: &[PathBuf], cancel: &CancellationToken) -> Result<()> {
+    remove_box(name, cancel).await?;
     for path in paths {
         let mut aside = path.clone();
         if path.extension().is_none_or(|extension| extension != REMOVED) {
@@ -181,9 +153,12 @@ mod tests {
     }
 
     async fn removed(cache: &Cache) -> Vec<String> {
-        let unused = remove(cache, 30 * DAY, &CancellationToken::new()).await.unwrap();
-        assert!(unused.iter().all(|it| it.removed.is_ok()), "{unused:?}");
-        unused.into_iter().map(|it| it.name.rsplit('/').next().unwrap().to_owned()).collect()
+        let removals = remove(cache, 30 * DAY, &CancellationToken::new()).await.unwrap();
+        let name = |removal: Removal| {
+            let path = removal.unwrap().strip_suffix(": unused for 40 days").unwrap().to_owned();
+            path.rsplit('/').next().unwrap().to_owned()
+        };
+        removals.into_iter().map(name).collect()
     }
 
     fn left(folder: &Path) -> Vec<String> {
@@ -196,24 +171,24 @@ mod tests {
         let cache = Cache::at(temp.path());
         for name in ["bundle-a.tar.gz", "bundle-a.tar.gz.sha256", "bundle-b.tar.gz", "bundle-b.tar.gz.sha256", "t.lock"]
         {
-            old(&cache.node().join(name));
+            old(&cache.folder(NODE).join(name));
         }
-        std::fs::create_dir_all(cache.kubernetes().join("debian-x-v1.20.2/sub")).unwrap();
-        old(&cache.etcd().join("mirror-x-v3.6.8.part"));
+        std::fs::create_dir_all(cache.folder("kubernetes").join("debian-x-v1.20.2/sub")).unwrap();
+        old(&cache.folder("etcd").join("mirror-x-v3.6.8.part"));
         mark(&cache, &["bundle-b", "quorate/node:fresh"].map(str::to_owned)).unwrap();
         assert_eq!(removed(&cache).await, ["bundle-a.tar.gz", "mirror-x-v3.6.8.part"]);
-        assert_eq!(left(&cache.node()), ["bundle-b.tar.gz", "bundle-b.tar.gz.sha256", "t.lock"]);
-        assert_eq!(left(&cache.kubernetes()), ["debian-x-v1.20.2"]);
-        assert_eq!(left(&cache.used()), ["bundle-b", "quorate-node-fresh"]);
+        assert_eq!(left(&cache.folder(NODE)), ["bundle-b.tar.gz", "bundle-b.tar.gz.sha256", "t.lock"]);
+        assert_eq!(left(&cache.folder("kubernetes")), ["debian-x-v1.20.2"]);
+        assert_eq!(left(&cache.folder(USED)), ["bundle-b", "quorate-node-fresh"]);
     }
 
     #[tokio::test]
     async fn an_interrupted_removal_is_completed_the_next_time() {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(temp.path());
-        old(&cache.etcd().join("mirror-x-v3.6.8.removed"));
+        old(&cache.folder("etcd").join("mirror-x-v3.6.8.removed"));
         assert_eq!(removed(&cache).await, ["mirror-x-v3.6.8.removed"]);
-        assert_eq!(left(&cache.etcd()), Vec::<String>::new());
+        assert_eq!(left(&cache.folder("etcd")), Vec::<String>::new());
     }
 
     #[tokio::test]
@@ -221,12 +196,12 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(temp.path());
         // A file cannot be renamed to the name of an existing folder.
-        old(&cache.etcd().join("a-v1"));
-        std::fs::create_dir_all(cache.etcd().join("a-v1.removed/sub")).unwrap();
-        old(&cache.etcd().join("b-v1"));
-        let unused = remove(&cache, 30 * DAY, &CancellationToken::new()).await.unwrap();
-        let removed: Vec<bool> = unused.iter().map(|it| it.removed.is_ok()).collect();
+        old(&cache.folder("etcd").join("a-v1"));
+        std::fs::create_dir_all(cache.folder("etcd").join("a-v1.removed/sub")).unwrap();
+        old(&cache.folder("etcd").join("b-v1"));
+        let removals = remove(&cache, 30 * DAY, &CancellationToken::new()).await.unwrap();
+        let removed: Vec<bool> = removals.iter().map(Result::is_ok).collect();
         assert_eq!(removed, [false, true]);
-        assert!(cache.etcd().join("a-v1").exists());
+        assert!(cache.folder("etcd").join("a-v1").exists());
     }
 }

@@ -1,43 +1,52 @@
 //! The credentials of a cluster that somebody else built.
 
-use tokio_util::sync::CancellationToken;
+use std::path::PathBuf;
 
+use super::Error;
 use crate::balance;
 use crate::cluster::Access;
 use crate::machine::Fleet;
-use crate::model::{Attachment, Machine, Topology};
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
+use crate::model::{Attachment, Layout, MachineName, Topology};
 
 /// Copies the credentials of an administrator and of a client of etcd from the machines.
 pub(crate) async fn credentials(
     fleet: &Fleet,
     access: &Access,
-    (topology, attachment): (&Topology, &Attachment),
-    cancel: &CancellationToken,
+    topology: &Topology,
+    attachment: &Attachment,
 ) -> Result<(), Error> {
-    let layout = topology.layout;
-    let read = async |machine: &Machine, path: &str| {
-        let path = path.replace("HOST", machine.name.as_str());
-        let read = fleet.ssh(&machine.name)?.command(["cat", &path]).run_async(cancel).await;
-        Ok::<_, Error>(read.map_err(|error| format!("{}: cannot read {path}: {error}", machine.name))?.stdout)
+    let (master, member) = (topology.masters().next(), topology.members().next());
+    let (Some(master), Some(member)) = (master, member) else {
+        return Err("the cluster file names no master, or no machine with etcd".into());
     };
-    let missing = || "the cluster file names no machine for this".to_owned();
-    let api = api(topology, attachment).await?;
-    match &attachment.kubeconfig {
-        Some(path) => access.use_kubeconfig(path, &api)?,
-        None => {
-            let text = read(topology.masters().next().ok_or_else(missing)?, layout.kubeconfig).await?;
-            std::fs::write(access.kubeconfig(), text)?;
-            access.use_kubeconfig(&access.kubeconfig(), &api)?;
-        }
-    }
-    let member = topology.members().next().ok_or_else(missing)?;
+    let kubeconfig = match &attachment.kubeconfig {
+        Some(own) => own.clone(),
+        None => kubeconfig(fleet, access, &master.name, topology.layout).await?,
+    };
+    access.use_kubeconfig(&kubeconfig, &api(topology, attachment).await?)?;
     std::fs::create_dir_all(access.etcd(""))?;
-    for (path, file) in layout.etcd.into_iter().zip(["ca.crt", "client.crt", "client.key"]) {
-        std::fs::write(access.etcd(file), read(member, path).await?)?;
+    let (folder, files) = topology.layout.etcd;
+    for (path, file) in files.into_iter().zip(["ca.crt", "client.crt", "client.key"]) {
+        let path = format!("{folder}/{path}").replace("HOST", member.name.as_str());
+        std::fs::write(access.etcd(file), read(fleet, &member.name, &path).await?)?;
     }
     Ok(())
+}
+
+/// Copies the kubeconfig of an administrator from a master.
+pub(super) async fn kubeconfig(
+    fleet: &Fleet,
+    access: &Access,
+    master: &MachineName,
+    layout: &Layout,
+) -> Result<PathBuf, Error> {
+    std::fs::write(access.kubeconfig(), read(fleet, master, layout.kubeconfig).await?)?;
+    Ok(access.kubeconfig())
+}
+
+async fn read(fleet: &Fleet, machine: &MachineName, path: &str) -> Result<String, Error> {
+    let read = fleet.ssh(machine)?.command(["cat", path]).output().await;
+    Ok(read.map_err(|error| format!("{machine}: cannot read {path}: {error}"))?.stdout)
 }
 
 /// The address that clients use for the API.

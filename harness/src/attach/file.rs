@@ -1,13 +1,15 @@
 //! The cluster file that `quorate attach` writes.
 
-use std::fmt::{self, Write};
+use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use ipnet::Ipv4Net;
+use minijinja::context;
 
-use crate::model::{API_PORT, Layout, Login, Role};
+use crate::model::{Layout, Login, Role};
 use crate::scenario::MASTERS;
+use crate::template::render;
 
 /// What is known about a cluster.
 #[derive(Debug)]
@@ -36,44 +38,27 @@ pub(crate) struct FoundMachine {
 
 impl Found {
     /// The cluster file. `name` is the name of the cluster.
-    pub(crate) fn to_yaml(&self, name: &str) -> String {
-        let mut text = format!(
-            "# A cluster for `quorate run --cluster`, as `quorate attach` found it. Correct what is wrong.\n\
-             name: {name}\n\
-             # Quorate injects faults only if this is `true`. Set it only for a cluster that you can afford to lose.\n\
-             may-be-broken: false\n\
-             distribution: {}\n",
-            self.layout.name
-        );
-        let mut line = |line: fmt::Arguments<'_>| _ = writeln!(text, "{line}");
-        line(format_args!("# {}", self.api_comment()));
-        line(format_args!("api: {}", self.api.as_deref().unwrap_or(MASTERS)));
-        if self.api_port != API_PORT {
-            line(format_args!("api-port: {}", self.api_port));
-        }
-        if let Some(path) = &self.kubeconfig {
-            line(format_args!("kubeconfig: {}", path.display()));
-        }
-        line(format_args!("network: {}", self.network));
-        if let Some(folder) = &self.folder {
-            line(format_args!("vagrant: {}", folder.display()));
-        }
-        line(format_args!("# Quorate breaks only these machines. They have the names of their nodes."));
-        line(format_args!("machines:"));
-        for FoundMachine { name, role, ip, login, has_power } in &self.machines {
+    pub(crate) fn to_yaml(&self, name: &str) -> Result<String, minijinja::Error> {
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+        let machine = |FoundMachine { name, role, ip, login, has_power }: &FoundMachine| {
             let login = match login {
                 Login::Vagrant(machine) => format!("vagrant: {machine}"),
                 Login::Ssh(destination) => format!("ssh: {destination}"),
             };
-            line(format_args!("  {name}: {{ role: {}, ip: {ip}, {login} }}", word(*role)));
-            if !has_power {
-                line(format_args!(
-                    "  # To let Quorate switch {name} off and on, add the commands for it to the line above, for example:\n  \
-                     #   power: {{ off: virsh destroy {name}, on: virsh start {name}, state: virsh domstate {name} }}"
-                ));
-            }
-        }
-        text
+            context! { name, role => word(*role), ip => ip.to_string(), login, has_power }
+        };
+        let values = context! {
+            name,
+            distribution => self.layout.name,
+            api_comment => self.api_comment(),
+            api => self.api.as_deref().unwrap_or(MASTERS),
+            api_port => self.api_port,
+            kubeconfig => path(&self.kubeconfig),
+            network => self.network.to_string(),
+            folder => path(&self.folder),
+            machines => self.machines.iter().map(machine).collect::<Vec<_>>(),
+        };
+        render(include_str!("cluster.yaml"), values)
     }
 
     /// What is behind the address of the API.
@@ -104,11 +89,7 @@ impl fmt::Display for Found {
     }
 }
 
-fn word(role: Role) -> &'static str {
-    match role {
-        Role::Balancer => "balancer",
-        Role::Master => "master",
-        Role::Etcd => "etcd",
-        Role::Worker => "worker",
-    }
+/// A role as it is written in files.
+pub(crate) fn word(role: Role) -> String {
+    serde_json::to_value(role).ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
 }

@@ -8,15 +8,13 @@ use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use tokio_util::sync::CancellationToken;
 
 use super::access::credentials;
-use super::visited;
+use super::{Error, visited};
 use crate::cluster::Access;
 use crate::machine::attached::Attached;
 use crate::model::{MachineName, Topology};
 
 /// The time limit for logging in to a machine.
 const LOGIN: Duration = Duration::from_secs(10);
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// What a scenario needs in a cluster.
 #[derive(Debug, Default)]
@@ -44,7 +42,7 @@ pub(crate) async fn lacks(topology: &Topology, needs: Needs, cancel: &Cancellati
         for (machine, needs) in &needs.machines {
             let args: Vec<&str> = [topology.layout.manifests].into_iter().chain(needs.iter().copied()).collect();
             let session = fleet.connect_to(machine, LOGIN, cancel).await?;
-            let printed = session.script(include_str!("lacks.sh"), &args).run_async(cancel).await?;
+            let printed = session.script(include_str!("lacks.sh"), &args).output().await?;
             let lines = printed.stdout.lines().filter_map(|line| line.split_once(' '));
             lacks.machines.extend(lines.map(|(need, why)| ((machine.clone(), need.to_owned()), why.to_owned())));
         }
@@ -53,7 +51,7 @@ pub(crate) async fn lacks(topology: &Topology, needs: Needs, cancel: &Cancellati
                 fleet.connect_to(&machine.name, LOGIN, cancel).await?;
             }
             let access = Access::new(temp.path().to_owned(), topology.api_port());
-            credentials(&fleet, &access, (topology, attachment), cancel).await?;
+            credentials(&fleet, &access, topology, attachment).await?;
             let client = access.through_balancer().await?;
             for (kind, name) in needs.workloads {
                 let (namespace, short) = name.split_once('/').unwrap_or(("default", &name));

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Prints what a machine lacks of what faults need, one line each, and changes nothing: lacks.sh MANIFESTS NEED...
-# A NEED is a program, `etcd-disk` for a file system that holds only etcd's data, or `restart` for a machine that can restart itself.
+# A NEED is a program, `etcd-disk` for a file system that holds only etcd's data, `restart` for a machine that can restart itself, or
+# `memory-limit` for a machine that cannot use up the memory of a host.
 set -uo pipefail
 manifests=$1
 shift
@@ -14,6 +15,14 @@ for need in "$@"; do
       # Containers usually lack CAP_SYS_BOOT, which has the number 22.
       capabilities=0x$(sed -n 's/^CapEff:[[:space:]]*//p' /proc/1/status)
       [ $((capabilities >> 22 & 1)) = 1 ] || echo "$need it cannot restart itself: add \`power\` to it in the cluster file"
+      ;;
+    memory-limit)
+      # The same check as in eat-memory.sh. Only the first process namespace has this number.
+      limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2> /dev/null)
+      total=$(awk '$1 == "MemTotal:" { printf "%.0f", $2 * 1024 }' /proc/meminfo)
+      if [ "$(readlink /proc/self/ns/pid)" != 'pid:[4026531836]' ] && { [ "${limit:-max}" = max ] || [ "$limit" -ge "$total" ]; }; then
+        echo "$need it is a container without a memory limit"
+      fi
       ;;
     *) command -v "$need" > /dev/null || echo "$need it does not have the program \`$need\`" ;;
   esac

@@ -1,7 +1,7 @@
 use super::*;
 
 fn facts(text: &str) -> Facts {
-    Facts::read(text)
+    Facts(text.to_owned())
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn a_cluster_file_can_be_read_back() {
             machine("worker1", Role::Worker, 12, Login::Ssh("root@10.0.0.12".into()), false),
         ],
     };
-    let text = found.to_yaml("my-lab");
+    let text = found.to_yaml("my-lab").unwrap();
     insta::assert_snapshot!("cluster-file", text);
     insta::assert_snapshot!("found", found.to_string());
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();

@@ -3,24 +3,113 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Judgement, NONE_CHOSEN, targeted, unless};
-use crate::history::{History, Request, percentile};
-use crate::model::{Share, Target};
+use super::{
+    Check, Definition, Facts, IN_A_STEP, Judgement, Key, NONE_CHOSEN, Share, Violation, key, targeted, unless,
+};
+use crate::history::{History, Outage, Request, between, percentile};
+use crate::model::{Role, Service, Target, Topology};
 use crate::syntax::duration::format_duration;
+use crate::syntax::table::{Field, Words};
+use crate::syntax::target::{self, Scope};
 
 /// The API counts as unreachable after this many failed requests in a row, all sent since the step began. That takes two seconds.
 const UNREACHABLE: usize = 8;
-/// A share or a percentile needs this many requests, which take ten seconds.
-pub(super) const ENOUGH: usize = 40;
 /// After this many answers per server, a server without any answer counts as left out, because balancers take turns.
 const TURNS: usize = 4;
 
-/// For so many seconds after a fault, the last answer of an API server may be out of date. For 3 s, it can repeat that it is ready: it
+/// For this many seconds after a fault, the last answer of an API server may be out of date. For 3 s, it can repeat that it is ready: it
 /// asks etcd once per second and waits 2 s for the answer. Quorate asks it every half second, and also waits for 2 s.
 const REPEATED: f64 = 5.5;
 
+/// The states, given the masters to ask.
+pub(super) static STATES: Words<fn(Option<Target>, &Scope) -> ApiIs> = Words {
+    what: "an API state",
+    words: &[
+        ("reachable", |on, _| on.map_or(ApiIs::Reachable, |on| ApiIs::Ready { on, ready: true })),
+        ("unreachable", |on, _| on.map_or(ApiIs::Unreachable, |on| ApiIs::Ready { on, ready: false })),
+        ("balanced", |on, scope| ApiIs::Balanced {
+            on: on.unwrap_or_else(|| Target::Machines(scope.of(&[Role::Master]))),
+        }),
+    ],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "api: reachable",
+            "`reachable`: the API answers through the balancer. `unreachable`: eight requests in a row have failed. \
+             `balanced`: every master has answered a request through the balancer since the step began",
+            || STATES.schema(),
+        ),
+        Field::optional(
+            "on: master2",
+            "Masters whose API servers are asked directly, at `/readyz`. With `balanced`: the masters that must \
+             have answered. Default with `balanced`: all masters",
+            target::schema,
+        ),
+    ],
+    decode: |given, problems| {
+        let state = given.word("api", &STATES, problems);
+        let on = given.machines("on", key::MASTERS, problems);
+        Some(Check::Api(state?(on, given.scope)))
+    },
+};
+
+/// The state of the API.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ApiIs {
+    /// It answers through the balancer.
+    Reachable,
+    /// It does not answer through the balancer.
+    Unreachable,
+    /// Each of these masters has answered a request through the balancer.
+    Balanced { on: Target },
+    /// The API servers of these masters are ready or not, when queried directly.
+    Ready {
+        on: Target,
+        /// Whether they are ready.
+        ready: bool,
+    },
+}
+
+impl Definition for ApiIs {
+    fn facts(&self) -> Facts<'_> {
+        const REACHABLE: &str = "the API reachable through the balancer";
+        let direct = |on, words: String| {
+            let needs = Some(Service::KubeApiserver);
+            Facts { on: Some(on), roles: key::MASTERS, needs, ..Facts::new(words) }
+        };
+        match self {
+            Self::Reachable => Facts { needs: Some(Service::Haproxy), ..Facts::new(REACHABLE) },
+            Self::Unreachable => {
+                Facts { negated: Some(REACHABLE), ..Facts::new("the API unreachable through the balancer") }
+            }
+            Self::Balanced { on } => {
+                Facts { instead_of_always: Some(IN_A_STEP), ..direct(on, format!("the API balanced over {on}")) }
+            }
+            Self::Ready { on, ready: true } => direct(on, format!("the API server on {on} ready")),
+            Self::Ready { on, ready: false } => {
+                Facts { needs: None, ..direct(on, format!("the API server on {on} not ready")) }
+            }
+        }
+    }
+
+    fn judge(&self, _: &Topology, history: &History, since: f64) -> Judgement {
+        match self {
+            Self::Reachable => reachable(history, since),
+            Self::Unreachable => unreachable(history, since),
+            Self::Balanced { on } => balanced(on, history, since),
+            Self::Ready { on, ready } => server(on, *ready, history, since),
+        }
+    }
+
+    fn particulars(&self, _: &Topology, history: &History, since: f64) -> Option<String> {
+        matches!(self, Self::Reachable | Self::Unreachable).then(|| requests(history, since)).flatten()
+    }
+}
+
 /// Whether the API answers.
-pub(super) fn reachable(history: &History, since: f64) -> Judgement {
+fn reachable(history: &History, since: f64) -> Judgement {
     match sent_since(history, since).next_back() {
         Some(request) if request.ok => Judgement::Holds,
         Some(request) => Judgement::NotYet(format!("the API does not answer through the balancer: {}", why(request))),
@@ -29,7 +118,7 @@ pub(super) fn reachable(history: &History, since: f64) -> Judgement {
 }
 
 /// Whether the API does not answer.
-pub(super) fn unreachable(history: &History, since: f64) -> Judgement {
+fn unreachable(history: &History, since: f64) -> Judgement {
     let latest: Vec<_> = sent_since(history, since).rev().take(UNREACHABLE).collect();
     let failed = latest.iter().take_while(|request| !request.ok).count();
     let missing = match failed {
@@ -45,7 +134,7 @@ pub(super) fn unreachable(history: &History, since: f64) -> Judgement {
 }
 
 /// Summarizes the requests since `since`: how many failed, at which servers, and which servers answered the others.
-pub(super) fn requests(history: &History, since: f64) -> Option<String> {
+fn requests(history: &History, since: f64) -> Option<String> {
     let all = sent_since(history, since).count();
     if all == 0 {
         return None;
@@ -82,7 +171,7 @@ fn by_server(history: &History, since: f64, ok: bool) -> BTreeMap<Option<&str>, 
 }
 
 /// Whether every one of these masters has answered a request through the balancer.
-pub(super) fn balanced(on: &Target, history: &History, since: f64) -> Judgement {
+fn balanced(on: &Target, history: &History, since: f64) -> Judgement {
     let names = targeted(on, history);
     if names.is_empty() {
         return Judgement::Unknown(NONE_CHOSEN.into());
@@ -100,28 +189,32 @@ pub(super) fn balanced(on: &Target, history: &History, since: f64) -> Judgement 
     unless(&silent)
 }
 
-/// Describes an outage of the API that is too long, if there is one.
-pub(super) fn outage(bound: Duration, history: &History, since: f64) -> Option<String> {
-    let outages = history.outages(since, history.now);
-    let outage = outages.iter().find(|outage| outage.seconds() >= bound.as_secs_f64())?;
-    let failed = sent_since(history, outage.start).take_while(|request| request.done <= outage.end);
-    let error = failed.filter(|request| !request.ok).last().map_or("no reason given", why);
+/// An outage of the API that is too long, if there is one.
+pub(super) fn outage(bound: Duration, history: &History, since: f64) -> Option<Violation> {
+    let (outage, error) = long_outage(&history.requests, bound, history, since)?;
+    let (seconds, limit) = (outage.seconds(), format_duration(bound));
     let at = failures(history, outage.start).map_or(String::new(), |at| format!("; failed requests: {at}"));
-    Some(format!(
-        "the API did not answer through the balancer for {:.1} s (limit {}); last error: {error}{at}",
-        outage.seconds(),
-        format_duration(bound)
-    ))
+    let message = format!(
+        "the API did not answer through the balancer for {seconds:.1} s (limit {limit}); last error: {error}{at}"
+    );
+    Some(Violation { message, began: Some(outage.start) })
 }
 
-/// When the first outage that is too long began.
-pub(super) fn outage_since(bound: Duration, history: &History, since: f64) -> Option<f64> {
-    let outages = history.outages(since, history.now);
-    outages.iter().find(|outage| outage.seconds() >= bound.as_secs_f64()).map(|outage| outage.start)
+/// The first outage among these requests that is too long, and its last error.
+pub(super) fn long_outage<'a>(
+    requests: &'a [Request],
+    bound: Duration,
+    history: &History,
+    since: f64,
+) -> Option<(Outage, &'a str)> {
+    let mut outages = Outage::among(requests, since, history.now).into_iter();
+    let outage = outages.find(|outage| outage.seconds() >= bound.as_secs_f64())?;
+    let is_part = |it: &&Request| !it.ok && it.sent >= outage.start && it.sent <= outage.end;
+    Some((outage, requests.iter().rfind(is_part).map_or("no reason given", why)))
 }
 
 /// Whether the API servers of these masters report that they are ready, or that they are not.
-pub(super) fn server(on: &Target, ready: bool, history: &History, since: f64) -> Judgement {
+fn server(on: &Target, ready: bool, history: &History, since: f64) -> Judgement {
     let names = targeted(on, history);
     if names.is_empty() {
         return Judgement::Unknown(NONE_CHOSEN.into());
@@ -149,51 +242,48 @@ pub(super) fn server(on: &Target, ready: bool, history: &History, since: f64) ->
     unless(&missing.collect::<Vec<_>>())
 }
 
-/// Whether there were enough requests for a share or a percentile.
-pub(super) fn is_figure(history: &History, since: f64) -> bool {
-    sent_since(history, since).nth(ENOUGH - 1).is_some()
+/// Describes the share of failed requests if it is too large.
+pub(super) fn error_share(bound: Share, history: &History, since: f64) -> Option<Violation> {
+    let mut violation = too_many_failures("the requests to the API", sent_since(history, since), bound)?;
+    let at = failures(history, since).map_or(String::new(), |at| format!(": {at}"));
+    violation.message += &format!(" since {since:.1} s{at}");
+    Some(violation)
 }
 
 /// Describes the share of failed requests if it is too large.
-pub(super) fn error_share(bound: Share, history: &History, since: f64) -> Option<String> {
-    let all = sent_since(history, since).count();
-    let failed = sent_since(history, since).filter(|request| !request.ok).count();
+pub(super) fn too_many_failures<'a>(
+    what: &str,
+    requests: impl Iterator<Item = &'a Request> + Clone,
+    bound: Share,
+) -> Option<Violation> {
+    let failed: Vec<f64> = requests.clone().filter(|request| !request.ok).map(|request| request.sent).collect();
+    let (failed, all, began) = (failed.len(), requests.count(), failed.into_iter().reduce(f64::min));
     let share = 100.0 * failed as f64 / all.max(1) as f64;
-    (share >= bound.0).then(|| {
-        let at = failures(history, since).map_or(String::new(), |at| format!(": {at}"));
-        format!(
-            "{share:.2} % of the requests to the API failed (limit {bound}): {failed} of {all} since {since:.1} s{at}"
-        )
+    let message = format!("{share:.2} % of {what} failed (limit {bound}): {failed} of {all}");
+    (share >= bound.0).then_some(Violation { message, began })
+}
+
+/// Describes the p99 latency of the requests that succeeded since then, if it is too high.
+pub(super) fn too_slow<'a>(
+    what: &str,
+    requests: impl Iterator<Item = &'a Request> + Clone,
+    bound: Duration,
+    since: f64,
+) -> Option<Violation> {
+    let limit = bound.as_secs_f64() * 1e3;
+    let good = requests.filter(|request| request.ok);
+    let latencies = good.clone().map(|request| request.latency_ms).collect();
+    let p99 = percentile(latencies, 0.99).filter(|p99| *p99 >= limit)?;
+    let bound = format_duration(bound);
+    Some(Violation {
+        message: format!("the p99 latency of {what} was {p99:.0} ms since {since:.1} s (limit {bound})"),
+        began: good.filter(|request| request.latency_ms >= limit).map(|request| request.sent).reduce(f64::min),
     })
 }
 
-/// Describes the p99 latency if it is too high.
-pub(super) fn latency(bound: Duration, history: &History, since: f64) -> Option<String> {
-    let good = sent_since(history, since).filter(|request| request.ok).map(|request| request.latency_ms);
-    too_slow("the API", good.collect(), bound, since)
-}
-
-/// Describes the p99 of these latencies, in milliseconds, if it is too high.
-pub(super) fn too_slow(what: &str, latencies: Vec<f64>, bound: Duration, since: f64) -> Option<String> {
-    let p99 = percentile(latencies, 0.99)?;
-    (p99 >= bound.as_secs_f64() * 1e3).then(|| {
-        format!("the p99 latency of {what} was {p99:.0} ms since {since:.1} s (limit {})", format_duration(bound))
-    })
-}
-
-/// When the first request that failed was sent.
-pub(super) fn failing_since(history: &History, since: f64) -> Option<f64> {
-    sent_since(history, since).filter(|request| !request.ok).map(|request| request.sent).reduce(f64::min)
-}
-
-/// When the first request that was answered too slowly was sent.
-pub(super) fn slow_since(bound: Duration, history: &History, since: f64) -> Option<f64> {
-    let slow = |request: &&Request| request.ok && request.latency_ms >= bound.as_secs_f64() * 1e3;
-    sent_since(history, since).filter(slow).map(|request| request.sent).reduce(f64::min)
-}
-
+/// The requests that were sent since then.
 fn sent_since(history: &History, since: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
-    history.requests_between(since, f64::INFINITY)
+    between(&history.requests, since, f64::INFINITY)
 }
 
 fn why(request: &Request) -> &str {

@@ -1,23 +1,107 @@
-//! Whether controllers react to new objects.
+//! Whether controllers react to new objects. A renewed lease does not prove that.
 
-use super::Judgement;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::{Endpoints, Service as KubeService};
+use kube::api::{DeleteParams, GetParams, PostParams};
+use kube::{Api, ResourceExt};
+use serde_json::{Value as Json, json};
+
+use super::{Check, Definition, Facts, Judgement, Key, TestContext, Tested};
 use crate::history::History;
-use crate::model::Service;
+use crate::model::{Machine, Service};
+use crate::probe::{NAMESPACE, chain};
+use crate::process::slowness;
+use crate::syntax::table::{Field, Words};
 
-/// Whether a Service that was created since the step began got its Endpoints.
-pub(super) fn working(history: &History, since: f64) -> Judgement {
-    let Some(seen) = history.controllers.as_ref().filter(|seen| seen.at - seen.took >= since) else {
-        return Judgement::Unknown("controllers have not reacted to a new Service yet".into());
-    };
-    match seen.working {
-        Some(true) => Judgement::Holds,
-        Some(false) => Judgement::NotYet(ignored(history, &seen.stale)),
-        None => {
-            let error = seen.error.as_deref().unwrap_or("no reason given");
-            Judgement::Unknown(format!(
-                "the API could not be asked whether controllers react to a new Service: {error}"
-            ))
+/// How long working controllers may take to react on a busy host.
+const REACTION: Duration = Duration::from_secs(5);
+/// How long the writer may take to create the namespace.
+const NAMESPACE_CREATED: Duration = Duration::from_secs(1);
+/// The time limit for an answer of an API server.
+const TIMEOUT: Duration = Duration::from_secs(4);
+/// The time between two requests. A watch would depend on the same watch caches as the controllers.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+static WORKING: Words<Check> = Words { what: "`working`", words: &[("working", Check::ControllersWorking)] };
+
+pub(super) static KEY: Key = Key {
+    fields: &[Field::required(
+        "controllers: working",
+        "A new Service gets its Endpoints from the controller manager",
+        || WORKING.schema(),
+    )],
+    decode: |given, problems| given.word("controllers", &WORKING, problems),
+};
+
+pub(super) struct Working;
+
+#[async_trait(?Send)]
+impl Definition for Working {
+    fn facts(&self) -> Facts<'_> {
+        Facts { needs: Some(Service::Haproxy), ..Facts::new("controllers working") }
+    }
+
+    async fn test(&self, context: &TestContext<'_>) -> Option<Tested> {
+        Some(match react(context).await {
+            Ok(None) => (Judgement::Holds, Json::Null),
+            Ok(Some(stale)) => (Judgement::NotYet(ignored(&context.history, &stale)), json!({ "stale": stale })),
+            Err(error) => {
+                let what = "the API could not be asked whether controllers react to a new Service";
+                (Judgement::Unknown(format!("{what}: {error}")), Json::Null)
+            }
+        })
+    }
+}
+
+/// Creates a Service and waits until it has Endpoints. If it gets none, returns the masters whose API server does not have it in its watch
+/// cache: controllers there cannot see it.
+async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, String> {
+    let balancer = context.observers.balancer();
+    let services: Api<KubeService> = Api::namespaced(balancer.clone(), NAMESPACE);
+    let endpoints: Api<Endpoints> = Api::namespaced(balancer.clone(), NAMESPACE);
+    let service = json!({
+        "metadata": { "generateName": "controllers-" },
+        "spec": { "clusterIP": "None", "selector": { "app": "none" }, "ports": [{ "port": 80 }] },
+    });
+    let service = serde_json::from_value(service).map_err(|error| error.to_string())?;
+    let started = Instant::now();
+    let name = loop {
+        match answer(services.create(&PostParams::default(), &service)).await {
+            Ok(created) => break created.name_any(),
+            Err(error) if started.elapsed() >= NAMESPACE_CREATED => return Err(error),
+            Err(_) => tokio::time::sleep(INTERVAL).await,
         }
+    };
+    let created = Instant::now();
+    let stale = loop {
+        match answer(endpoints.get_opt(&name)).await {
+            Ok(Some(_)) => break Ok(None),
+            last if created.elapsed() >= REACTION * slowness() => {
+                let masters = join_all(context.topology.masters().map(|master| lacks(context, master, &name))).await;
+                break last.map(|_| Some(masters.into_iter().flatten().collect()));
+            }
+            _ => tokio::time::sleep(INTERVAL).await,
+        }
+    };
+    // If this fails, the Service is deleted with its namespace.
+    let _ = answer(services.delete(&name, &DeleteParams::default())).await;
+    stale
+}
+
+/// The name of a master if its API server does not have the Service in its watch cache.
+async fn lacks(context: &TestContext<'_>, master: &Machine, service: &str) -> Option<String> {
+    let services: Api<KubeService> = Api::namespaced(context.access.directly(master.ip).await.ok()?, NAMESPACE);
+    let cached = tokio::time::timeout(TIMEOUT, services.get_with(service, &GetParams::at("0"))).await;
+    matches!(cached, Ok(Err(kube::Error::Api(status))) if status.is_not_found()).then(|| master.name.to_string())
+}
+
+async fn answer<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, String> {
+    match tokio::time::timeout(TIMEOUT, request).await {
+        Ok(answer) => answer.map_err(|error| chain(&error)),
+        Err(_) => Err(format!("no answer within {TIMEOUT:?}")),
     }
 }
 
@@ -29,5 +113,21 @@ fn ignored(history: &History, stale: &[String]) -> String {
     match stale {
         [] => leader,
         stale => format!("{leader}; the watch cache of the API server is stale on {}", stale.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_without_endpoints_is_explained() {
+        let mut history = History::default();
+        assert_eq!(ignored(&history, &[]), "a new Service is ignored, because no controller manager holds the lease");
+        history.leaders.insert("kube-controller-manager".to_owned(), "master2".to_owned());
+        let ignores = "the controller manager on master2 holds the lease, but ignores a new Service";
+        assert_eq!(ignored(&history, &[]), ignores);
+        let stale = format!("{ignores}; the watch cache of the API server is stale on master2");
+        assert_eq!(ignored(&history, &["master2".to_owned()]), stale);
     }
 }

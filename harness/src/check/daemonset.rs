@@ -1,29 +1,85 @@
 //! Whether a DaemonSet has one Running and Ready pod on each machine where it should, and none elsewhere.
 
-use super::pods::{self, PODS};
-use super::{Judgement, unlisted};
+use serde::Serialize;
+
+use super::names::{DAEMON_SETS, PODS};
+use super::{Check, Definition, Facts, Judgement, Key, key, pods, unlisted};
 use crate::event::Pod;
 use crate::history::History;
-use crate::model::{Placement, Topology};
+use crate::model::{Service, Topology};
+use crate::syntax::name;
+use crate::syntax::table::{Field, Words};
 
-/// The name of the watch of DaemonSets.
-pub(crate) const DAEMON_SETS: &str = "daemonsets";
+static PLACEMENTS: Words<Placement> = Words {
+    what: "a pod placement",
+    words: &[("one-per-master", Placement::OnePerMaster), ("one-per-node", Placement::OnePerNode)],
+};
 
-/// Whether the pods of a DaemonSet are where they should be.
-pub(super) fn placed(name: &str, pods: Placement, topology: &Topology, history: &History, since: f64) -> Judgement {
-    if let Some(unknown) = unlisted(DAEMON_SETS, history, since).or_else(|| unlisted(PODS, history, since)) {
-        return unknown;
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "daemonset: sh-cgi",
+            "Name of a DaemonSet. Write `kube-system/kube-proxy` for one outside the `default` namespace",
+            name::object_schema,
+        ),
+        Field::required(
+            "pods: one-per-master",
+            "Where its Running and Ready pods are: one on each master or on each node, and none elsewhere",
+            || PLACEMENTS.schema(),
+        ),
+    ],
+    decode: |given, problems| {
+        let name = given.object("daemonset", "DaemonSet", problems);
+        let pods = given.word("pods", &PLACEMENTS, problems);
+        Some(Check::DaemonSet(DaemonSet { name: name?, pods: pods? }))
+    },
+};
+
+/// A DaemonSet has its pods where they should be.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DaemonSet {
+    /// The DaemonSet: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    pub name: String,
+    pub pods: Placement,
+}
+
+/// The machines that run the pods of a DaemonSet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Placement {
+    /// One on every master.
+    OnePerMaster,
+    /// One on every node.
+    OnePerNode,
+}
+
+impl Definition for DaemonSet {
+    fn facts(&self) -> Facts<'_> {
+        let (kind, roles) = match self.pods {
+            Placement::OnePerMaster => ("master", key::MASTERS),
+            Placement::OnePerNode => ("node", key::NODES),
+        };
+        let (workload, needs) = (Some(("DaemonSet", self.name.as_str())), Some(Service::Kubelet));
+        Facts { roles, needs, workload, ..Facts::new(format!("one pod of {} on every {kind}", self.name)) }
     }
-    if !history.daemon_sets.contains(name) {
-        return Judgement::NotYet(format!("there is no DaemonSet `{name}`"));
+
+    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Judgement {
+        let Self { name, pods } = self;
+        if let Some(unknown) = unlisted(DAEMON_SETS, history, since).or_else(|| unlisted(PODS, history, since)) {
+            return unknown;
+        }
+        if !history.daemon_sets.contains(name) {
+            return Judgement::NotYet(format!("there is no DaemonSet `{name}`"));
+        }
+        let machines: Vec<&str> = topology.placed(*pods).map(|machine| machine.name.as_str()).collect();
+        let mine: Vec<(&String, &Pod)> = history.pods.iter().filter(|(_, pod)| pod.owner == *name).collect();
+        let on = |machine: &str| mine.iter().filter(|(_, pod)| pod.node.as_deref() == Some(machine)).count();
+        let wrong = |machine: &&str| match on(machine) {
+            0 => Some(format!("{machine} has no such pod")),
+            1 => None,
+            several => Some(format!("{machine} has {several} such pods")),
+        };
+        let missing = machines.iter().filter_map(wrong).collect();
+        pods::run_on(&machines, &mine, missing, topology, history)
     }
-    let machines: Vec<&str> = topology.placed(pods).map(|machine| machine.name.as_str()).collect();
-    let mine: Vec<(&String, &Pod)> = history.pods.iter().filter(|(_, pod)| pod.owner == name).collect();
-    let count = |machine: &&str| match mine.iter().filter(|(_, pod)| pod.node.as_deref() == Some(*machine)).count() {
-        0 => Some(format!("{machine} has no such pod")),
-        1 => None,
-        several => Some(format!("{machine} has {several} such pods")),
-    };
-    let missing = machines.iter().filter_map(count).collect();
-    pods::run_on(&machines, &mine, missing, topology, history)
 }

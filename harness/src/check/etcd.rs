@@ -2,14 +2,97 @@
 
 use std::collections::BTreeSet;
 
-use super::{Judgement, decided, unless};
+use super::{Check, Definition, Facts, Given, Judgement, Key, decided, unless};
 use crate::event::Etcd;
 use crate::history::{History, Seen};
 use crate::member::named;
-use crate::model::Topology;
+use crate::model::{Service, Topology};
+use crate::syntax::problem::Problems;
+use crate::syntax::table::{Field, Words, number, number_schema};
+
+/// The states, given the expected number of members.
+static STATES: Words<fn(usize) -> EtcdIs> = Words {
+    what: "an etcd state",
+    words: &[
+        ("healthy", |members| EtcdIs::Healthy { members }),
+        ("leaderless", |_| EtcdIs::Leaderless),
+        ("alarmed", |_| EtcdIs::Alarmed),
+    ],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "etcd: healthy",
+            "`healthy`: all members serve, raise no alarm, follow the same leader and hold the same data. \
+             `leaderless`: no member has a leader. `alarmed`: a member has raised an alarm, such as `NOSPACE`",
+            || STATES.schema(),
+        ),
+        Field::optional(
+            "members: 3",
+            "Expected number of members, with `healthy` only. Default: one on every machine that runs etcd",
+            || number_schema(1, 1000),
+        ),
+    ],
+    decode,
+};
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let state = given.word("etcd", &STATES, problems);
+    let all = given.scope.members();
+    let members = given.read("members", problems, |node, problems| number(node, 1, 1000, problems));
+    if let (Some(all), Some(node)) = (all, given.get("members"))
+        && members.is_some_and(|members| members > all)
+    {
+        problems
+            .error(&node.place, format!("the topology has only {all} etcd members"))
+            .fix(format!("write at most `members: {all}`"));
+    }
+    let state = state?(members.or(all).unwrap_or(1));
+    if let (EtcdIs::Leaderless | EtcdIs::Alarmed, Some(node)) = (&state, given.get("members")) {
+        problems.error(&node.place, "`members` works only with `etcd: healthy`").fix("remove `members`");
+    }
+    Some(Check::Etcd(state))
+}
+
+/// The state of etcd.
+#[derive(Debug, Clone, PartialEq)]
+pub enum EtcdIs {
+    /// All members are healthy, follow the same leader and have the same data.
+    Healthy {
+        /// The number of members; by default all of the topology.
+        members: usize,
+    },
+    /// No member follows a leader.
+    Leaderless,
+    /// A member has an active alarm.
+    Alarmed,
+}
+
+impl Definition for EtcdIs {
+    fn facts(&self) -> Facts<'_> {
+        match self {
+            Self::Healthy { members } => {
+                let s = if *members == 1 { "" } else { "s" };
+                let words = format!("etcd healthy with {members} member{s}");
+                Facts { needs: Some(Service::Etcd), ..Facts::new(words) }
+            }
+            Self::Leaderless => Facts { negated: Some("etcd with a leader"), ..Facts::new("etcd without a leader") },
+            Self::Alarmed => Facts { negated: Some("no etcd alarm"), ..Facts::new("an etcd alarm") },
+        }
+    }
+
+    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Judgement {
+        match self {
+            Self::Healthy { members } => healthy(*members, topology, history, since),
+            Self::Leaderless => leaderless(topology, history, since),
+            Self::Alarmed => alarmed(topology, history, since),
+        }
+    }
+}
 
 /// Whether etcd has this many members, and all of them are healthy. Machines whose member was removed do not matter.
-pub(super) fn healthy(members: usize, topology: &Topology, history: &History, since: f64) -> Judgement {
+fn healthy(members: usize, topology: &Topology, history: &History, since: f64) -> Judgement {
     let mut missing = Vec::new();
     let mut unhealthy = Vec::new();
     let mut unseen = Vec::new();
@@ -87,7 +170,7 @@ fn called(history: &History, id: &str) -> String {
 }
 
 /// Whether no member follows a leader. A member that does not answer counts as following none.
-pub(super) fn leaderless(topology: &Topology, history: &History, since: f64) -> Judgement {
+fn leaderless(topology: &Topology, history: &History, since: f64) -> Judgement {
     let mut missing = Vec::new();
     for (name, member) in seen(topology, history, since) {
         let Some(member) = member else {
@@ -102,7 +185,7 @@ pub(super) fn leaderless(topology: &Topology, history: &History, since: f64) -> 
 }
 
 /// Whether a member has raised an alarm.
-pub(super) fn alarmed(topology: &Topology, history: &History, since: f64) -> Judgement {
+fn alarmed(topology: &Topology, history: &History, since: f64) -> Judgement {
     let (mut unseen, mut answers) = (None, false);
     for (name, member) in seen(topology, history, since) {
         match member {

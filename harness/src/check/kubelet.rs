@@ -4,8 +4,9 @@
 use jiff::Timestamp;
 
 use crate::event::{Pod, Ready};
+use crate::fault::Verb;
 use crate::history::History;
-use crate::model::{Role, Service, Topology, Verb};
+use crate::model::{Role, Service, Topology};
 
 /// After this many seconds without a renewal of its lease, a kubelet counts as silent. It renews its lease every 10 s.
 const SILENT: f64 = 20.0;

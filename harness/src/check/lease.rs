@@ -1,28 +1,63 @@
 //! Whether another machine has taken over a component of the control plane.
 
-use super::nodes::COMPONENT_LEASES;
-use super::{Judgement, unlisted};
+use super::names::COMPONENT_LEASES;
+use super::{Check, Definition, Facts, IN_A_STEP, Judgement, Key, unlisted};
 use crate::history::History;
-use crate::model::Service;
+use crate::model::{Service, Topology};
+use crate::syntax::table::{Field, Words};
 
-/// Whether the lease of a component has moved to another machine since the latest fault.
-pub(super) fn moved(component: Service, history: &History, since: f64) -> Judgement {
-    if let Some(unknown) = unlisted(COMPONENT_LEASES, history, since) {
-        return unknown;
+static COMPONENTS: Words<Service> = Words {
+    what: "a component with a lease",
+    words: &[("kube-scheduler", Service::KubeScheduler), ("kube-controller-manager", Service::KubeControllerManager)],
+};
+static MOVED: Words<()> = Words { what: "`moved`", words: &[("moved", ())] };
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required("lease: kube-scheduler", "Control plane component that holds the lease", || {
+            COMPONENTS.schema()
+        }),
+        Field::required("is: moved", "The lease has moved to another machine since the latest fault", || {
+            MOVED.schema()
+        }),
+    ],
+    decode: |given, problems| {
+        let component = given.word("lease", &COMPONENTS, problems);
+        given.word("is", &MOVED, problems)?;
+        Some(Check::LeaseMoved(LeaseMoved { component: component? }))
+    },
+};
+
+/// The lease of a component has moved to another machine since the latest fault.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LeaseMoved {
+    pub component: Service,
+}
+
+impl Definition for LeaseMoved {
+    fn facts(&self) -> Facts<'_> {
+        let words = format!("the lease of {} moved", self.component);
+        Facts { instead_of_always: Some(IN_A_STEP), ..Facts::new(words) }
     }
-    let name = component.as_str();
-    let Some(fault) = &history.last_fault else {
-        return Judgement::Unknown(format!(
-            "no fault has been injected yet, so the lease of {name} had no reason to move"
-        ));
-    };
-    let verb = fault.verb.as_str();
-    match (fault.leaders.get(name), history.leaders.get(name)) {
-        (None, _) => Judgement::Unknown(format!("the holder of the lease of {name} before `{verb}` is unknown")),
-        (_, None) => Judgement::NotYet(format!("nobody holds the lease of {name}")),
-        (Some(before), Some(now)) if before == now => {
-            Judgement::NotYet(format!("{now} still holds the lease of {name}, as before `{verb}`"))
+
+    fn judge(&self, _: &Topology, history: &History, since: f64) -> Judgement {
+        if let Some(unknown) = unlisted(COMPONENT_LEASES, history, since) {
+            return unknown;
         }
-        _ => Judgement::Holds,
+        let name = self.component.as_str();
+        let Some(fault) = &history.last_fault else {
+            return Judgement::Unknown(format!(
+                "no fault has been injected yet, so the lease of {name} had no reason to move"
+            ));
+        };
+        let verb = fault.verb.as_str();
+        match (fault.leaders.get(name), history.leaders.get(name)) {
+            (None, _) => Judgement::Unknown(format!("the holder of the lease of {name} before `{verb}` is unknown")),
+            (_, None) => Judgement::NotYet(format!("nobody holds the lease of {name}")),
+            (Some(before), Some(now)) if before == now => {
+                Judgement::NotYet(format!("{now} still holds the lease of {name}, as before `{verb}`"))
+            }
+            _ => Judgement::Holds,
+        }
     }
 }

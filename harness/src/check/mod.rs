@@ -1,10 +1,20 @@
-//! Evaluates checks and invariants. The result depends only on the [`History`], so recorded runs can be evaluated again.
+//! Checks and invariants, and how they are judged. Recorded runs can be judged again: the result depends only on the [`History`].
+//!
+//! Every check has a module with all that Quorate knows about it: how it is written in a scenario, its words, what it needs, and how it is
+//! judged or tested. The lists of all checks are here: a new one is a module, a variant of [`Check`], and its line in `KEYS` and in
+//! `Check::definition`.
+#![allow(missing_docs, reason = "most names are self-explanatory")]
 
 mod api;
 mod app;
+mod certificates;
 mod controllers;
 mod daemonset;
+mod definition;
+mod dns;
 mod etcd;
+pub(crate) mod invariant;
+pub(crate) mod key;
 mod kubelet;
 mod lease;
 mod nodes;
@@ -12,19 +22,140 @@ mod pods;
 mod reach;
 mod replicas;
 mod stream;
+mod virtual_address;
 mod writes;
 /// The names of the watches in events.
 pub(crate) mod names {
-    pub(crate) use super::daemonset::DAEMON_SETS;
-    pub(crate) use super::nodes::{COMPONENT_LEASES, LEASES, NODES};
-    pub(crate) use super::pods::PODS;
+    pub(crate) const NODES: &str = "nodes";
+    pub(crate) const LEASES: &str = "node leases";
+    pub(crate) const COMPONENT_LEASES: &str = "component leases";
+    pub(crate) const DAEMON_SETS: &str = "daemonsets";
+    pub(crate) const PODS: &str = "pods";
 }
 
-use crate::history::{History, Seen};
-use crate::model::{Check, Invariant, MachineName, Target, Topology};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::history::History;
+use crate::model::{MachineName, Target, Topology};
+pub use api::ApiIs;
+pub use certificates::CertificatesValid;
+pub use daemonset::{DaemonSet, Placement};
+use definition::{Definition, Tested};
+pub(crate) use definition::{Facts, TestContext};
+pub use etcd::EtcdIs;
+pub use invariant::{Always, Invariant, Share, Traffic, Violation, final_violation, is_judged, violation};
+use key::{Given, Key};
+pub use lease::LeaseMoved;
+pub use nodes::{Node, NodeState};
+pub use reach::PodsConnected;
+pub use replicas::{Replicas, Replicated};
+pub use writes::WritesAre;
+
+/// A statement about the cluster that is true or false.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Check {
+    /// Nodes are in a state. To be Ready, they must have renewed their leases since the last fault on their machine.
+    Node(Node),
+    /// A DaemonSet has one Running and Ready pod on every machine of a kind, and no others.
+    DaemonSet(DaemonSet),
+    /// A Deployment or a StatefulSet has a number of Running and Ready pods on some machines, and no others.
+    Replicas(Replicas),
+    /// The etcd cluster is in a state.
+    Etcd(EtcdIs),
+    /// The API is in a state.
+    Api(ApiIs),
+    /// Exactly one machine has the virtual address of the API.
+    VirtualAddressHeld,
+    /// All API servers and etcd members serve certificates that stay valid.
+    CertificatesValid(CertificatesValid),
+    /// The writes through the balancer are in a state.
+    Writes(WritesAre),
+    /// The lease of a control plane component has moved to another machine since the latest fault.
+    LeaseMoved(LeaseMoved),
+    /// The controllers create Endpoints for a new Service.
+    ControllersWorking,
+    /// The pods of a DaemonSet on different machines reach each other over HTTP.
+    PodsConnected(PodsConnected),
+    /// Pods on every running node can look up the name of a Service.
+    DnsResolves,
+    /// Another check is false. Never nested.
+    Not(Box<Check>),
+}
+
+/// The checks in the order of the reference. `not` is the last.
+static KEYS: [&Key; 15] = [
+    &nodes::ALL,
+    &nodes::SOME,
+    &daemonset::KEY,
+    &replicas::DEPLOYMENT,
+    &replicas::STATEFUL_SET,
+    &etcd::KEY,
+    &api::KEY,
+    &virtual_address::KEY,
+    &certificates::KEY,
+    &writes::KEY,
+    &lease::KEY,
+    &controllers::KEY,
+    &reach::KEY,
+    &dns::KEY,
+    &key::NOT,
+];
+
+impl Check {
+    fn definition(&self) -> &dyn Definition {
+        match self {
+            Self::Node(check) => check,
+            Self::DaemonSet(check) => check,
+            Self::Replicas(check) => check,
+            Self::Etcd(check) => check,
+            Self::Api(check) => check,
+            Self::VirtualAddressHeld => &virtual_address::Held,
+            Self::CertificatesValid(check) => check,
+            Self::Writes(check) => check,
+            Self::LeaseMoved(check) => check,
+            Self::ControllersWorking => &controllers::Working,
+            Self::PodsConnected(check) => check,
+            Self::DnsResolves => &dns::Resolves,
+            Self::Not(check) => check.definition(),
+        }
+    }
+
+    /// The check itself, without `not`.
+    pub fn inner(&self) -> &Self {
+        if let Self::Not(check) = self { check } else { self }
+    }
+
+    /// What it says and needs, without `not`.
+    pub(crate) fn facts(&self) -> Facts<'_> {
+        self.definition().facts()
+    }
+
+    /// Tests the cluster for this check, with or without `not`. `None` if the observers see all that it needs.
+    pub(crate) async fn test(&self, context: &TestContext<'_>) -> Option<Tested> {
+        self.definition().test(context).await
+    }
+
+    /// Whether it is about an object outside the `default` namespace.
+    pub fn needs_all_namespaces(&self) -> bool {
+        self.facts().workload.is_some_and(|(_, name)| name.contains('/'))
+    }
+}
+
+impl fmt::Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self, self.facts()) {
+            (Self::Not(_), Facts { negated: Some(words), .. }) => f.write_str(words),
+            (Self::Not(_), Facts { words, .. }) => write!(f, "not {words}"),
+            (_, Facts { words, .. }) => f.write_str(&words),
+        }
+    }
+}
 
 /// The result of a check.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "result", content = "reason", rename_all = "kebab-case")]
 pub enum Judgement {
     /// The check is true.
     Holds,
@@ -34,138 +165,18 @@ pub enum Judgement {
     Unknown(String),
 }
 
-impl Judgement {
-    /// It holds if nothing is missing.
-    fn missing(missing: Option<String>) -> Self {
-        missing.map_or(Self::Holds, Self::NotYet)
-    }
-}
-
 /// Judges a check. Only what was seen since `since`, in seconds of the run, counts as current.
 pub fn judge(check: &Check, topology: &Topology, history: &History, since: f64) -> Judgement {
-    match check {
-        Check::NodesReady => nodes::all_ready(topology, history, since),
-        Check::Node { node, is } => nodes::some(node, *is, topology, history, since),
-        Check::DaemonSet { name, pods } => daemonset::placed(name, *pods, topology, history, since),
-        Check::Replicas { kind, name, pods, on } => {
-            replicas::running((*kind, name), *pods, on.as_ref(), topology, history, since)
-        }
-        Check::EtcdHealthy { members } => etcd::healthy(*members, topology, history, since),
-        Check::EtcdLeaderless => etcd::leaderless(topology, history, since),
-        Check::EtcdAlarmed => etcd::alarmed(topology, history, since),
-        Check::ServerReady { on, ready } => api::server(on, *ready, history, since),
-        Check::VirtualAddressHeld => virtual_address(history, since),
-        Check::WritesAcknowledged => writes::acknowledged(history, since),
-        Check::WritesStopped => writes::stopped(history, since),
-        Check::WritesPresent => writes::present(history, since),
-        Check::LeaseMoved { component } => lease::moved(*component, history, since),
-        Check::ControllersWorking => controllers::working(history, since),
-        Check::PodsConnected { of, port } => reach::connected(of, *port, history, since),
-        Check::DnsResolves => reach::resolves(history, since),
-        Check::ApiReachable => api::reachable(history, since),
-        Check::ApiUnreachable => api::unreachable(history, since),
-        Check::ApiBalanced { on } => api::balanced(on, history, since),
-        Check::Not(check) => match judge(check, topology, history, since) {
-            Judgement::Holds => Judgement::NotYet(format!("{check}")),
-            Judgement::NotYet(_) => Judgement::Holds,
-            unknown @ Judgement::Unknown(_) => unknown,
-        },
-    }
-}
-
-/// Whether exactly one machine has the virtual address.
-fn virtual_address(history: &History, since: f64) -> Judgement {
-    let reports: Vec<(&str, &Seen<bool>)> = history.addressed().collect();
-    if reports.is_empty() {
-        return Judgement::Unknown("no machine has said yet whether it has the virtual address".to_owned());
-    }
-    if let Some((machine, _)) = reports.iter().find(|(_, held)| held.at < since) {
-        return Judgement::Unknown(format!(
-            "{machine} has not said since the step began whether it has the virtual address"
-        ));
-    }
-    let holders: Vec<&str> = reports.into_iter().filter(|(_, held)| ***held).map(|(machine, _)| machine).collect();
-    match holders[..] {
-        [_] => Judgement::Holds,
-        [] => Judgement::NotYet("no machine has the virtual address".to_owned()),
-        _ => Judgement::NotYet(format!("{} have the virtual address at the same time", holders.join(" and "))),
+    match (check.definition().judge(topology, history, since), check) {
+        (Judgement::Holds, Check::Not(check)) => Judgement::NotYet(format!("{check}")),
+        (Judgement::NotYet(_), Check::Not(_)) => Judgement::Holds,
+        (judgement, _) => judgement,
     }
 }
 
 /// Details for the message of a failed check. They change with every request, so they are not a part of the [`Judgement`].
 pub fn particulars(check: &Check, topology: &Topology, history: &History, since: f64) -> Option<String> {
-    match check {
-        Check::ApiReachable | Check::ApiUnreachable => api::requests(history, since),
-        Check::Replicas { kind, name, .. } => replicas::intended((*kind, name), topology, history),
-        Check::Not(check) => particulars(check, topology, history, since),
-        _ => None,
-    }
-}
-
-/// Describes how an invariant is violated now, if it is. It applies from `since` on, in seconds of the run.
-/// Limits on error share and latency apply to the whole run: see [`final_violation`].
-pub fn violation(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> Option<String> {
-    match invariant {
-        Invariant::ApiOutageBelow(bound) => api::outage(*bound, history, since),
-        Invariant::AppOutageBelow(app, bound) => app::outage(app, *bound, history, since),
-        Invariant::ApiErrorShareBelow(_)
-        | Invariant::ApiLatencyBelow(_)
-        | Invariant::WritesLatencyBelow(_)
-        | Invariant::AppErrorShareBelow(..) => None,
-        Invariant::WritesNoneLost => writes::lost(history),
-        Invariant::WritesPauseBelow(bound) => writes::paused(*bound, history, since),
-        Invariant::WatchNoneMissed => stream::missed(history),
-        Invariant::WatchNoneRepeated => stream::repeated(history),
-        Invariant::WatchGapBelow(bound) => stream::gap(*bound, history, since),
-        Invariant::Stays(check) => match judge(check, topology, history, since) {
-            Judgement::NotYet(reason) => Some(format!("expected {check} at all times, but {reason}")),
-            Judgement::Holds | Judgement::Unknown(_) => None,
-        },
-    }
-}
-
-/// Describes how an invariant was violated between `since` and the end of the run, if it was.
-pub fn final_violation(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> Option<String> {
-    match invariant {
-        Invariant::ApiErrorShareBelow(bound) => api::error_share(*bound, history, since),
-        Invariant::ApiLatencyBelow(bound) => api::latency(*bound, history, since),
-        Invariant::WritesLatencyBelow(bound) => writes::latency(*bound, history, since),
-        Invariant::AppErrorShareBelow(app, bound) => app::error_share(app, *bound, history, since),
-        _ => violation(invariant, topology, history, since),
-    }
-}
-
-/// When the violation of an invariant began, in seconds of the run, if that is known: the time of the first bad request, or the
-/// start of the gap.
-pub fn began(invariant: &Invariant, history: &History, since: f64) -> Option<f64> {
-    match invariant {
-        Invariant::ApiOutageBelow(bound) => api::outage_since(*bound, history, since),
-        Invariant::AppOutageBelow(app, bound) => app::outage_since(app, *bound, history, since),
-        Invariant::ApiErrorShareBelow(_) => api::failing_since(history, since),
-        Invariant::AppErrorShareBelow(app, _) => app::failing_since(app, history, since),
-        Invariant::ApiLatencyBelow(bound) => api::slow_since(*bound, history, since),
-        Invariant::WritesLatencyBelow(bound) => writes::slow_since(*bound, history, since),
-        Invariant::WatchGapBelow(bound) => stream::gap_since(*bound, history, since),
-        Invariant::WritesPauseBelow(bound) => writes::pause(*bound, history, since).map(|(from, _)| from),
-        Invariant::WritesNoneLost | Invariant::WatchNoneMissed | Invariant::WatchNoneRepeated | Invariant::Stays(_) => {
-            None
-        }
-    }
-}
-
-/// Whether there is enough data after `since` to judge an invariant.
-pub fn is_judged(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> bool {
-    match invariant {
-        Invariant::ApiOutageBelow(_) => history.requests_between(since, f64::INFINITY).next().is_some(),
-        Invariant::AppOutageBelow(app, _) => app::tried(app, history, since).next().is_some(),
-        Invariant::AppErrorShareBelow(app, _) => app::tried(app, history, since).nth(api::ENOUGH - 1).is_some(),
-        Invariant::ApiErrorShareBelow(_) | Invariant::ApiLatencyBelow(_) => api::is_figure(history, since),
-        Invariant::WritesNoneLost => writes::is_audited(history),
-        Invariant::WritesPauseBelow(_) => history.writes.acknowledged_at.is_some(),
-        Invariant::WritesLatencyBelow(_) => writes::is_figure(history, since),
-        Invariant::WatchNoneMissed | Invariant::WatchNoneRepeated | Invariant::WatchGapBelow(_) => history.stream.begun,
-        Invariant::Stays(check) => !matches!(judge(check, topology, history, since), Judgement::Unknown(_)),
-    }
+    check.definition().particulars(topology, history, since)
 }
 
 /// Returns `Unknown` if the watch of `of` has not listed all objects since `since`.
@@ -181,6 +192,9 @@ fn unlisted(of: &str, history: &History, since: f64) -> Option<Judgement> {
 
 const NONE_CHOSEN: &str = "no machine has been chosen";
 
+/// What to do with an invariant that makes sense only after something has happened.
+const IN_A_STEP: &str = "move it into a step with `expect` or `hold`";
+
 /// The machines that a target currently selects.
 pub(crate) fn targeted<'a>(target: &'a Target, history: &'a History) -> Vec<&'a str> {
     match target {
@@ -192,7 +206,7 @@ pub(crate) fn targeted<'a>(target: &'a Target, history: &'a History) -> Vec<&'a 
 
 /// Holds if nothing is missing. Otherwise joins the reasons.
 fn unless(missing: &[String]) -> Judgement {
-    Judgement::missing((!missing.is_empty()).then(|| missing.join("; ")))
+    if missing.is_empty() { Judgement::Holds } else { Judgement::NotYet(missing.join("; ")) }
 }
 
 /// The same, if something is unknown too. What is missing decides alone.

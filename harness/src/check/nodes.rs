@@ -1,52 +1,109 @@
 //! Whether nodes are Ready, as far as their kubelets can have confirmed it.
 
-use super::{Judgement, NONE_CHOSEN, decided, kubelet, targeted, unlisted};
+use serde::Serialize;
+
+use super::names::{LEASES, NODES};
+use super::{Check, Definition, Facts, Judgement, Key, NONE_CHOSEN, decided, key, kubelet, targeted, unlisted};
 use crate::event::Ready;
 use crate::history::History;
-use crate::model::{NodeState, Target, Topology};
+use crate::model::{Service, Target, Topology};
+use crate::syntax::table::{Field, Words};
+use crate::syntax::target;
 
-/// The name of the watch of nodes.
-pub(crate) const NODES: &str = "nodes";
-/// The name of the watch of node leases.
-pub(crate) const LEASES: &str = "node leases";
-/// The name of the watch of control plane leases.
-pub(crate) const COMPONENT_LEASES: &str = "component leases";
+static READY: Words<Node> = Words { what: "`ready`", words: &[("ready", Node::ALL_READY)] };
+static STATES: Words<NodeState> =
+    Words { what: "a node state", words: &[("ready", NodeState::Ready), ("not-ready", NodeState::NotReady)] };
 
-/// Whether all nodes of the topology are Ready.
-pub(super) fn all_ready(topology: &Topology, history: &History, since: f64) -> Judgement {
-    let names = topology.nodes().map(|machine| machine.name.as_str()).collect();
-    are(names, NodeState::Ready, topology, history, since)
+pub(super) static ALL: Key = Key {
+    fields: &[Field::required("nodes: ready", "All masters and workers are Ready", || READY.schema())],
+    decode: |given, problems| given.word("nodes", &READY, problems).map(Check::Node),
+};
+
+pub(super) static SOME: Key = Key {
+    fields: &[
+        Field::required(
+            "node: master2",
+            "Masters or workers to check, such as `master2`, `workers` or `chosen`",
+            target::schema,
+        ),
+        Field::required(
+            "is: ready",
+            "`ready`: all of them are Ready. `not-ready`: the Ready condition of all of them is False or Unknown",
+            || STATES.schema(),
+        ),
+    ],
+    decode: |given, problems| {
+        let node = given.machines("node", key::NODES, problems);
+        let is = given.word("is", &STATES, problems);
+        Some(Check::Node(Node { node: Some(node?), is: is? }))
+    },
+};
+
+/// Nodes are in a state.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Node {
+    /// The node, or the chosen nodes; all by default.
+    pub node: Option<Target>,
+    pub is: NodeState,
 }
 
-/// Whether some nodes are in a state.
-pub(super) fn some(target: &Target, is: NodeState, topology: &Topology, history: &History, since: f64) -> Judgement {
-    are(targeted(target, history), is, topology, history, since)
+/// The state of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodeState {
+    /// Its Ready condition is True.
+    Ready,
+    /// Its Ready condition is False or Unknown.
+    NotReady,
 }
 
-fn are(names: Vec<&str>, is: NodeState, topology: &Topology, history: &History, since: f64) -> Judgement {
-    if let Some(unknown) = unlisted(NODES, history, since).or_else(|| unlisted(LEASES, history, since)) {
-        return unknown;
-    }
-    if names.is_empty() {
-        return Judgement::Unknown(NONE_CHOSEN.into());
-    }
-    let (mut missing, mut unknown) = (Vec::new(), Vec::new());
-    for name in names {
-        let Some(node) = history.nodes.get(name).filter(|node| node.ready != Ready::Absent) else {
-            missing.push(format!("{name} is not a node of the cluster"));
-            continue;
+impl Node {
+    /// All nodes are Ready.
+    pub const ALL_READY: Self = Self { node: None, is: NodeState::Ready };
+}
+
+impl Definition for Node {
+    fn facts(&self) -> Facts<'_> {
+        let (state, needs) = match self.is {
+            NodeState::Ready => ("Ready", Some(Service::Kubelet)),
+            NodeState::NotReady => ("NotReady", None),
         };
-        if node.ready != Ready::True {
-            let since = node.turns.last().map_or(0.0, |(since, _)| *since);
-            let reason = || format!("{name} has been NotReady since {since:.1} s ({})", node.reason);
-            missing.extend((is == NodeState::Ready).then(reason));
-        } else if let Some(since) = kubelet::node_silent_since(name, topology, history) {
-            unknown.push(format!(
-                "nobody has heard from {name} since {since:.1} s, but the API still reports it as Ready"
-            ));
-        } else if is == NodeState::NotReady {
-            missing.push(format!("{name} is still Ready"));
-        }
+        let words = match &self.node {
+            Some(node) => format!("{node} {state}"),
+            None => format!("all nodes {state}"),
+        };
+        Facts { on: self.node.as_ref(), roles: key::NODES, needs, ..Facts::new(words) }
     }
-    decided(missing, unknown)
+
+    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Judgement {
+        if let Some(unknown) = unlisted(NODES, history, since).or_else(|| unlisted(LEASES, history, since)) {
+            return unknown;
+        }
+        let names: Vec<&str> = match &self.node {
+            Some(target) => targeted(target, history),
+            None => topology.nodes().map(|machine| machine.name.as_str()).collect(),
+        };
+        if names.is_empty() {
+            return Judgement::Unknown(NONE_CHOSEN.into());
+        }
+        let (mut missing, mut unknown) = (Vec::new(), Vec::new());
+        for name in names {
+            let Some(node) = history.nodes.get(name).filter(|node| node.ready != Ready::Absent) else {
+                missing.push(format!("{name} is not a node of the cluster"));
+                continue;
+            };
+            if node.ready != Ready::True {
+                let since = node.turns.last().map_or(0.0, |(since, _)| *since);
+                let reason = || format!("{name} has been NotReady since {since:.1} s ({})", node.reason);
+                missing.extend((self.is == NodeState::Ready).then(reason));
+            } else if let Some(since) = kubelet::node_silent_since(name, topology, history) {
+                unknown.push(format!(
+                    "nobody has heard from {name} since {since:.1} s, but the API still reports it as Ready"
+                ));
+            } else if self.is == NodeState::NotReady {
+                missing.push(format!("{name} is still Ready"));
+            }
+        }
+        decided(missing, unknown)
+    }
 }

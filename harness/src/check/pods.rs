@@ -7,9 +7,6 @@ use crate::event::Pod;
 use crate::history::History;
 use crate::model::Topology;
 
-/// The name of the watch of pods.
-pub(crate) const PODS: &str = "pods";
-
 /// Judges pods that should run on some machines. `missing` is what is wrong besides.
 pub(super) fn run_on(
     machines: &[&str],

@@ -4,29 +4,33 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 
-use super::{Judgement, is_judged, judge, names, particulars, violation};
-use crate::event::{Pod, Ready, What};
-use crate::model::{
-    Check, Direction, Invariant, MachineName, NodeState, Part, Peers, Replicated, Service, Target, Verb,
+use super::{
+    ApiIs, EtcdIs, Judgement, LeaseMoved, Node, NodeState, Replicas, Traffic, WritesAre, is_judged, judge, names,
+    particulars,
 };
-use crate::report::support::recorded;
+use crate::check::{Check, Invariant, Replicated};
+use crate::event::{Pod, Ready, What};
+use crate::fault::{Direction, Peers, Verb};
+use crate::model::{MachineName, Part, Service, Target};
+use crate::report::testing::recorded;
 
 mod observed;
 mod story;
 
-use story::{MASTERS, PODS, Story, name, topology};
+use story::{MASTERS, PODS, Story, began, final_violation, name, topology, violation};
 
+const ALL_READY: Check = Check::Node(Node::ALL_READY);
 const STOP_KUBELET: Verb = Verb::StopService { service: Service::Kubelet };
 const BLOCK: fn() -> Verb = || Verb::Block { ports: vec![6443], direction: Direction::Both };
 
 fn is(node: &str, is: NodeState) -> Check {
-    Check::Node { node: Target::Machines(vec![name(node)]), is }
+    Check::Node(Node { node: Some(Target::Machines(vec![name(node)])), is })
 }
 
 #[test]
 fn a_healthy_cluster_passes_every_health_check() {
     let story = Story::healthy().sample(11.0, 11.1, true);
-    for check in [Check::NodesReady, PODS(), Check::EtcdHealthy { members: 3 }, Check::ApiReachable] {
+    for check in [ALL_READY, PODS(), Check::Etcd(EtcdIs::Healthy { members: 3 }), Check::Api(ApiIs::Reachable)] {
         story.holds(&check, 10.0);
     }
 }
@@ -34,52 +38,56 @@ fn a_healthy_cluster_passes_every_health_check() {
 #[test]
 fn checks_of_an_empty_history_do_not_hold() {
     let story = Story::default();
-    for check in [Check::NodesReady, PODS(), Check::EtcdHealthy { members: 3 }, Check::ApiReachable] {
+    for check in [ALL_READY, PODS(), Check::Etcd(EtcdIs::Healthy { members: 3 }), Check::Api(ApiIs::Reachable)] {
         story.misses(&check, 0.0, &["since the step began"]);
     }
-    story.misses(&Check::ApiUnreachable, 0.0, &["no request to the API has finished since the step began"]);
+    story.misses(&Check::Api(ApiIs::Unreachable), 0.0, &["no request to the API has finished since the step began"]);
 }
 
 #[test]
 fn what_was_listed_before_the_step_does_not_count() {
     let story = Story::healthy();
-    story.misses(&Check::NodesReady, 10.5, &["has not listed nodes", "no answer yet"]);
+    story.misses(&ALL_READY, 10.5, &["has not listed nodes", "no answer yet"]);
     story.misses(&PODS(), 10.5, &["has not listed daemonsets"]);
-    story.misses(&Check::EtcdHealthy { members: 3 }, 10.5, &["the etcd member on master1 has not been checked"]);
+    story.misses(
+        &Check::Etcd(EtcdIs::Healthy { members: 3 }),
+        10.5,
+        &["the etcd member on master1 has not been checked"],
+    );
     story.clone().cut(11.0, names::NODES, "connection reset").misses(
-        &Check::NodesReady,
+        &ALL_READY,
         10.5,
         &["has not listed nodes", "connection reset"],
     );
-    story.listed(11.0).holds(&Check::NodesReady, 10.5);
+    story.listed(11.0).holds(&ALL_READY, 10.5);
 }
 
 #[test]
 fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
     let killed = Story::healthy().fault(20.0, 20.5, Verb::Kill, "master2").listed(21.0);
     let unheard = "nobody has heard from master2 since 9.0 s, but the API still reports it as Ready";
-    killed.unknown(&Check::NodesReady, 20.5, unheard);
+    killed.unknown(&ALL_READY, 20.5, unheard);
     killed.unknown(&is("master2", NodeState::Ready), 20.5, unheard);
     killed.unknown(&is("master2", NodeState::NotReady), 20.5, unheard);
     killed.holds(&is("master1", NodeState::Ready), 20.5);
 
     let started = killed.lease(34.5, "master1", 34.0).lease(34.5, "master3", 34.0);
     let started = started.fault(30.0, 34.0, Verb::Start, "master2").listed(35.0);
-    started.unknown(&Check::NodesReady, 34.0, unheard);
+    started.unknown(&ALL_READY, 34.0, unheard);
     // A lease renewed before the start can only come from a request that was in flight when the machine was killed.
-    started.clone().lease(35.5, "master2", 29.9).unknown(&Check::NodesReady, 34.0, "from master2 since 29.9 s");
+    started.clone().lease(35.5, "master2", 29.9).unknown(&ALL_READY, 34.0, "from master2 since 29.9 s");
     // kubelet may renew its lease before the start is confirmed.
-    started.lease(35.5, "master2", 33.0).holds(&Check::NodesReady, 34.0);
+    started.lease(35.5, "master2", 33.0).holds(&ALL_READY, 34.0);
 }
 
 #[test]
 fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lease_renewal() {
-    let invariant = Invariant::Stays(Check::NodesReady);
+    let invariant = Invariant::Stays(ALL_READY);
     let violation = |story: &Story| violation(&invariant, &topology(), &story.0, 10.0);
     let blocked = Story::healthy().fault(20.0, 20.5, BLOCK(), "master1").listed(21.0);
     assert_eq!(violation(&blocked), None, "it is not known yet whether master1 is Ready");
-    assert_eq!(judge(&Check::Not(Box::new(Check::NodesReady)), &topology(), &blocked.0, 20.5), {
-        judge(&Check::NodesReady, &topology(), &blocked.0, 20.5)
+    assert_eq!(judge(&Check::Not(Box::new(ALL_READY)), &topology(), &blocked.0, 20.5), {
+        judge(&ALL_READY, &topology(), &blocked.0, 20.5)
     });
     assert_eq!(violation(&blocked.clone().lease(25.0, "master1", 24.0)), None);
     let lost = violation(&blocked.node(60.0, "master1", Ready::Unknown));
@@ -89,8 +97,8 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
 #[test]
 fn a_stopped_kubelet_is_detected_by_its_lease() {
     let stopped = Story::healthy().fault(20.0, 20.5, STOP_KUBELET, "master3").listed(21.0);
-    stopped.clone().lease(21.0, "master3", 20.4).unknown(&Check::NodesReady, 20.5, "from master3 since 20.4 s");
-    stopped.lease(21.0, "master3", 20.6).holds(&Check::NodesReady, 20.5);
+    stopped.clone().lease(21.0, "master3", 20.4).unknown(&ALL_READY, 20.5, "from master3 since 20.4 s");
+    stopped.lease(21.0, "master3", 20.6).holds(&ALL_READY, 20.5);
 }
 
 #[test]
@@ -100,17 +108,17 @@ fn a_node_is_not_ready_when_its_condition_says_so() {
     for condition in [Ready::Unknown, Ready::False] {
         let story = Story::healthy().node(60.0, "master2", condition).listed(60.0);
         story.holds(&check, 60.0);
-        story.misses(&Check::NodesReady, 60.0, &["master2 has been NotReady since 60.0 s (NodeStatusUnknown)"]);
+        story.misses(&ALL_READY, 60.0, &["master2 has been NotReady since 60.0 s (NodeStatusUnknown)"]);
     }
     let gone = Story::healthy().node(60.0, "master2", Ready::Absent).listed(60.0);
     gone.misses(&check, 60.0, &["master2 is not a node of the cluster"]);
-    gone.misses(&Check::NodesReady, 60.0, &["master2 is not a node of the cluster"]);
+    gone.misses(&ALL_READY, 60.0, &["master2 is not a node of the cluster"]);
 }
 
 #[test]
 fn the_reason_names_all_nodes_that_are_not_ready() {
     let story = Story::healthy().node(11.0, "master1", Ready::False).node(11.0, "master3", Ready::Unknown);
-    story.misses(&Check::NodesReady, 10.0, &["master1", "; master3"]);
+    story.misses(&ALL_READY, 10.0, &["master1", "; master3"]);
 }
 
 #[test]
@@ -174,7 +182,7 @@ fn pods_of_other_daemonsets_do_not_count() {
 
 #[test]
 fn etcd_is_healthy_when_all_members_agree() {
-    let check = Check::EtcdHealthy { members: 3 };
+    let check = Check::Etcd(EtcdIs::Healthy { members: 3 });
     let cases = [
         (
             Story::healthy().etcd(11.0, "master3", Ok(("2", 3))),
@@ -189,16 +197,16 @@ fn etcd_is_healthy_when_all_members_agree() {
     for (story, reason) in cases {
         story.misses(&check, 10.0, &[reason]);
     }
-    Story::healthy().misses(&Check::EtcdHealthy { members: 2 }, 10.0, &["knows 3 members, not 2"]);
+    Story::healthy().misses(&Check::Etcd(EtcdIs::Healthy { members: 2 }), 10.0, &["knows 3 members, not 2"]);
 }
 
 #[test]
 fn the_latest_request_since_the_step_began_decides_whether_the_api_is_reachable() {
     let story = Story::default().sample(9.0, 12.0, true);
-    story.misses(&Check::ApiReachable, 10.0, &["no request to the API has finished"]);
-    story.clone().sample(11.0, 12.5, true).holds(&Check::ApiReachable, 10.0);
+    story.misses(&Check::Api(ApiIs::Reachable), 10.0, &["no request to the API has finished"]);
+    story.clone().sample(11.0, 12.5, true).holds(&Check::Api(ApiIs::Reachable), 10.0);
     let failing = story.sample(11.0, 12.5, true).sample(12.0, 13.0, false);
-    failing.misses(&Check::ApiReachable, 10.0, &["does not answer through the balancer: connection refused"]);
+    failing.misses(&Check::Api(ApiIs::Reachable), 10.0, &["does not answer through the balancer: connection refused"]);
 }
 
 #[test]
@@ -209,16 +217,16 @@ fn if_one_api_server_hangs_the_details_name_it_and_the_servers_that_answered() {
         story = story.served(sent, 0.02, server, true);
     }
     let story = story.served(105.81, 4.0, "master3", false).served(106.05, 4.0, "master3", false);
-    let told = particulars(&Check::ApiReachable, &topology(), &story.0, 105.8).unwrap();
+    let told = particulars(&Check::Api(ApiIs::Reachable), &topology(), &story.0, 105.8).unwrap();
     assert_eq!(
         told,
         "2 of 5 requests since 105.8 s failed (2 at master3); master1, master2 answered the others; the API server on \
         master3 has not been ready since 107.9 s: no answer within 2s"
     );
     let silent = Story::default().sample(10.0, 10.1, false);
-    let told = particulars(&Check::ApiReachable, &topology(), &silent.0, 10.0).unwrap();
+    let told = particulars(&Check::Api(ApiIs::Reachable), &topology(), &silent.0, 10.0).unwrap();
     assert_eq!(told, "1 of 1 requests since 10.0 s failed (1 reached no server)");
-    assert_eq!(particulars(&Check::ApiReachable, &topology(), &silent.0, 10.2), None);
+    assert_eq!(particulars(&Check::Api(ApiIs::Reachable), &topology(), &silent.0, 10.2), None);
 }
 
 #[test]
@@ -227,17 +235,17 @@ fn the_api_is_unreachable_after_two_seconds_of_failed_requests() {
     for sent in 0..7 {
         story = story.sample(10.0 + f64::from(sent) * 0.25, 10.1 + f64::from(sent) * 0.25, false);
     }
-    story.misses(&Check::ApiUnreachable, 10.0, &["only the last 7 requests"]);
+    story.misses(&Check::Api(ApiIs::Unreachable), 10.0, &["only the last 7 requests"]);
     let story = story.sample(11.75, 11.8, false);
-    story.holds(&Check::ApiUnreachable, 10.0);
-    story.misses(&Check::ApiUnreachable, 10.1, &["only the last 7 requests"]);
-    story.sample(12.0, 12.1, true).misses(&Check::ApiUnreachable, 10.0, &["the last request succeeded"]);
+    story.holds(&Check::Api(ApiIs::Unreachable), 10.0);
+    story.misses(&Check::Api(ApiIs::Unreachable), 10.1, &["only the last 7 requests"]);
+    story.sample(12.0, 12.1, true).misses(&Check::Api(ApiIs::Unreachable), 10.0, &["the last request succeeded"]);
 }
 
 #[test]
 fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
     let violated = |seconds, story: &Story| {
-        violation(&Invariant::ApiOutageBelow(Duration::from_secs_f64(seconds)), &topology(), &story.0, 0.0)
+        violation(&Invariant::OutageBelow(Traffic::Api, Duration::from_secs_f64(seconds)), &topology(), &story.0, 0.0)
     };
     let down = Story::default().sample(10.0, 10.1, true).sample(10.25, 14.25, false).sample(15.0, 15.1, false);
     assert_eq!(violated(5.0, &down), None);
@@ -253,16 +261,16 @@ fn the_negation_of_an_unknown_check_is_unknown() {
     let contrary = |check| Check::Not(Box::new(check));
     let story = Story::healthy();
     let judged = |check, since| judge(&contrary(check), &topology(), &story.0, since);
-    assert!(matches!(judged(Check::NodesReady, 10.0), Judgement::NotYet(reason) if reason.contains("all nodes Ready")));
-    assert!(matches!(judged(Check::NodesReady, 10.5), Judgement::Unknown(_)));
-    assert!(matches!(judged(Check::EtcdHealthy { members: 3 }, 10.5), Judgement::Unknown(_)));
-    assert!(matches!(judged(Check::ApiReachable, 0.0), Judgement::Unknown(_)));
-    assert_eq!(judged(Check::EtcdHealthy { members: 2 }, 10.0), Judgement::Holds);
+    assert!(matches!(judged(ALL_READY, 10.0), Judgement::NotYet(reason) if reason.contains("all nodes Ready")));
+    assert!(matches!(judged(ALL_READY, 10.5), Judgement::Unknown(_)));
+    assert!(matches!(judged(Check::Etcd(EtcdIs::Healthy { members: 3 }), 10.5), Judgement::Unknown(_)));
+    assert!(matches!(judged(Check::Api(ApiIs::Reachable), 0.0), Judgement::Unknown(_)));
+    assert_eq!(judged(Check::Etcd(EtcdIs::Healthy { members: 2 }), 10.0), Judgement::Holds);
 }
 
 #[test]
 fn an_invariant_is_violated_only_if_its_check_is_known_to_be_false() {
-    let stays = Invariant::Stays(Check::NodesReady);
+    let stays = Invariant::Stays(ALL_READY);
     let violated = |story: &Story, since| violation(&stays, &topology(), &story.0, since);
     let story = Story::healthy();
     assert_eq!(violated(&story, 10.0), None);
@@ -277,7 +285,7 @@ fn an_invariant_is_violated_only_if_its_check_is_known_to_be_false() {
 
 #[test]
 fn chosen_nodes_are_those_that_were_chosen_last() {
-    let check = Check::Node { node: Target::Chosen(None), is: NodeState::Ready };
+    let check = Check::Node(Node { node: Some(Target::Chosen(None)), is: NodeState::Ready });
     let choose = |story: Story, name: Option<&str>, machines: &[&str]| {
         let machines = machines.iter().map(ToString::to_string).collect();
         story.add(
@@ -291,7 +299,7 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
     wrong.misses(&check, 10.0, &["master2 has been NotReady"]);
     choose(wrong, None, &["master1"]).holds(&check, 10.0);
 
-    let victim = Check::Node { node: Target::Chosen(Some("victim".into())), is: NodeState::Ready };
+    let victim = Check::Node(Node { node: Some(Target::Chosen(Some("victim".into()))), is: NodeState::Ready });
     choose(story.clone(), None, &["master1"]).misses(&victim, 10.0, &["no machine has been chosen"]);
     let named = choose(choose(story, Some("victim"), &["master2"]), None, &["master1"]);
     named.misses(&victim, 10.0, &["master2 has been NotReady"]);
@@ -305,19 +313,17 @@ fn web() -> (Story, Check) {
         story = story.owned_pod("deployment/web", 10.0, pod, Some(node), 8.0);
     }
     let on = Some(Target::Machines(vec![name("master1"), name("master2")]));
-    (story, Check::Replicas { kind: Replicated::Deployment, name: "web".into(), pods: 4, on })
+    (story, Check::Replicas(Replicas { kind: Replicated::Deployment, name: "web".into(), pods: 4, on }))
 }
 
 #[test]
 fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
     let (story, check) = web();
     story.holds(&check, 10.0);
-    let Check::Replicas { kind, name: of, pods, .. } = check.clone() else { panic!("{check:?}") };
-    let on_master2 =
-        Check::Replicas { kind, name: of.clone(), pods, on: Some(Target::Machines(vec![name("master2")])) };
-    story.misses(&on_master2, 10.0, &["web-a is on master1, where it should not be"]);
-    let five =
-        Check::Replicas { kind, name: of, pods: 5, on: Some(Target::Machines(vec![name("master1"), name("master2")])) };
+    let Check::Replicas(web) = check.clone() else { panic!("{check:?}") };
+    let on_master2 = Replicas { on: Some(Target::Machines(vec![name("master2")])), ..web.clone() };
+    story.misses(&Check::Replicas(on_master2), 10.0, &["web-a is on master1, where it should not be"]);
+    let five = Check::Replicas(Replicas { pods: 5, ..web });
     story.misses(&five, 10.0, &["the Deployment `web` has 4 pods, not 5"]);
     story.misses(&check, 10.5, &["has not listed pods"]);
     // Pods of a DaemonSet with the same name do not count.
@@ -328,12 +334,12 @@ fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
 fn a_failed_check_says_when_kubernetes_replaces_pods_of_dead_nodes() {
     let (story, deployment) = web();
     let story = story.owned_pod("statefulset/db", 10.0, "db-0", Some("master1"), 8.0);
-    let database = Check::Replicas {
+    let database = Check::Replicas(Replicas {
         kind: Replicated::StatefulSet,
         name: "db".into(),
         pods: 1,
         on: Some(Target::Machines(vec![name("master2")])),
-    };
+    });
     let told = |check: &Check, story: &Story| particulars(check, &topology(), &story.0, 10.0).unwrap_or_default();
     assert_eq!(told(&deployment, &story), "");
     let one = story.node(60.0, "master1", Ready::Unknown);
@@ -361,12 +367,12 @@ fn exactly_one_running_machine_must_have_the_virtual_address() {
 #[test]
 fn terminating_pods_on_a_lost_machine_do_not_count() {
     let (story, _) = web();
-    let on_master2 = Check::Replicas {
+    let on_master2 = Check::Replicas(Replicas {
         kind: Replicated::Deployment,
         name: "web".into(),
         pods: 4,
         on: Some(Target::Machines(vec![name("master2")])),
-    };
+    });
     let mut moved = story.fault(20.0, 20.5, Verb::Kill, "master1").listed(21.0);
     for pod in ["web-a", "web-b"] {
         moved = moved.deleted_pod("deployment/web", 80.0, pod, "master1");
@@ -417,7 +423,7 @@ fn pods_count_again_when_their_kubelet_has_reported_how_they_changed() {
     let restored = story.fault(10.5, 11.0, Verb::Isolate, "master2").fault(15.0, 15.2, Verb::Restore, "master2");
     restored.unknown(&web, 10.0, UNHEARD);
     let back = restored.leases(17.0);
-    back.holds(&Check::NodesReady, 10.0);
+    back.holds(&ALL_READY, 10.0);
     back.unknown(&web, 10.0, UNHEARD);
     back.clone().leases(27.0).holds(&web, 10.0);
     // Only the kubelet can have reported that pods have started since then.
@@ -442,23 +448,23 @@ fn pods_do_not_count_while_their_kubelet_cannot_see_them() {
 fn a_fault_on_the_balancer_cuts_off_all_kubelets() {
     let partition = Verb::Partition { from: Peers::Machines(vec![name("master3")]), direction: Direction::Both };
     let story = Story::healthy().fault(10.5, 11.0, partition, "balancer").listed(12.0);
-    story.unknown(&Check::NodesReady, 11.0, "nobody has heard from master1 since 9.0 s");
+    story.unknown(&ALL_READY, 11.0, "nobody has heard from master1 since 9.0 s");
     let story = story.lease(13.0, "master1", 13.0).lease(13.0, "master2", 13.0);
-    story.unknown(&Check::NodesReady, 11.0, "nobody has heard from master3 since 9.0 s");
-    story.leases(14.0).holds(&Check::NodesReady, 11.0);
+    story.unknown(&ALL_READY, 11.0, "nobody has heard from master3 since 9.0 s");
+    story.leases(14.0).holds(&ALL_READY, 11.0);
 }
 
 #[test]
 fn a_procedure_may_have_silenced_kubelets() {
     let story = Story::healthy().add(11.0, What::Procedure { machines: vec!["master3".into()] }).listed(12.0);
-    story.unknown(&Check::NodesReady, 11.0, "nobody has heard from master3 since 9.0 s");
-    story.leases(13.0).holds(&Check::NodesReady, 11.0);
+    story.unknown(&ALL_READY, 11.0, "nobody has heard from master3 since 9.0 s");
+    story.leases(13.0).holds(&ALL_READY, 11.0);
 }
 
 #[test]
 fn a_kubelet_that_no_step_has_silenced_counts_for_twenty_seconds() {
     let story = Story::healthy().lease(28.0, "master1", 28.0).lease(28.0, "master2", 28.0);
-    for (check, whom) in [(Check::NodesReady, "master3"), (PODS(), "sh-cgi-master3 on master3")] {
+    for (check, whom) in [(ALL_READY, "master3"), (PODS(), "sh-cgi-master3 on master3")] {
         story.clone().listed(29.0).holds(&check, 10.0);
         story.clone().listed(29.1).unknown(&check, 10.0, &format!("nobody has heard from {whom} since 9.0 s"));
     }
@@ -469,11 +475,11 @@ fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
     for by in [3600, -3600] {
         let skew = Verb::SkewClock { by: SignedDuration::from_secs(by) };
         let skewed = Story::healthy().fault(10.5, 11.0, skew, "master2").listed(12.0);
-        skewed.unknown(&Check::NodesReady, 11.0, "nobody has heard from master2 since 9.0 s");
+        skewed.unknown(&ALL_READY, 11.0, "nobody has heard from master2 since 9.0 s");
         let renewed = skewed.lease(14.0, "master2", 13.9 + by as f64);
-        renewed.holds(&Check::NodesReady, 11.0);
+        renewed.holds(&ALL_READY, 11.0);
         let stopped = renewed.fault(15.0, 15.5, STOP_KUBELET, "master2").listed(16.0);
-        stopped.unknown(&Check::NodesReady, 15.5, "nobody has heard from master2 since 13.9 s");
+        stopped.unknown(&ALL_READY, 15.5, "nobody has heard from master2 since 13.9 s");
     }
 }
 

@@ -5,10 +5,10 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use tokio_util::sync::CancellationToken;
+use clap::builder::NonEmptyStringValueParser;
 
 use super::Exit;
-use crate::attach::{self, Place};
+use crate::attach;
 use crate::output;
 
 /// Describe your own cluster in a file, so that scenarios can run on it
@@ -22,6 +22,7 @@ pub(crate) struct Args {
     folder: PathBuf,
     /// Log in to these machines instead, for example root@10.0.0.11,root@10.0.0.12
     #[arg(long, value_name = "DESTINATION", value_delimiter = ',', num_args = 1.., conflicts_with = "folder")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     ssh: Vec<String>,
     /// Kubeconfig of an administrator [default: the one on a master]
     #[arg(long, value_name = "FILE")]
@@ -32,17 +33,17 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    if args.ssh.iter().any(String::is_empty) {
-        return Err("`--ssh` has a comma without a machine\n  fix: remove the comma".into());
-    }
-    let place = if args.ssh.is_empty() { Place::Vagrant(args.folder) } else { Place::Ssh(args.ssh) };
-    let mut found = attach::look(&place, args.kubeconfig.as_deref(), &CancellationToken::new()).await?;
+    let found = attach::look(&args.folder, &args.ssh, args.kubeconfig.as_deref()).await;
+    let mut found = found.map_err(|error| error.to_string())?;
     let here = |path: &Path| std::path::absolute(path).and_then(std::fs::canonicalize).ok();
     let own_folder = std::path::absolute(&args.output).ok().and_then(|path| here(path.parent()?));
     found.folder = found.folder.and_then(|folder| here(&folder)).filter(|folder| Some(folder) != own_folder.as_ref());
     found.kubeconfig = found.kubeconfig.and_then(|path| here(&path));
     let path = args.output.display();
-    write(&args.output, &found.to_yaml(&name(&args.output)))
+    // An existing file may have been corrected by hand.
+    let text = found.to_yaml(&name(&args.output))?;
+    File::create_new(&args.output)
+        .and_then(|mut file| file.write_all(text.as_bytes()))
         .map_err(|error| format!("cannot write {path}: {error}\n  fix: name another file with `--output`"))?;
     let _ = write!(
         output::stdout(),
@@ -50,11 +51,6 @@ pub(crate) async fn run(args: Args) -> Exit {
          2. quorate run SCENARIO --cluster {path}\n"
     );
     Ok(ExitCode::SUCCESS)
-}
-
-/// Never overwrites a file: it may have been corrected by hand.
-fn write(path: &Path, text: &str) -> std::io::Result<()> {
-    File::create_new(path)?.write_all(text.as_bytes())
 }
 
 /// The cluster gets the name of the folder that its file is in.

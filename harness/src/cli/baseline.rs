@@ -26,7 +26,7 @@ pub(crate) fn run(args: &Args) -> Exit {
         let fix = "name the file first: `quorate baseline FILE RUN…`";
         return Err(format!("{} is a run, not a file\n  fix: {fix}", args.file.display()).into());
     }
-    let mut baseline = Baseline::of(&which::samples(&args.runs)?)?;
+    let mut baseline = which::baseline(args.runs.iter().map(String::as_str))?;
     if args.file.exists() {
         let old = Baseline::read(&args.file)?;
         if old.scenario != baseline.scenario {

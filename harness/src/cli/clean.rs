@@ -4,14 +4,12 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
-use super::retention::{self, Limit};
-use super::{Exit, fail};
+use super::{Exit, fail, retention};
 use crate::artifact;
 use crate::output;
-use crate::run::retention::{Bounds, Reason, tidy};
+use crate::run::retention::tidy;
 use crate::run::store::{Folder, Owner, StoreError};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -28,18 +26,14 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "runs")]
     kept: bool,
     /// Delete the reports and logs of runs older than this, such as 30d
-    ///
-    /// For each scenario, the newest run with each verdict is always kept.
     #[arg(long, value_name = "AGE", value_parser = retention::age)]
-    older_than: Option<Limit<Duration>>,
+    older_than: Option<Duration>,
     /// Delete the oldest reports and logs until the rest fit into this size, such as 2GiB
-    ///
-    /// For each scenario, the newest run with each verdict is always kept.
     #[arg(long, value_name = "SIZE", value_parser = retention::size)]
-    keep_size: Option<Limit<u64>>,
+    keep_size: Option<u64>,
     /// Remove cached files and images not used for this long, such as 30d
     #[arg(long, value_name = "AGE", value_parser = unused_for)]
-    unused_for: Option<Limit<Duration>>,
+    unused_for: Option<Duration>,
 }
 
 /// Continues after errors of single runs and files, and reports them in the exit code.
@@ -62,22 +56,15 @@ pub(crate) async fn run(args: Args) -> Exit {
         let _ = writeln!(out, "no machines to remove");
     }
     if args.older_than.is_some() || args.keep_size.is_some() {
-        let age = args.older_than.and_then(|limit| limit.0);
-        let size = args.keep_size.and_then(|limit| limit.0);
-        for removed in tidy(Bounds { age, size }, Timestamp::now())? {
-            let reason = match removed.reason {
-                Reason::Age => "too old",
-                Reason::Size => "over the size limit",
-            };
-            let _ = writeln!(out, "deleted run {} ({} KiB): {reason}", removed.run, removed.size / 1024);
+        for deleted in tidy(args.older_than.unwrap_or(Duration::MAX), args.keep_size.unwrap_or(u64::MAX))? {
+            let _ = writeln!(out, "{deleted}");
         }
     }
-    if let Some(Limit(Some(idle))) = args.unused_for {
-        for unused in artifact::remove_unused(idle, &CancellationToken::new()).await? {
-            let (name, days) = (unused.name, unused.idle.as_secs() / DAY.as_secs());
-            match unused.removed {
-                Ok(()) => drop(writeln!(out, "removed {name}: unused for {days} days")),
-                Err(error) => code = fail(format!("cannot remove {name}: {error}")),
+    if let Some(idle) = args.unused_for {
+        for removal in artifact::remove_unused(idle, &CancellationToken::new()).await? {
+            match removal {
+                Ok(removed) => drop(writeln!(out, "{removed}")),
+                Err(error) => code = fail(error),
             }
         }
     }
@@ -111,11 +98,9 @@ async fn remove_machines(args: &Args, folder: &Folder, out: &mut impl Write) -> 
     Ok(remove)
 }
 
-fn unused_for(text: &str) -> Result<Limit<Duration>, String> {
-    match retention::age(text)? {
-        Limit(Some(age)) if age < DAY => Err("write `1d` or more: a run may still need recently used files".into()),
-        limit => Ok(limit),
-    }
+fn unused_for(text: &str) -> Result<Duration, &'static str> {
+    let age = retention::age(text)?;
+    if age < DAY { Err("write `1d` or more: a run may still need recently used files") } else { Ok(age) }
 }
 
 #[cfg(test)]
@@ -124,7 +109,7 @@ mod tests {
 
     #[test]
     fn files_used_within_a_day_are_never_unused() {
-        assert_eq!(unused_for("1d"), Ok(Limit(Some(DAY))));
+        assert_eq!(unused_for("1d"), Ok(DAY));
         assert!(unused_for("23h").unwrap_err().contains("`1d` or more"));
     }
 }

@@ -48,10 +48,10 @@ pub(crate) fn run(args: &Args) -> Exit {
     let (before, file) = if is_file {
         (Baseline::read(path)?, Some(args.before.clone()))
     } else {
-        let runs: Vec<&str> = args.before.split(',').collect();
-        (Baseline::of(&which::samples(&runs)?)?, None)
+        (which::baseline(args.before.split(','))?, None)
     };
-    let comparison = judge::compare(&before, file, &Baseline::of(&which::samples(&args.after)?)?)?;
+    let after = which::baseline(args.after.iter().map(String::as_str))?;
+    let comparison = judge::compare(&before, file, &after)?;
     let printed = super::print_text(&match args.format {
         Format::Text => regression::lines(&comparison).join("\n") + "\n",
         Format::Markdown => regression::markdown(&comparison),

@@ -43,18 +43,17 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let cancel = CancellationToken::new();
     let topology = scenario::load_topology(args.file.as_deref(), &args.software.load_options(args.network))?;
-    let mut examination = doctor::examine(&Host::here(), args.provider.as_deref(), &topology, &cancel).await?;
+    let mut examination = doctor::examine(&Host::here(), args.provider.as_deref(), &topology).await?;
     examination.host.extend(killed_runs());
     let kubernetes = topology.recipe().map(|recipe| recipe.kubernetes.clone());
     let request = Request {
         version: kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.clone()),
         calico: kubernetes.and_then(|kubernetes| kubernetes.network_plugin.into_calico()),
-        sources: args.software.sources(),
+        sources: args.software.sources,
         ..Request::default()
     };
-    examination.kubernetes = request.default_kubernetes(&cancel).await?;
+    examination.kubernetes = request.default_kubernetes(&CancellationToken::new()).await?;
     let printed = super::print(&examination, args.json);
     if examination.takes.is_none() { Ok(ExitCode::from(1)) } else { printed }
 }

@@ -1,20 +1,21 @@
 //! `quorate fetch`: downloads and builds everything that runs need.
 
 use std::error::Error;
+use std::pin::pin;
 use std::process::ExitCode;
 
 use tokio_util::sync::CancellationToken;
 
 use super::software::Software;
 use super::{Exit, Signals, fail, run};
-use crate::artifact::{self, Form, NodeImage, Request};
+use crate::artifact::{self, Calico, Form, NodeImage, Programs, Request};
 use crate::event::{Phase, Verdict};
 use crate::machine::provider::Provider;
 use crate::machine::site::VmBox;
 use crate::machine::{providers, vagrant};
+use crate::model::NetworkPlugin;
 use crate::record::Recorder;
-use crate::report::terminal::{self, Mode, Terminal};
-use crate::scenario::NetworkPlugin;
+use crate::report::terminal::{Mode, Terminal};
 
 /// Download and build everything that runs need
 ///
@@ -35,21 +36,24 @@ pub(crate) async fn run(args: Args) -> Exit {
     let provider = providers::by_name(&args.provider)?;
     let mut signals = Signals::listen()?;
     let request = Request {
-        sources: args.software.sources(),
+        sources: args.software.sources,
         version: args.software.kubernetes_version,
         calico: args.software.network_plugin.and_then(NetworkPlugin::into_calico),
         ..Request::default()
     };
     let recorder = Recorder::unwritten();
-    let terminal = run::show(Terminal::new(terminal::Options::detect(Mode::Normal)), &recorder);
+    let terminal = run::show(Terminal::new(Mode::Normal), &recorder);
     let cancel = CancellationToken::new();
-    let canceller = cancel.clone();
-    let listener = tokio::spawn(async move {
-        signals.next().await;
-        canceller.cancel();
-    });
-    let result = fetch(provider.as_ref(), args.vm_box.as_deref(), &request, &recorder, &cancel).await;
-    listener.abort();
+    let result = {
+        let mut work = pin!(fetch(provider.as_ref(), args.vm_box.as_deref(), &request, &recorder, &cancel));
+        tokio::select! {
+            result = &mut work => result,
+            () = signals.next() => {
+                cancel.cancel();
+                work.await
+            }
+        }
+    };
     drop(recorder);
     if let Err(error) = terminal.await {
         tracing::warn!(%error, "the output ended early");
@@ -81,18 +85,15 @@ async fn fetch(
     Ok(image)
 }
 
-fn print(NodeImage { reference, kubernetes, etcd, coredns, calico, .. }: &NodeImage) -> Exit {
-    let mut text = format!(
-        "{reference}\n  Kubernetes {} from {}\n  etcd {} from {}\n",
-        kubernetes.version, kubernetes.source, etcd.version, etcd.source
-    );
-    if let Some(coredns) = coredns {
-        text.push_str(&format!("  CoreDNS {} from {}\n", coredns.version, coredns.source));
-    }
-    if let Some(calico) = calico {
-        text.push_str(&format!("  Calico {} from {}\n", calico.version, calico.source));
+fn print(NodeImage { reference, software, .. }: &NodeImage) -> Exit {
+    let line = |name: &str, it: &Programs| format!("  {name} {} from {}\n", it.version, it.source);
+    let mut text = format!("{reference}\n{}", line("Kubernetes", &software.kubernetes.programs));
+    text += &line("etcd", &software.etcd);
+    text.extend(software.coredns.iter().map(|coredns| line("CoreDNS", coredns)));
+    if let Some(Calico { programs, .. }) = &software.calico {
+        text += &line("Calico", programs);
         // Users need the checksum for `--network-plugin calico:VERSION@sha256:SUM`.
-        text.extend(calico.sha256.iter().map(|(name, sum)| format!("    {name} sha256:{sum}\n")));
+        text.extend(programs.sha256.iter().map(|(name, sum)| format!("    {name} sha256:{sum}\n")));
     }
     super::print_text(&text)
 }

@@ -1,7 +1,6 @@
 //! `quorate init`: creates files for scenarios in the user's own repository.
 
-use std::fs::File;
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -49,26 +48,22 @@ pub(crate) fn run(args: &Args) -> Exit {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Creates all files, or none. Returns their paths.
+/// Creates all files, or none if one of them exists. Returns their paths.
 fn create_all(folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let mut created = Vec::new();
-    for (name, text) in files() {
-        let path = folder.join(name);
-        if let Err(error) = create(&path, &text) {
-            if error.kind() != ErrorKind::AlreadyExists {
-                created.push(path.clone());
-            }
-            for created in created {
-                let _ = std::fs::remove_file(created);
-            }
-            return Err(format!(
-                "cannot create {}, so nothing was written: {error}\n  fix: move it away, or name another folder",
-                path.display()
-            ));
-        }
-        created.push(path);
+    let files: Vec<(PathBuf, String)> = files().map(|(name, text)| (folder.join(name), text)).collect();
+    for (path, _) in &files {
+        let problem = match path.parent().map_or(Ok(()), std::fs::create_dir_all) {
+            Err(error) => error.to_string(),
+            Ok(()) if path.exists() => "File exists".to_owned(),
+            Ok(()) => continue,
+        };
+        let fix = "move it away, or name another folder";
+        return Err(format!("cannot create {}, so nothing was written: {problem}\n  fix: {fix}", path.display()));
     }
-    Ok(created)
+    for (path, text) in &files {
+        std::fs::write(path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+    }
+    Ok(files.into_iter().map(|(path, _)| path).collect())
 }
 
 /// All files with their texts.
@@ -78,11 +73,4 @@ fn files() -> impl Iterator<Item = (String, String)> {
         (format!("failover/scenarios/{FIRST}.yaml"), scenario.text().replace("stacked-3", "cluster  "))
     });
     scenario.chain(FILES.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())))
-}
-
-fn create(path: &Path, text: &str) -> std::io::Result<()> {
-    if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder)?;
-    }
-    File::create_new(path)?.write_all(text.as_bytes())
 }

@@ -4,11 +4,11 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::Exit;
-use super::which::{self, LOG};
+use super::{Exit, which};
 use crate::history::log;
 use crate::output;
 use crate::report::logs::{Around, read, window};
+use crate::run::store::EVENTS;
 use crate::scenario::parse_duration;
 
 /// Show the logs of a machine around a step
@@ -32,7 +32,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> Exit {
     let folder = which::find(&args.run)?;
-    let log = log::read(&folder.join(LOG))?;
+    let log = log::read(&folder.join(EVENTS))?;
     let failure = || log.summary().failure.map(|failure| Around::At(failure.logs_from));
     let around = args
         .around

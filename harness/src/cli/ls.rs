@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use super::Exit;
 use crate::machine::providers;
 use crate::output;
+use crate::report::text;
 use crate::run::store::{Folder, Owner};
 
 /// List machines and active faults, including those that runs left behind
@@ -26,8 +27,10 @@ pub(crate) async fn run(_args: Args) -> Exit {
         }
         empty = false;
         let state = owner.as_ref().map_or_else(|_| "unknown".to_owned(), Owner::to_string);
-        let card = folder.card().map(|card| format!("{}, started {} ago", card.scenario, age(card.started)));
-        let _ = writeln!(out, "{}  {state:<9} {}", folder.run(), card.unwrap_or_default());
+        let age = Timestamp::now().duration_since(folder.started().unwrap_or_else(Timestamp::now));
+        let (scenario, age) =
+            (folder.scenario().unwrap_or("unknown scenario".to_owned()), text::time(age.as_secs_f64()));
+        let _ = writeln!(out, "{}  {state:<9} {scenario}, started {age} ago", folder.run());
         let remains = match owner {
             Ok(_) => folder.remains().await,
             Err(error) => Err(error),
@@ -47,13 +50,4 @@ pub(crate) async fn run(_args: Args) -> Exit {
         let _ = writeln!(out, "nothing: no run has machines on this host");
     }
     Ok(code)
-}
-
-fn age(started: Timestamp) -> String {
-    let seconds = Timestamp::now().duration_since(started).as_secs();
-    match seconds {
-        ..=119 => format!("{seconds} s"),
-        120..=7199 => format!("{} min", seconds / 60),
-        _ => format!("{} h", seconds / 3600),
-    }
 }

@@ -5,7 +5,6 @@ use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue};
 use clap::{Parser, Subcommand};
 use ipnet::Ipv4Net;
 use serde::Serialize;
@@ -13,8 +12,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use crate::event::Verdict;
-use crate::machine::provider::ProviderError;
-use crate::machine::providers;
+use crate::machine::{MachineError, providers};
 use crate::output;
 use crate::scenario::{Problems, Rendering};
 
@@ -40,49 +38,8 @@ mod ssh;
 mod validate;
 mod which;
 
-/// The help of `quorate`. clap cannot group subcommands.
-const HELP: &str = "\
-Test whether a highly available Kubernetes cluster survives failures
-
-Usage: quorate <COMMAND> [OPTIONS]
-
-Start here:
-  quorate doctor            # can this host run scenarios?
-  quorate run kill-master2  # cut the power to a master: does the API survive?
-  quorate report last       # how long was it down?
-
-Run scenarios:
-  scenarios  List the scenarios that come with Quorate, or print one
-  run        Run scenarios on a real cluster
-  ssh        Open a shell on a machine of a run
-
-Look at results:
-  runs       List past runs
-  report     Show the report of a run
-  logs       Show the logs of a machine around a step
-  baseline   Save the numbers of runs as a baseline
-  compare    Compare runs with a baseline or with other runs
-
-Test your own cluster:
-  attach     Describe your own cluster in a file, so that scenarios can run on it
-
-Write scenarios:
-  init       Set up scenarios in your own repository
-  validate   Check scenario and topology files
-  plan       Show what a run would do
-  schema     Print the JSON Schema of a file format
-
-Prepare a host:
-  doctor     Check whether this host can run scenarios
-  fetch      Download and build everything that runs need
-
-Clean up:
-  ls         List machines and active faults, including those that runs left behind
-  clean      Revert faults and remove machines that runs left behind, and delete old files
-
-`quorate <COMMAND> --help` shows the options of a command, `quorate --version` the version.
-The tutorial is in docs/tutorial.md.
-";
+/// clap cannot group subcommands.
+const HELP: &str = include_str!("help.txt");
 
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, override_help = HELP)]
@@ -116,7 +73,7 @@ enum Command {
 type Exit = Result<ExitCode, Box<dyn Error>>;
 
 /// Reads `--provider`.
-fn provider(name: &str) -> Result<String, ProviderError> {
+fn provider(name: &str) -> Result<String, MachineError> {
     providers::by_name(name).map(|provider| provider.name().to_owned())
 }
 
@@ -130,15 +87,7 @@ pub fn main() -> ExitCode {
     if let Ok(filter) = EnvFilter::try_from_env("QUORATE_LOG") {
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
     }
-    let cli = Cli::try_parse().unwrap_or_else(|mut error| {
-        // Clap advises to pass unknown options as values, which is never what was meant.
-        if let Some(ContextValue::StyledStrs(tips)) = error.get(ContextKind::Suggested)
-            && tips.iter().any(|tip| tip.to_string().contains("as a value"))
-        {
-            error.remove(ContextKind::Suggested);
-        }
-        error.exit()
-    });
+    let cli = Cli::parse();
     if let Ok(slowness) = std::env::var("QUORATE_SLOWNESS")
         && !matches!(slowness.parse::<u32>(), Ok(1..))
     {

@@ -39,7 +39,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(args: Args) -> Exit {
     let options = LoadOptions { network: args.network, cluster: args.cluster, ..LoadOptions::default() };
-    let Some((mut scenario, plan)) = load(&args.scenario, &options) else {
+    let Some(mut scenario) = load(&args.scenario, &options) else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
     let cancel = CancellationToken::new();
@@ -58,6 +58,6 @@ pub(crate) async fn run(args: Args) -> Exit {
     }
     // Show the addresses that a run would use now.
     let machines = providers::by_name(args.provider.as_deref().unwrap_or("docker"))?;
-    drop(network::reserve(&Host::here(), machines.as_ref(), &mut scenario.topology, &cancel).await);
-    super::print(&Outline::of(&scenario, &plan), args.json)
+    drop(network::reserve(&Host::here(), machines.as_ref(), &mut scenario.topology).await);
+    super::print(&Outline::of(&scenario), args.json)
 }

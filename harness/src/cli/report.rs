@@ -1,14 +1,13 @@
 //! `quorate report`: shows the report of a run, computed from its events.
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::process::ExitCode;
 
-use super::Exit;
-use super::which::{self, LOG};
+use super::{Exit, which};
 use crate::history::log;
 use crate::output;
-use crate::report::text::Style;
 use crate::report::{html, json, junit, markdown, text};
+use crate::run::store::EVENTS;
 
 /// Show the report of a run
 #[derive(Debug, clap::Args)]
@@ -43,17 +42,16 @@ enum Format {
 /// The exit code does not depend on the verdict of the run.
 pub(crate) fn run(args: &Args) -> Exit {
     let folder = which::find(&args.run)?;
-    let log = log::read(&folder.join(LOG))?;
+    let log = log::read(&folder.join(EVENTS))?;
     let mut out = output::stdout();
     match if args.json { Format::Json } else { args.format } {
         Format::Json => json::write(&log.summary(), &mut out)?,
         Format::Junit => junit::write(&[(&log.summary(), &folder)], &mut out)?,
-        Format::Html => out.write_all(html::html(&log, Some(&folder))?.as_bytes())?,
+        Format::Html => out.write_all(html::html(&log)?.as_bytes())?,
         Format::Markdown => out.write_all(markdown::markdown(&log, Some(&folder)).as_bytes())?,
         Format::Text => {
-            let width = console::Term::stdout().size_checked().map(|(_, columns)| usize::from(columns));
-            let style = Style { color: true, width: width.filter(|_| std::io::stdout().is_terminal()) };
-            for line in text::report(&log, Some(&folder), style) {
+            let width = console::Term::stdout().size_checked().map(|(_, columns)| columns.into());
+            for line in text::report(&log, Some(&folder), width) {
                 writeln!(out, "{line}")?;
             }
         }

@@ -16,11 +16,12 @@ use super::software::Software;
 use super::{Exit, Signals, print_problems, retention};
 use crate::event::Verdict;
 use crate::output;
-use crate::plan::{self, Plan};
+use crate::plan;
 use crate::record::Recorder;
-use crate::report::terminal::{self, Mode, Terminal};
+use crate::report::terminal::{Mode, Terminal};
+use crate::run::retention::tidy;
 use crate::run::store::StoreError;
-use crate::run::{Cluster, Options, Session, can_share_cluster};
+use crate::run::{Cluster, Ending, Options, Session, can_share_cluster};
 use crate::scenario::{self, LoadOptions, Loaded, Problems, Scenario, Shipped};
 
 const CLUSTER: &str = "Cluster";
@@ -46,7 +47,7 @@ Exit codes:
   130  interrupted")]
 pub(crate) struct Args {
     /// Names from `quorate scenarios`, or files
-    #[arg(value_name = "SCENARIO")]
+    #[arg(value_name = "SCENARIO", conflicts_with = "suite")]
     scenarios: Vec<PathBuf>,
     /// Run the suite: one scenario for each common failure, in about half an hour
     #[arg(long)]
@@ -142,27 +143,15 @@ fn count(text: &str) -> Result<u32, &'static str> {
 }
 
 pub(crate) async fn run(mut args: Args) -> Exit {
-    match (args.suite, args.scenarios.is_empty()) {
-        (false, true) => {
-            let fix =
-                "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
-            return Err(format!("which scenario?\n  fix: {fix}").into());
-        }
-        (true, false) => {
-            return Err("`--suite` chooses the scenarios itself\n  fix: remove it, or remove the names".into());
-        }
-        _ => {}
-    }
-    for file in args.summary.iter().chain(&args.junit) {
-        let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
-        if let Some(folder) = folder.filter(|folder| !folder.is_dir()) {
-            return Err(
-                format!("there is no folder {}\n  fix: create it, or write to another file", folder.display()).into()
-            );
-        }
-    }
     if args.suite {
         args.scenarios = Shipped::all().filter(|scenario| scenario.in_suite).map(Shipped::path).collect();
+    }
+    if args.scenarios.is_empty() {
+        let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
+        return Err(format!("which scenario?\n  fix: {fix}").into());
+    }
+    for folder in args.summary.iter().chain(&args.junit).filter_map(|file| file.parent()) {
+        std::fs::create_dir_all(folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
     }
     let options = LoadOptions { cluster: args.cluster.clone(), ..args.software.load_options(args.network) };
     if args.suite && args.cluster.is_some() {
@@ -180,7 +169,7 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     let Some(scenarios) = scenarios.into_iter().collect::<Option<Vec<_>>>() else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    if let Some(attachment) = scenarios[0].0.topology.attachment()
+    if let Some(attachment) = scenarios[0].topology.attachment()
         && !attachment.may_be_broken
     {
         let file = attachment.file.display();
@@ -192,7 +181,7 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     if scenarios.len() > 1 && (args.keep || args.baseline.is_some()) {
         return Err("`--keep` and `--baseline` work with one scenario only\n  fix: name one scenario".into());
     }
-    let mut series = Series::new(&scenarios[0].0.name, args.baseline.as_deref())?;
+    let mut series = Series::new(&scenarios[0].name, args.baseline.as_deref())?;
     let signals = Signals::listen()?;
     let interrupt = Interrupt::default();
     let listener = tokio::spawn(interrupt.clone().listen(signals));
@@ -200,46 +189,46 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     let result = run_all(&args, &runs, &mut series, &interrupt).await;
     listener.abort();
     let reported = series.report(args.mode(), args.summary.as_deref(), args.junit.as_deref());
-    if let Err(error) = args.retention.apply() {
+    if let Err(error) = tidy(args.retention.keep_age, args.retention.keep_size) {
         let _ = writeln!(output::stderr(), "warning: cannot delete old runs: {error}");
     }
     result?;
-    let missing = runs.len() - series.len();
+    let missing = runs.len() - series.folders.len();
     if missing > 0 {
         let _ = writeln!(output::stderr(), "interrupted: {missing} of {} runs were not started", runs.len());
         return Ok(ExitCode::from(Verdict::Interrupted.exit_code()));
     }
-    Ok(ExitCode::from(reported.map_err(|error| format!("cannot write the report: {error}"))?))
+    Ok(reported.map_err(|error| format!("cannot write the report: {error}"))?)
 }
 
-/// Loads and plans a scenario, and prints all problems.
-pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<(Scenario, Plan)> {
-    let (loaded, problems) = prepare(file, options);
+/// Loads a scenario, and prints all problems.
+pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
+    let (loaded, mut problems) = prepare(file, options);
+    if let (None, Some(cluster)) = (&loaded, &options.cluster)
+        && Shipped::all().any(|scenario| [scenario.path().as_path(), Path::new(scenario.name)].contains(&file))
+    {
+        problems.option_error("this scenario does not fit your cluster").fix(format!(
+            "run `kill-one-master`, which fits every cluster, or all that fit: `quorate run --suite --cluster {}`",
+            cluster.display()
+        ));
+    }
     print_problems(&problems);
     loaded
 }
 
-fn prepare(file: &Path, options: &LoadOptions) -> (Option<(Scenario, Plan)>, Problems) {
+fn prepare(file: &Path, options: &LoadOptions) -> (Option<Scenario>, Problems) {
     let Loaded { scenario, warnings: mut problems } = match scenario::load(file, options) {
         Ok(loaded) => loaded,
         Err(problems) => return (None, problems),
     };
-    match Plan::of(&scenario) {
-        Ok(plan) => {
-            problems.extend(plan.warnings.clone());
-            (Some((scenario, plan)), problems)
-        }
-        Err(errors) => {
-            problems.extend(errors);
-            (None, problems)
-        }
-    }
+    problems.extend(plan::check(&scenario));
+    ((!problems.has_errors()).then_some(scenario), problems)
 }
 
 /// Whether a scenario of the suite can run on the user's cluster. If not, says why.
 async fn fits(file: &Path, options: &LoadOptions) -> Result<bool, Box<dyn Error>> {
     let (loaded, mut problems) = prepare(file, options);
-    if let Some((scenario, _)) = &loaded {
+    if let Some(scenario) = &loaded {
         let unsupported = plan::unsupported(scenario, None, &CancellationToken::new()).await;
         problems = unsupported.map_err(|error| error.to_string())?;
     }
@@ -251,79 +240,69 @@ async fn fits(file: &Path, options: &LoadOptions) -> Result<bool, Box<dyn Error>
 }
 
 /// Moves scenarios that can share a cluster next to each other.
-fn group_by_cluster(scenarios: Vec<(Scenario, Plan)>) -> Vec<(Scenario, Plan)> {
-    let mut grouped: Vec<(Scenario, Plan)> = Vec::new();
-    for it in scenarios {
-        let last = grouped.iter().rposition(|other| can_share_cluster(&other.0, &it.0));
-        grouped.insert(last.map_or(grouped.len(), |last| last + 1), it);
+fn group_by_cluster(scenarios: Vec<Scenario>) -> Vec<Scenario> {
+    let mut grouped: Vec<Scenario> = Vec::new();
+    for scenario in scenarios {
+        let last = grouped.iter().rposition(|other| can_share_cluster(other, &scenario));
+        grouped.insert(last.map_or(grouped.len(), |last| last + 1), scenario);
     }
     grouped
 }
 
 /// Runs the scenarios in order, and passes the cluster on to the next run where possible.
-async fn run_all(
-    args: &Args,
-    runs: &[(Scenario, Plan)],
-    series: &mut Series,
-    interrupt: &Interrupt,
-) -> Result<(), StoreError> {
-    let share = args.reuse || args.scenarios.len() > 1 && !args.fresh && args.cluster.is_none();
+async fn run_all(args: &Args, runs: &[Scenario], series: &mut Series, interrupt: &Interrupt) -> Result<(), StoreError> {
+    let share = args.reuse || args.scenarios.len() > 1 && !args.fresh;
     let mut cluster: Option<Cluster> = None;
-    for (index, (scenario, plan)) in runs.iter().enumerate() {
+    let mut result = Ok(());
+    for (index, scenario) in runs.iter().enumerate() {
         let next = runs.get(index + 1);
+        let ending = if args.cluster.is_some() {
+            Ending::Restore
+        } else if args.keep {
+            Ending::Keep
+        } else if share && next.map_or(args.reuse, |next| can_share_cluster(scenario, next)) {
+            Ending::Leave
+        } else {
+            Ending::Remove
+        };
         let options = Options {
             provider: args.provider.clone(),
             vm_box: args.vm_box.clone(),
-            sources: args.software.sources(),
-            keep: args.keep,
+            sources: args.software.sources.clone(),
             reuse: args.reuse,
-            leave: share && next.map_or(args.reuse, |(next, _)| can_share_cluster(scenario, next)),
+            ending,
             seed: args.seed,
             as_written: args.for_cluster(),
         };
-        let session = match Session::open(scenario.clone(), plan.clone()) {
-            Ok(session) => session,
-            Err(error) => {
-                if let Some(cluster) = cluster {
-                    cluster.remove().await?;
-                }
-                return Err(error);
-            }
-        };
-        series.add(session.path().to_owned());
-        cluster = run_one(session, options, cluster, args.mode(), interrupt).await;
+        let opened = Session::open(scenario.clone(), options, interrupt.cancel.child_token());
+        let Ok(session) = opened.map_err(|error| result = Err(error)) else { break };
+        series.folders.push(session.path().to_owned());
+        cluster = run_one(session, cluster, args.mode(), interrupt).await;
         if interrupt.cancel.is_cancelled() {
             break;
         }
     }
-    match cluster {
-        Some(cluster) if args.reuse => {
-            let run = cluster.run().to_owned();
-            cluster.leave().await?;
+    if let Some(cluster) = cluster {
+        let run = cluster.run().to_owned();
+        if args.reuse {
+            cluster.leave()?;
             let _ = writeln!(
                 output::stderr(),
                 "the cluster keeps running for the next `quorate run --reuse`; `quorate clean {run}` removes it"
             );
-            Ok(())
+        } else {
+            cluster.remove().await?;
         }
-        Some(cluster) => cluster.remove().await,
-        None => Ok(()),
     }
+    result
 }
 
 /// Runs one scenario and returns the cluster that it left.
-async fn run_one(
-    session: Session,
-    options: Options,
-    cluster: Option<Cluster>,
-    mode: Mode,
-    interrupt: &Interrupt,
-) -> Option<Cluster> {
+async fn run_one(session: Session, cluster: Option<Cluster>, mode: Mode, interrupt: &Interrupt) -> Option<Cluster> {
     let folder = session.path().to_owned();
-    interrupt.recorder.send_replace(Some(session.recorder().clone()));
-    let terminal = Terminal::new(terminal::Options::detect(mode)).evidence(session.path());
-    let terminal = show(terminal, session.recorder());
-    let left = session.run(options, cluster, interrupt.cancel.child_token()).await;
+    interrupt.recorder.send_replace(Some(session.recorder.clone()));
+    let terminal = show(Terminal::new(mode), &session.recorder);
+    let left = session.run(cluster).await;
     // The terminal ends when the last recorder is dropped.
     interrupt.recorder.send_replace(None);
     let terminal = terminal.await;
@@ -331,7 +310,7 @@ async fn run_one(
         tracing::warn!(%error, "cannot write the report yet");
     }
     match terminal {
-        Ok(mut terminal) => terminal.conclude(),
+        Ok(mut terminal) => terminal.conclude(&folder),
         Err(error) => tracing::warn!(%error, "the terminal ended early"),
     }
     left

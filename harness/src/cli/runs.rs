@@ -3,13 +3,13 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use super::Exit;
-use super::which::{self, LOG};
-use crate::comparison::Comparison;
+use super::{Exit, which};
+use crate::compare::Comparison;
 use crate::event::Verdict;
 use crate::history::log;
 use crate::output;
 use crate::report::{Summary, text};
+use crate::run::store::EVENTS;
 
 /// List past runs
 #[derive(Debug, clap::Args)]
@@ -30,7 +30,7 @@ pub(crate) fn run(Args { limit }: &Args) -> Exit {
     let cut = |line: String| console::truncate_str(&line, width, "…").into_owned();
     writeln!(out, "{}", line("RUN", "VERDICT", "TIME", "OUTAGE", "SCENARIO"))?;
     for folder in runs.iter().take(*limit) {
-        match log::read(&folder.path().join(LOG)) {
+        match log::read(&folder.path().join(EVENTS)) {
             Ok(log) => writeln!(out, "{}", cut(row(folder.run(), &log.summary())))?,
             Err(error) => writeln!(out, "{}", cut(line(folder.run(), "unreadable", "-", "-", &error.to_string())))?,
         }
@@ -60,13 +60,13 @@ fn line(run: &str, verdict: &str, time: &str, outage: &str, scenario: &str) -> S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::support;
+    use crate::report::testing;
 
     #[test]
     fn only_runs_that_did_not_pass_have_a_reason() {
         let why = "impatient: the etcd member on master2 is unhealthy";
-        assert!(row("r", &Summary::of(&support::failed())).contains(why));
-        let summary = Summary::of(&support::passed());
+        assert!(row("r", &Summary::of(&testing::failed())).contains(why));
+        let summary = Summary::of(&testing::passed());
         assert!(row("r", &summary).ends_with(&summary.run.scenario));
     }
 }

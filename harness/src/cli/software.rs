@@ -3,7 +3,8 @@
 use ipnet::Ipv4Net;
 
 use crate::artifact::{Source, Sources};
-use crate::scenario::{KubernetesVersion, LoadOptions, NetworkPlugin};
+use crate::model::{KubernetesVersion, NetworkPlugin};
+use crate::scenario::LoadOptions;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Software {
@@ -18,23 +19,8 @@ pub(super) struct Software {
     /// topology, or else bridge.
     #[arg(long, env = "QUORATE_NETWORK_PLUGIN", alias = "cni", value_name = "PLUGIN")]
     pub(super) network_plugin: Option<NetworkPlugin>,
-    /// Get Kubernetes from here: cache, upstream, mirror:URL, folder:PATH, conda-forge or debian
-    ///
-    /// Separate several sources with commas. Quorate uses the first one that has the version.
-    #[arg(long, env = "QUORATE_KUBERNETES_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
-    kubernetes_from: Vec<Source>,
-    /// Get etcd from here, in the format of --kubernetes-from
-    #[arg(long, env = "QUORATE_ETCD_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
-    etcd_from: Vec<Source>,
-    /// Get containerd, the container runtime, from here, in the format of --kubernetes-from
-    #[arg(long, env = "QUORATE_CONTAINERD_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
-    containerd_from: Vec<Source>,
-    /// Get CoreDNS, the DNS of clusters, from here, in the format of --kubernetes-from
-    #[arg(long, env = "QUORATE_COREDNS_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
-    coredns_from: Vec<Source>,
-    /// Get Calico from here, in the format of --kubernetes-from
-    #[arg(long, env = "QUORATE_CALICO_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
-    calico_from: Vec<Source>,
+    #[command(flatten)]
+    pub(super) sources: Sources,
 }
 
 impl Software {
@@ -53,22 +39,12 @@ impl Software {
         let options = [
             ("--kubernetes-version", self.kubernetes_version.as_ref().map(ToString::to_string)),
             ("--network-plugin", self.network_plugin.as_ref().map(ToString::to_string)),
-            ("--kubernetes-from", joined(&self.kubernetes_from)),
-            ("--etcd-from", joined(&self.etcd_from)),
-            ("--containerd-from", joined(&self.containerd_from)),
-            ("--coredns-from", joined(&self.coredns_from)),
-            ("--calico-from", joined(&self.calico_from)),
+            ("--kubernetes-from", joined(&self.sources.kubernetes_from)),
+            ("--etcd-from", joined(&self.sources.etcd_from)),
+            ("--containerd-from", joined(&self.sources.containerd_from)),
+            ("--coredns-from", joined(&self.sources.coredns_from)),
+            ("--calico-from", joined(&self.sources.calico_from)),
         ];
         options.into_iter().filter_map(|(name, value)| Some((name, value?)))
-    }
-
-    pub(super) fn sources(&self) -> Sources {
-        Sources {
-            kubernetes: self.kubernetes_from.clone(),
-            etcd: self.etcd_from.clone(),
-            containerd: self.containerd_from.clone(),
-            coredns: self.coredns_from.clone(),
-            calico: self.calico_from.clone(),
-        }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Exit;
 use crate::process::Command;
-use crate::run::store::{Folder, Owner, StoreError};
+use crate::run::store::{Folder, Owner};
 
 /// Open a shell on a machine of a run
 #[derive(Debug, clap::Args)]
@@ -19,7 +19,14 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let folder = find(args.run.as_deref())?.ok_or(
+    let is_meant = |folder: &Folder| match &args.run {
+        Some(run) => run == folder.run(),
+        None => !machines(folder).is_empty(),
+    };
+    // `quorate ls` reports runs that cannot be read.
+    let has_machines = |folder: &Folder| folder.owner().is_ok_and(|owner| owner != Owner::Nothing);
+    let mut folders = Folder::all()?.into_iter().rev();
+    let folder = folders.find(|folder| is_meant(folder) && has_machines(folder)).ok_or(
         "there are no machines to log in to\n  fix: `quorate run --keep SCENARIO` keeps those of a run; `quorate ls` lists them",
     )?;
     let config = folder.path().join("ssh").join(format!("{}.conf", args.machine));
@@ -29,19 +36,6 @@ pub(crate) fn run(args: &Args) -> Exit {
     }
     let ssh = Command::new("ssh").arg("-F").arg(config).arg(&args.machine).args(&args.command);
     Err(format!("cannot start ssh: {}", ssh.exec()).into())
-}
-
-fn find(run: Option<&str>) -> Result<Option<Folder>, StoreError> {
-    for folder in Folder::all()?.into_iter().rev() {
-        let matches = run.map_or_else(|| !machines(&folder).is_empty(), |run| run == folder.run());
-        match folder.owner() {
-            Ok(owner) if matches && owner != Owner::Nothing => return Ok(Some(folder)),
-            // `quorate ls` reports other runs that cannot be read.
-            Err(error) if matches && run.is_some() => return Err(error),
-            _ => {}
-        }
-    }
-    Ok(None)
 }
 
 /// The machines that the run can log in to. Runs on a reused cluster have no machines of their own.

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use super::Exit;
 use crate::event::Verdict;
 use crate::output;
-use crate::plan::Plan;
+use crate::plan;
 use crate::scenario::{self, LoadOptions, Problems};
 
 /// Check scenario and topology files
@@ -47,10 +47,6 @@ fn check(file: &Path, options: &LoadOptions) -> Problems {
         Ok(valid) => valid,
         Err(problems) => return problems,
     };
-    problems.extend(match scenario.map(|scenario| Plan::of(&scenario)) {
-        Some(Ok(plan)) => plan.warnings,
-        Some(Err(problems)) => problems,
-        None => Problems::default(),
-    });
+    problems.extend(scenario.as_ref().map(plan::check).unwrap_or_default());
     problems
 }

@@ -1,16 +1,16 @@
 //! Baseline files: the figures of several runs of a scenario. People review them and may edit the limits.
 
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use indexmap::IndexMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
-use super::Sample;
-use super::figure::{Allow, Worse};
-use super::settings::{Settings, differences};
-use crate::comparison::Unit;
+use super::{Difference, Unit, figure};
+use crate::event::Verdict;
+use crate::report::Summary;
 
 /// Version of the format. Increase it if older readers would misread the file.
 pub const FORMAT: u32 = 1;
@@ -27,7 +27,7 @@ pub struct Baseline {
     /// Name of the scenario.
     pub scenario: String,
     /// The settings and versions that all runs have in common.
-    pub made_of: Settings,
+    pub made_of: BTreeMap<String, String>,
     /// The ids of the runs, in the order of the samples.
     pub runs: Vec<String>,
     /// The figures by id.
@@ -49,70 +49,91 @@ pub struct Entry {
     pub samples: FlowSeq<Vec<Option<f64>>>,
 }
 
-/// An error with a baseline.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The file cannot be read or written.
-    #[error("cannot use the baseline {path}: {source}\n  fix: check the path; `quorate baseline FILE RUN…` creates a baseline", path = path.display())]
-    File {
-        /// The file.
-        path: PathBuf,
-        /// The error of the system.
-        source: std::io::Error,
-    },
-    /// The file is not a baseline.
-    #[error("{path} is not a baseline: {problem}\n  fix: create one with `quorate baseline FILE RUN…`", path = path.display())]
-    Malformed {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with it.
-        problem: String,
-    },
-    /// There are no runs.
-    #[error(
-        "none of these runs passed, and only runs that passed can be compared\n  fix: `quorate runs` shows which passed"
-    )]
-    Empty,
-    /// Two runs differ too much for one baseline.
-    #[error(
-        "cannot combine runs {one} and {other}: {difference}\n  fix: choose runs of the same scenario with the same settings"
-    )]
-    Mixed {
-        /// A run.
-        one: String,
-        /// Another run.
-        other: String,
-        /// How they differ.
-        difference: String,
-    },
+/// The direction in which a figure gets worse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Worse {
+    /// Higher is worse.
+    Higher,
+    /// Lower is worse.
+    Lower,
+    /// Any change is worse.
+    Either,
+}
+
+/// How much worse a figure may get: the larger of both values.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Allow {
+    /// Percentage of the median of the baseline.
+    pub percent: f64,
+    /// Absolute value, in the unit of the figure.
+    pub at_least: f64,
+}
+
+impl Allow {
+    /// How much worse a figure with this median may get.
+    pub fn of(self, median: f64) -> f64 {
+        (median.abs() * self.percent / 100.0).max(self.at_least)
+    }
 }
 
 impl Baseline {
-    /// The baseline of some runs, which must have the same scenario and settings.
-    pub fn of(samples: &[Sample]) -> Result<Self, Error> {
-        let first = samples.first().ok_or(Error::Empty)?;
-        for sample in samples {
-            check_same_setup(first, sample)?;
-        }
-        let mut figures: IndexMap<String, Entry> = IndexMap::new();
-        for (index, sample) in samples.iter().enumerate() {
-            for figure in &sample.figures {
-                let entry = figures.entry(figure.id.clone()).or_insert_with(|| Entry {
-                    unit: figure.unit,
-                    worse: figure.worse,
-                    allow: figure.allow,
-                    samples: FlowSeq(vec![None; samples.len()]),
-                });
-                entry.samples.0[index] = Some(figure.value);
+    /// The baseline of those runs that passed. Others ended early, so their numbers cannot be compared. All must have the same scenario
+    /// and settings.
+    pub fn of(runs: &[Summary]) -> Result<Self, String> {
+        Self::combined(runs.iter().filter(|run| run.verdict == Verdict::Passed).map(Self::of_run))
+    }
+
+    fn of_run(summary: &Summary) -> Self {
+        let mut made_of = summary.settings.clone();
+        made_of.insert("quorate".to_owned(), summary.run.version.clone());
+        made_of.extend(summary.provider.iter().map(|it| ("provider".to_owned(), it.name.clone())));
+        made_of.extend(summary.artifacts.iter().map(|it| (it.name.clone(), it.version.clone())));
+        let (scenario, runs) = (summary.run.scenario.clone(), vec![summary.run.id.clone()]);
+        Self { quorate_baseline: FORMAT, scenario, made_of, runs, figures: figure::of(summary) }
+    }
+
+    fn combined(mut runs: impl Iterator<Item = Self>) -> Result<Self, String> {
+        let mut all = runs.next().ok_or(
+            "none of these runs passed, and only runs that passed can be compared\n  fix: `quorate runs` shows which passed",
+        )?;
+        for run in runs {
+            if let Some(difference) = all.differences(&run).first() {
+                let (one, other) = (&all.runs[0], &run.runs[0]);
+                let fix = "choose runs of the same scenario with the same settings";
+                return Err(format!("cannot combine runs {one} and {other}: {difference}\n  fix: {fix}"));
             }
+            all.add(&run);
         }
-        Ok(Self {
-            quorate_baseline: FORMAT,
-            scenario: first.scenario.clone(),
-            made_of: first.settings.clone(),
-            runs: samples.iter().map(|sample| sample.run.clone()).collect(),
-            figures,
-        })
+        Ok(all)
+    }
+
+    /// Adds the runs of another baseline. The limits of this one take precedence.
+    pub(super) fn add(&mut self, other: &Self) {
+        let runs = self.runs.len();
+        self.runs.extend_from_slice(&other.runs);
+        for (id, entry) in &other.figures {
+            let new = || Entry { samples: FlowSeq(vec![None; runs]), ..entry.clone() };
+            let samples = &mut self.figures.entry(id.clone()).or_insert_with(new).samples.0;
+            samples.extend_from_slice(&entry.samples.0);
+        }
+        self.figures.values_mut().for_each(|entry| entry.samples.0.resize(self.runs.len(), None));
+    }
+
+    /// What differs between the runs of both: the scenario, and settings sorted by name.
+    pub(super) fn differences(&self, other: &Self) -> Vec<Difference> {
+        let scenarios = ("scenario", Some(&self.scenario), Some(&other.scenario));
+        let names: BTreeSet<&String> = self.made_of.keys().chain(other.made_of.keys()).collect();
+        let settings = names.into_iter().map(|name| (name.as_str(), self.made_of.get(name), other.made_of.get(name)));
+        let different = std::iter::once(scenarios).chain(settings).filter(|(_, before, after)| before != after);
+        different
+            .map(|(name, before, after)| Difference {
+                setting: name.to_owned(),
+                before: before.cloned(),
+                after: after.cloned(),
+            })
+            .collect()
     }
 
     /// Copies the limits of another baseline.
@@ -127,16 +148,16 @@ impl Baseline {
     }
 
     /// Reads a file.
-    pub fn read(path: &Path) -> Result<Self, Error> {
-        let text = std::fs::read_to_string(path).map_err(|source| Error::File { path: path.to_owned(), source })?;
-        Self::parse(&text).map_err(|problem| Error::Malformed { path: path.to_owned(), problem })
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+        text.and_then(|text| Self::parse(&text)).map_err(|problem| unusable(path, &problem))
     }
 
     /// Writes a file, and replaces it if it exists.
-    pub fn write(&self, path: &Path) -> Result<(), Error> {
-        let text = self.text().map_err(|problem| Error::Malformed { path: path.to_owned(), problem })?;
+    pub fn write(&self, path: &Path) -> Result<(), String> {
+        let text = self.text().map_err(|problem| unusable(path, &problem))?;
         let folder = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-        folder.and_then(|()| std::fs::write(path, text)).map_err(|source| Error::File { path: path.to_owned(), source })
+        folder.and_then(|()| std::fs::write(path, text)).map_err(|error| unusable(path, &error.to_string()))
     }
 
     fn text(&self) -> Result<String, String> {
@@ -157,25 +178,18 @@ impl Baseline {
     }
 }
 
-fn check_same_setup(one: &Sample, other: &Sample) -> Result<(), Error> {
-    let difference = if one.scenario == other.scenario {
-        differences(&one.settings, &other.settings).first().map(ToString::to_string)
-    } else {
-        Some(format!("scenario: {} → {}", one.scenario, other.scenario))
-    };
-    match difference {
-        Some(difference) => Err(Error::Mixed { one: one.run.clone(), other: other.run.clone(), difference }),
-        None => Ok(()),
-    }
+fn unusable(path: &Path, problem: &str) -> String {
+    let fix = "check the file, or create a baseline with `quorate baseline FILE RUN…`";
+    format!("cannot use the baseline {}: {problem}\n  fix: {fix}", path.display())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compare::support;
+    use crate::compare::testing;
 
     fn baseline() -> Baseline {
-        Baseline::of(&support::samples(&[72.0, 71.25, 74.1], 1)).unwrap()
+        testing::baseline(&[72.0, 71.25, 74.1], 1)
     }
 
     #[test]
@@ -192,20 +206,30 @@ mod tests {
         let mut old = baseline();
         old.figures[0].allow = Allow { percent: 99.0, at_least: 9.0 };
         old.figures[0].worse = Worse::Lower;
-        let new = Baseline::of(&support::samples(&[1.0, 2.0], 2)).unwrap().with_bounds_of(&old);
+        let new = testing::baseline(&[1.0, 2.0], 2).with_bounds_of(&old);
         assert_eq!((new.figures[0].allow, new.figures[0].worse), (old.figures[0].allow, Worse::Lower));
         assert_eq!(new.figures[0].samples.0, [Some(1.0), Some(2.0)]);
     }
 
     #[test]
     fn runs_with_different_settings_cannot_be_combined() {
-        let mut samples = support::samples(&[1.0, 2.0], 1);
-        samples[1].settings.insert("load-balancer.fall".to_owned(), "10".to_owned());
-        let error = Baseline::of(&samples).unwrap_err().to_string();
+        let (one, mut other) = (testing::baseline(&[1.0], 1), testing::baseline(&[2.0], 2));
+        let combined = |other: &Baseline| Baseline::combined([one.clone(), other.clone()].into_iter());
+        assert_eq!(combined(&other).unwrap().figures[0].samples.0, [Some(1.0), Some(2.0)]);
+        other.made_of.insert("load-balancer.fall".to_owned(), "10".to_owned());
+        let error = combined(&other).unwrap_err();
         assert!(error.contains("load-balancer.fall: 3 → 10\n"), "{error}");
-        samples[1].scenario = "other".to_owned();
-        assert!(Baseline::of(&samples).unwrap_err().to_string().contains("scenario: kill → other"));
-        assert!(matches!(Baseline::of(&[]), Err(Error::Empty)));
+        other.scenario = "other".to_owned();
+        assert!(combined(&other).unwrap_err().contains("scenario: kill → other"));
+        assert!(Baseline::of(&[]).unwrap_err().contains("none of these runs passed"));
+    }
+
+    #[test]
+    fn the_larger_limit_applies() {
+        let allow = Allow { percent: 25.0, at_least: 1.0 };
+        for (median, allowed) in [(0.0, 1.0), (2.0, 1.0), (40.0, 10.0), (-40.0, 10.0)] {
+            assert!((allow.of(median) - allowed).abs() < 1e-9);
+        }
     }
 
     #[test]

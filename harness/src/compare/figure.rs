@@ -1,69 +1,37 @@
 //! The numbers of a run that are compared, each with its unit and the direction in which it gets worse.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use indexmap::IndexMap;
+use serde_saphyr::FlowSeq;
 
-use crate::comparison::Unit;
+use super::Unit;
+use super::baseline::{Allow, Entry, Worse};
 use crate::report::Summary;
-use crate::report::numbers::{Name, Number};
+use crate::report::numbers::Name;
 
-/// One number of a run.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Figure {
-    /// Its name in baselines and comparisons, for example `bring-up` or `step-3.fault-to-not-ready`.
-    pub id: String,
-    /// Its unit.
-    pub unit: Unit,
-    /// Its value.
-    pub value: f64,
-    /// The direction in which it gets worse. A baseline can change it.
-    pub worse: Worse,
-    /// How much worse it may get. A baseline can change it.
-    pub allow: Allow,
-}
-
-/// The direction in which a figure gets worse.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Worse {
-    /// Higher is worse.
-    Higher,
-    /// Lower is worse.
-    Lower,
-    /// Any change is worse.
-    Either,
-}
-
-/// How much worse a figure may get: the larger of both values.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Allow {
-    /// Percentage of the median of the baseline.
-    pub percent: f64,
-    /// Absolute value, in the unit of the figure.
-    pub at_least: f64,
-}
-
-impl Allow {
-    /// How much worse a figure with this median may get.
-    pub fn of(self, median: f64) -> f64 {
-        (median.abs() * self.percent / 100.0).max(self.at_least)
-    }
-}
-
-/// All figures of a run, in display order.
-pub fn of(summary: &Summary) -> Vec<Figure> {
-    let mut figures: Vec<Figure> = Vec::new();
-    for figure in summary.numbers.iter().map(of_number) {
+/// All figures of a run, in display order. Their names are for example `bring-up` or `step-3.fault-to-not-ready`.
+pub(super) fn of(summary: &Summary) -> IndexMap<String, Entry> {
+    let mut figures: IndexMap<String, Entry> = IndexMap::new();
+    let mut add = |id: String, unit, value: f64, worse, percent, at_least| {
+        let allow = Allow { percent, at_least };
+        let new = || Entry { unit, worse, allow, samples: FlowSeq(vec![Some(value)]) };
+        let sample = &mut figures.entry(id).or_insert_with(new).samples.0[0];
         // If a step acts on several machines, the slowest counts: a random target may differ in every run.
-        match figures.iter_mut().find(|other| other.id == figure.id) {
-            Some(other) => other.value = other.value.max(figure.value),
-            None => figures.push(figure),
-        }
+        *sample = sample.map(|other| other.max(value));
+    };
+    for number in &summary.numbers {
+        // A node that becomes NotReady sooner is not better: shorter network problems would then make it NotReady, too.
+        let (worse, percent, at_least) = match number.name {
+            Name::CommandToFirstFault | Name::BringUp | Name::LastCheckToExit => (Worse::Higher, 25.0, 5.0),
+            Name::FaultToNotReady => (Worse::Either, 20.0, 3.0),
+            Name::HealToReady | Name::AllWellAgain => (Worse::Higher, 25.0, 3.0),
+            Name::LeaseRenewal => (Worse::Higher, 25.0, 1.0),
+            Name::FaultToNewLeader | Name::FaultToNewHolder => (Worse::Higher, 50.0, 2.0),
+        };
+        let step = number.step.map(|step| format!("step-{}.", step + 1)).unwrap_or_default();
+        add(format!("{step}{}", number.name), Unit::Seconds, number.seconds, worse, percent, at_least);
     }
     let mut add = |id: &str, unit, value, percent, at_least| {
-        let allow = Allow { percent, at_least };
-        figures.push(Figure { id: id.to_owned(), unit, value, worse: Worse::Higher, allow });
+        add(id.to_owned(), unit, value, Worse::Higher, percent, at_least);
     };
     if let Some(api) = &summary.api {
         add("api.longest-outage", Unit::Seconds, api.longest_outage, 25.0, 1.0);
@@ -75,57 +43,30 @@ pub fn of(summary: &Summary) -> Vec<Figure> {
         add("watches-cut", Unit::Times, summary.watch_cuts as f64, 50.0, 2.0);
     }
     for app in &summary.apps {
-        add(&format!("{}.longest-outage", app.name), Unit::Seconds, app.longest_outage, 25.0, 1.0);
+        add(&format!("{}.longest-outage", app.name), Unit::Seconds, app.requests.longest_outage, 25.0, 1.0);
     }
     figures
-}
-
-fn of_number(number: &Number) -> Figure {
-    // A node that becomes NotReady sooner is not better: shorter network problems would then make it NotReady, too.
-    let (worse, percent, at_least) = match number.name {
-        Name::CommandToFirstFault | Name::BringUp | Name::LastCheckToExit => (Worse::Higher, 25.0, 5.0),
-        Name::FaultToNotReady => (Worse::Either, 20.0, 3.0),
-        Name::HealToReady | Name::AllWellAgain => (Worse::Higher, 25.0, 3.0),
-        Name::LeaseRenewal => (Worse::Higher, 25.0, 1.0),
-        Name::FaultToNewLeader | Name::FaultToNewHolder => (Worse::Higher, 50.0, 2.0),
-    };
-    Figure { id: id(number), unit: Unit::Seconds, value: number.seconds, worse, allow: Allow { percent, at_least } }
-}
-
-fn id(number: &Number) -> String {
-    let step = number.step.map(|step| format!("step-{}.", step + 1)).unwrap_or_default();
-    format!("{step}{}", number.name.as_str())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::support;
+    use crate::report::numbers::Number;
+    use crate::report::testing;
 
     #[test]
     fn figures_of_a_run() {
-        let figures = of(&Summary::of(&support::passed()));
-        let lines: Vec<String> =
-            figures.iter().map(|it| format!("{} {} {} {:?}", it.id, it.value, it.unit.as_str(), it.worse)).collect();
+        let line = |(id, it): (String, Entry)| format!("{id} {} {} {:?}", it.samples.0[0].unwrap(), it.unit, it.worse);
+        let lines: Vec<String> = of(&Summary::of(&testing::passed())).into_iter().map(line).collect();
         insta::assert_snapshot!(lines.join("\n"));
     }
 
     #[test]
     fn the_slowest_machine_of_a_step_counts() {
-        let mut summary = Summary::of(&support::passed());
+        let mut summary = Summary::of(&testing::passed());
         let fault = summary.numbers.iter().find(|number| number.name == Name::FaultToNotReady).unwrap();
         let slower = Number { machine: Some("master3".to_owned()), seconds: fault.seconds + 20.0, ..fault.clone() };
         summary.numbers.push(slower.clone());
-        let found: Vec<_> = of(&summary).into_iter().filter(|it| it.id == "step-3.fault-to-not-ready").collect();
-        assert_eq!(found.len(), 1);
-        assert!((found[0].value - slower.seconds).abs() < 1e-9);
-    }
-
-    #[test]
-    fn the_larger_limit_applies() {
-        let allow = Allow { percent: 25.0, at_least: 1.0 };
-        for (median, allowed) in [(0.0, 1.0), (2.0, 1.0), (40.0, 10.0), (-40.0, 10.0)] {
-            assert!((allow.of(median) - allowed).abs() < 1e-9);
-        }
+        assert_eq!(of(&summary)["step-3.fault-to-not-ready"].samples.0, [Some(slower.seconds)]);
     }
 }

@@ -7,11 +7,13 @@
 //! Differences are measured in standard errors plus the allowed change (after Tusher, Tibshirani and Chu, PNAS 98, 2001).
 //! Without the allowed change, a tiny change of a very stable figure would hide a large change of another one.
 
+use indexmap::IndexMap;
 use rand::rngs::StdRng;
 use rand::{SeedableRng, seq::index};
+use serde_saphyr::FlowSeq;
 
-use super::figure::Allow;
-use super::shift::spread;
+use super::Spread;
+use super::baseline::Entry;
 
 /// If there are more picks than this, we try this many random ones. That is exact to about 0.001 at a p-value of 0.02.
 const MAX_PICKS: usize = 20_000;
@@ -20,18 +22,9 @@ const SEED: u64 = 0x0051_756f_7261_7465;
 /// Relative differences below this are rounding errors.
 const EPSILON: f64 = 1e-9;
 
-/// The values of one figure in all runs.
-#[derive(Debug, Clone)]
-pub(super) struct Column {
-    /// One value for each run, earlier runs first.
-    pub(super) values: Vec<Option<f64>>,
-    /// How much worse it may get.
-    pub(super) allow: Allow,
-}
-
-/// The adjusted p-value of each column. The last `after` of `runs` values are the new ones.
-pub(super) fn p_values(columns: &[Column], runs: usize, after: usize) -> Vec<f64> {
-    let columns: Vec<Centered> = columns.iter().map(Centered::of).collect();
+/// The adjusted p-value of each figure. The last `after` of `runs` samples are the new ones.
+pub(super) fn p_values(figures: &IndexMap<String, Entry>, runs: usize, after: usize) -> Vec<f64> {
+    let columns: Vec<Centered> = figures.values().map(Centered::of).collect();
     let new: Vec<usize> = (runs - after..runs).collect();
     let observed: Vec<f64> = columns.iter().map(|column| column.difference(&new)).collect();
     let mut order: Vec<usize> = (0..columns.len()).collect();
@@ -64,7 +57,7 @@ pub(super) fn lowest_p_value(before: usize, after: usize) -> f64 {
     equal / (binomial(before + after, after) as f64).min(MAX_PICKS as f64)
 }
 
-/// A column minus its mean. Then the sum of the picked values is enough to compute a difference.
+/// The samples of a figure minus their mean. Then the sum of the picked values is enough to compute a difference.
 struct Centered {
     values: Vec<Option<f64>>,
     count: f64,
@@ -75,15 +68,15 @@ struct Centered {
 }
 
 impl Centered {
-    fn of(Column { values, allow }: &Column) -> Self {
-        let present: Vec<f64> = values.iter().flatten().copied().collect();
+    fn of(Entry { samples: FlowSeq(samples), allow, .. }: &Entry) -> Self {
+        let present: Vec<f64> = samples.iter().flatten().copied().collect();
         let count = present.len() as f64;
         let mean = present.iter().sum::<f64>() / count;
         let scale = present.iter().fold(0.0_f64, |scale, value| scale.max(value.abs()));
         let centered = |value: f64| if (value - mean).abs() <= scale * EPSILON { 0.0 } else { value - mean };
-        let values: Vec<Option<f64>> = values.iter().map(|value| value.map(centered)).collect();
+        let values: Vec<Option<f64>> = samples.iter().map(|value| value.map(centered)).collect();
         let squares = values.iter().flatten().map(|value| value * value).sum();
-        let allowed = allow.of(spread(&present).map_or(0.0, |spread| spread.median));
+        let allowed = allow.of(Spread::of(present).map_or(0.0, |spread| spread.median));
         Self { values, count, squares, allowed }
     }
 
@@ -139,24 +132,30 @@ fn binomial(all: usize, some: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compare::Unit;
+    use crate::compare::baseline::{Allow, Worse};
 
-    fn column(values: &[f64]) -> Column {
-        with(values.iter().copied().map(Some).collect())
+    fn column(values: &[f64]) -> Vec<Option<f64>> {
+        values.iter().copied().map(Some).collect()
     }
 
-    fn with(values: Vec<Option<f64>>) -> Column {
-        Column { values, allow: Allow { percent: 5.0, at_least: 0.1 } }
+    fn p_values<const N: usize>(columns: [Vec<Option<f64>>; N], runs: usize, after: usize) -> Vec<f64> {
+        let figures = columns.into_iter().enumerate().map(|(column, samples)| {
+            let (unit, worse, allow) = (Unit::Seconds, Worse::Higher, Allow { percent: 5.0, at_least: 0.1 });
+            (column.to_string(), Entry { unit, worse, allow, samples: FlowSeq(samples) })
+        });
+        super::p_values(&figures.collect(), runs, after)
     }
 
     #[test]
     fn a_clear_change_gets_the_lowest_possible_p_value() {
         let steady = column(&[1.0, 1.2, 0.9, 1.1, 1.0, 1.1, 0.9, 1.0, 1.2, 1.0]);
         let moved = column(&[10.0, 10.2, 9.9, 10.1, 10.0, 15.1, 14.9, 15.0, 15.2, 15.0]);
-        let found = p_values(&[steady.clone(), moved.clone()], 10, 5);
+        let found = p_values([steady, moved], 10, 5);
         assert!((found[1] - 2.0 / 252.0).abs() < 1e-9, "{found:?}");
         assert!(found[0] > 0.5, "{found:?}");
         // The last three are the new ones: 1 of 120 picks.
-        let found = p_values(&[column(&[10.0, 10.2, 9.9, 10.1, 10.0, 9.8, 10.3, 15.0, 15.2, 15.1])], 10, 3);
+        let found = p_values([column(&[10.0, 10.2, 9.9, 10.1, 10.0, 9.8, 10.3, 15.0, 15.2, 15.1])], 10, 3);
         assert!((found[0] - 1.0 / 120.0).abs() < 1e-9, "{found:?}");
     }
 
@@ -164,19 +163,19 @@ mod tests {
     fn a_stable_figure_does_not_hide_a_change_of_another() {
         // The first column is almost constant, but some pick of three runs splits it perfectly.
         let still = column(&[10.000_01, 10.0, 10.000_01, 10.0, 10.000_01, 10.0, 10.000_01, 10.0]);
-        let found = p_values(&[still, column(&[4.4, 4.0, 9.9, 4.3, 6.6, 17.0, 16.6, 18.1])], 8, 3);
+        let found = p_values([still, column(&[4.4, 4.0, 9.9, 4.3, 6.6, 17.0, 16.6, 18.1])], 8, 3);
         assert!((found[1] - 1.0 / 56.0).abs() < 1e-9, "{found:?}");
     }
 
     #[test]
     fn constant_and_missing_values_have_a_p_value_of_one() {
-        let found = p_values(&[column(&[2.0; 8]), with(vec![None; 8]), column(&[0.1; 8])], 8, 4);
+        let found = p_values([column(&[2.0; 8]), vec![None; 8], column(&[0.1; 8])], 8, 4);
         assert_eq!(found, [1.0, 1.0, 1.0]);
     }
 
     #[test]
     fn a_change_of_a_constant_count_is_detected() {
-        let found = p_values(&[column(&[2.0, 2.0, 2.0, 2.0, 2.0, 3.0, 3.0])], 7, 2);
+        let found = p_values([column(&[2.0, 2.0, 2.0, 2.0, 2.0, 3.0, 3.0])], 7, 2);
         assert!((found[0] - 1.0 / 21.0).abs() < 1e-9, "{found:?}");
     }
 
@@ -185,7 +184,7 @@ mod tests {
         for (before, after) in [(5, 1), (5, 2), (3, 3), (4, 4), (19, 1), (30, 30)] {
             let values = (0..before).map(f64::from).chain((0..after).map(|new| f64::from(new) + 1e3));
             let runs = (before + after) as usize;
-            let found = p_values(&[with(values.map(Some).collect())], runs, after as usize)[0];
+            let found = p_values([values.map(Some).collect()], runs, after as usize)[0];
             let least = lowest_p_value(before as usize, after as usize);
             assert!(found >= least / 2.0 - 1e-9, "{before} {after}: {found} {least}");
             assert!(runs > 50 || (found - least).abs() < 1e-9, "{before} {after}: {found} {least}");

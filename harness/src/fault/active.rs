@@ -1,32 +1,67 @@
 //! Tracks active faults, to revert them at the end of a run and to recognize changes that no step caused.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::{FaultError, conflict, inverse, is_restorable, reverts, takes_etcd};
-use crate::model::{Fault, MachineName, Target, Verb};
+use super::{FaultError, Verb, conflict, describe, inverse, reverts};
+use crate::model::MachineName;
+
+/// Active faults, in the order in which they were injected. Plans, which may not know the machines yet, have other names for them.
+#[derive(Debug, Clone)]
+pub(crate) struct ActiveFaults<Name>(pub(crate) Vec<(Name, Verb)>);
+
+impl<Name> Default for ActiveFaults<Name> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<Name: PartialEq> ActiveFaults<Name> {
+    /// Adds the fault that a step injects. Returns whether it lasts.
+    pub(crate) fn add(&mut self, machine: Name, verb: &Verb) -> bool {
+        let lasts = inverse(verb).is_some();
+        if lasts {
+            self.0.push((machine, verb.clone()));
+        }
+        lasts
+    }
+
+    /// Removes the faults that a step reverts, and returns them.
+    pub(crate) fn revert(&mut self, machine: &Name, verb: &Verb) -> Vec<Verb> {
+        let reverted = self.0.extract_if(.., |(on, fault)| on == machine && reverts(verb, fault));
+        reverted.map(|(_, fault)| fault).collect()
+    }
+
+    /// The faults of a machine.
+    pub(crate) fn on(&self, machine: &Name) -> impl DoubleEndedIterator<Item = &Verb> {
+        self.0.iter().filter(move |(on, _)| on == machine).map(|(_, fault)| fault)
+    }
+
+    /// The fault that prevents a step from acting on a machine, if there is one.
+    pub(crate) fn conflict(&self, machine: &Name, next: &Verb) -> Option<&Verb> {
+        self.on(machine).find(|fault| conflict(fault, next))
+    }
+
+    /// The faults of a machine that a step is meant to revert.
+    pub(crate) fn awaiting(&self, machine: &Name, verb: &Verb) -> impl DoubleEndedIterator<Item = &Verb> {
+        self.on(machine).filter(move |fault| inverse(fault).as_ref() == Some(verb))
+    }
+}
 
 /// Saves the active faults outside of Quorate, so that they can be reverted even if it is killed.
 type Save = Box<dyn Fn(&[(MachineName, Verb)]) -> Result<(), String> + Send + Sync>;
 
-/// The active faults, in the order in which they were injected.
+/// The active faults of a run.
 #[derive(Default)]
 pub struct Active {
     known: Mutex<Known>,
     save: Option<Save>,
 }
 
-impl fmt::Debug for Active {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.known().fmt(f)
-    }
-}
-
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Known {
-    faults: Vec<(MachineName, Verb)>,
+    faults: ActiveFaults<MachineName>,
     /// When a step last acted on a machine, and whether it still does.
     touched: BTreeMap<MachineName, (Instant, bool)>,
 }
@@ -37,7 +72,8 @@ impl Active {
         faults: Vec<(MachineName, Verb)>,
         save: impl Fn(&[(MachineName, Verb)]) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
-        Self { known: Mutex::new(Known { faults, ..Known::default() }), save: Some(Box::new(save)) }
+        let known = Known { faults: ActiveFaults(faults), ..Known::default() };
+        Self { known: Mutex::new(known), save: Some(Box::new(save)) }
     }
 
     /// Something other than a fault starts or stops changing these machines.
@@ -49,18 +85,13 @@ impl Active {
     pub(super) fn begin(&self, machine: &MachineName, verb: &Verb) -> Result<(), FaultError> {
         let mut known = self.known();
         known.touched.insert(machine.clone(), (Instant::now(), true));
-        if inverse(verb).is_some() {
-            known.faults.push((machine.clone(), verb.clone()));
-            self.save(&known).map_err(|error| {
-                // Nobody could revert it if Quorate were killed.
-                FaultError::Other(format!("cannot record the fault before it is injected: {error}"))
-            })?;
-        }
-        Ok(())
+        // Nobody could revert it if Quorate were killed now.
+        let saved = if known.faults.add(machine.clone(), verb) { self.save(&known) } else { Ok(()) };
+        saved.map_err(|error| FaultError::Other(format!("cannot record the fault before it is injected: {error}")))
     }
 
     fn save(&self, known: &Known) -> Result<(), String> {
-        self.save.as_ref().map_or(Ok(()), |save| save(&known.faults))
+        self.save.as_ref().map_or(Ok(()), |save| save(&known.faults.0))
     }
 
     /// Saves that faults were reverted. If that fails, they are only reverted once more.
@@ -74,21 +105,21 @@ impl Active {
     pub(super) fn end(&self, machine: &MachineName, verb: &Verb) -> Vec<Verb> {
         let mut known = self.known();
         known.touched.insert(machine.clone(), (Instant::now(), false));
-        let reverted = known.faults.extract_if(.., |(on, fault)| on == machine && reverts(verb, fault));
-        let reverted: Vec<Verb> = reverted.map(|(_, fault)| fault).collect();
-        if !reverted.is_empty() {
-            self.save_reverted(&known);
-        }
+        let reverted = known.faults.revert(machine, verb);
+        self.save_reverted(&known);
         reverted
     }
 
-    /// The active faults, in the order in which they were injected.
-    pub fn faults(&self) -> Vec<Fault> {
-        let fault = |(machine, verb): &(MachineName, Verb)| Fault {
-            verb: verb.clone(),
-            on: Target::Machines(vec![machine.clone()]),
-        };
-        self.known().faults.iter().map(fault).collect()
+    /// One fault of a machine was reverted.
+    pub(super) fn forget(&self, machine: &MachineName, verb: &Verb) {
+        let mut known = self.known();
+        known.faults.0.retain(|(on, fault)| on != machine || fault != verb);
+        self.save_reverted(&known);
+    }
+
+    /// The active faults in words, in the order in which they were injected.
+    pub fn described(&self) -> Vec<String> {
+        self.known().faults.0.iter().map(|(machine, verb)| format!("`{}`", describe(verb, machine))).collect()
     }
 
     /// Whether a step is acting on a machine, or has done so in the last `within`.
@@ -99,7 +130,7 @@ impl Active {
     /// Whether there is no active fault, and no step has acted on any machine in the last `within`.
     pub fn quiet(&self, within: Duration) -> bool {
         let known = self.known();
-        known.faults.is_empty() && known.touched.values().all(|(at, acts)| !acts && at.elapsed() >= within)
+        known.faults.0.is_empty() && known.touched.values().all(|(at, acts)| !acts && at.elapsed() >= within)
     }
 
     /// Whether a step switched a machine off, or may be doing so.
@@ -112,50 +143,37 @@ impl Active {
         self.touched(machine, Duration::ZERO) || self.any(machine, |verb| matches!(verb, Verb::Pause))
     }
 
-    /// One fault of a machine was reverted.
-    pub(super) fn forget(&self, machine: &MachineName, verb: &Verb) {
-        let mut known = self.known();
-        known.faults.retain(|(on, fault)| on != machine || fault != verb);
-        self.save_reverted(&known);
-    }
-
-    /// The faults of a machine that `restore` reverts, the latest first.
-    pub(super) fn restorable(&self, machine: &MachineName) -> Vec<Verb> {
-        let known = self.known();
-        let mine = known.faults.iter().rev().filter(|(on, fault)| on == machine && is_restorable(fault));
-        mine.map(|(_, fault)| fault.clone()).collect()
-    }
-
-    /// The active fault that prevents a step from acting on a machine, if there is one.
-    pub(super) fn conflict(&self, machine: &MachineName, verb: &Verb) -> Option<Verb> {
-        let known = self.known();
-        let mine = known.faults.iter().filter(|(on, _)| on == machine).map(|(_, fault)| fault);
-        mine.into_iter().find(|fault| conflict(fault, verb)).cloned()
-    }
-
-    /// Whether an active fault makes the machine's etcd member unavailable to the others.
-    pub(super) fn lacks_etcd(&self, machine: &MachineName) -> bool {
-        self.any(machine, takes_etcd)
-    }
-
-    /// The machines with an active fault that have power.
-    pub(super) fn leased(&self) -> BTreeSet<MachineName> {
-        let known = self.known();
-        let off = |machine: &MachineName| {
-            known.faults.iter().any(|(on, verb)| on == machine && matches!(verb, Verb::Kill | Verb::Stop | Verb::Pause))
-        };
-        known.faults.iter().map(|(machine, _)| machine.clone()).filter(|machine| !off(machine)).collect()
-    }
-
     /// Whether a machine has an active fault.
     pub fn has_fault(&self, machine: &MachineName) -> bool {
         self.any(machine, |_| true)
     }
 
+    /// Whether an active fault makes the machine's etcd member unavailable to the others.
+    pub(super) fn lacks_etcd(&self, machine: &MachineName) -> bool {
+        self.any(machine, |fault| fault.facts().takes_etcd())
+    }
+
+    /// The machines with an active fault that have power.
+    pub(super) fn leased(&self) -> BTreeSet<MachineName> {
+        let known = self.known();
+        let machines = known.faults.0.iter().map(|(machine, _)| machine);
+        machines.filter(|machine| !known.faults.on(machine).any(Verb::halts)).cloned().collect()
+    }
+
+    /// The active fault that prevents a step from acting on a machine, if there is one.
+    pub(super) fn conflict(&self, machine: &MachineName, next: &Verb) -> Option<Verb> {
+        self.known().faults.conflict(machine, next).cloned()
+    }
+
+    /// The active faults of a machine that this step reverts, the latest first.
+    pub(super) fn awaiting(&self, machine: &MachineName, verb: &Verb) -> Vec<Verb> {
+        self.known().faults.awaiting(machine, verb).rev().cloned().collect()
+    }
+
     /// The steps that revert all active faults, latest fault first, without duplicates.
     pub(super) fn inverses(&self) -> Vec<(MachineName, Verb)> {
         let mut inverses: Vec<(MachineName, Verb)> = Vec::new();
-        for (machine, verb) in self.known().faults.iter().rev() {
+        for (machine, verb) in self.known().faults.0.iter().rev() {
             if let Some(inverse) = inverse(verb).map(|inverse| (machine.clone(), inverse))
                 && !inverses.contains(&inverse)
             {
@@ -165,18 +183,11 @@ impl Active {
         inverses
     }
 
-    /// The active faults of a machine that this step reverts.
-    pub(super) fn awaiting(&self, machine: &MachineName, verb: &Verb) -> Vec<Verb> {
-        let known = self.known();
-        let mine = known.faults.iter().filter(|(on, fault)| on == machine && inverse(fault).as_ref() == Some(verb));
-        mine.map(|(_, fault)| fault.clone()).collect()
+    fn any(&self, machine: &MachineName, is_meant: impl Fn(&Verb) -> bool) -> bool {
+        self.known().faults.on(machine).any(is_meant)
     }
 
-    fn any(&self, machine: &MachineName, meant: impl Fn(&Verb) -> bool) -> bool {
-        self.known().faults.iter().any(|(on, verb)| on == machine && meant(verb))
-    }
-
-    fn known(&self) -> std::sync::MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -205,7 +216,7 @@ mod tests {
         assert_eq!(active.conflict(&one, &Verb::Isolate), None);
         active.begin(&two, &Verb::Isolate).unwrap();
         active.begin(&two, &Verb::Wipe).unwrap();
-        assert_eq!(active.restorable(&two), [Verb::Wipe, Verb::Isolate]);
+        assert_eq!(active.awaiting(&two, &Verb::Restore), [Verb::Wipe, Verb::Isolate]);
         assert_eq!(active.conflict(&two, &Verb::Kill), Some(Verb::Isolate));
         assert_eq!(active.inverses()[0], (two.clone(), Verb::Restore));
         active.forget(&two, &Verb::Wipe);
@@ -215,6 +226,17 @@ mod tests {
         assert!(active.has_fault(&one) && !active.has_fault(&two));
         active.begin(&one, &Verb::Kill).unwrap();
         assert_eq!(active.inverses(), expected[1..]);
+    }
+
+    #[test]
+    fn a_fault_that_is_reverted_alone_leaves_all_others_active() {
+        let active = Active::default();
+        let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
+        for (machine, verb) in [(&one, &Verb::Isolate), (&one, &Verb::FillEtcd), (&two, &Verb::Isolate)] {
+            active.begin(machine, verb).unwrap();
+        }
+        active.forget(&one, &Verb::Isolate);
+        assert_eq!(active.described(), ["`fill-etcd master1`", "`isolate master2`"]);
     }
 
     #[test]

@@ -3,7 +3,6 @@
 #   change-address.sh change ADDRESS LAST PEER...
 #   change-address.sh restore ADDRESS
 # LAST is the last number of the first address to try.
-set -euo pipefail
 verb=$1 address=$2
 shift 2
 state=/run/quorate/address
@@ -17,8 +16,7 @@ add_routes() {
 
 case $verb in
 change)
-  interface=$(find_interface "$address")
-  [ -n "$interface" ] || { echo "no interface has the address $address" >&2; exit 1; }
+  interface=$(interface_of "$address")
   length=$(ip -o -4 address show to "$address" | awk '{ sub(".*/", "", $4); print $4; exit }')
   first=$1
   shift
@@ -26,7 +24,7 @@ change)
     new=${address%.*}.$last
     [ "$last" = none ] || answers "$new" || break
   done
-  [ "$last" != none ] || { echo "no address near $address is free" >&2; exit 1; }
+  [ "$last" != none ] || fail "no address near $address is free"
   mkdir -p "$state"
   ip -4 route show dev "$interface" | sed -n '/ via \|^default/p' > "$state/routes"
   echo "$interface $length $new" > "$state/change"
@@ -39,12 +37,10 @@ change)
       exit
     fi
   done
-  echo "no machine answers at the new address $new" >&2
-  exit 1
+  fail "no machine answers at the new address $new"
   ;;
 restore)
-  gone='the fault did not last: the machine has its old address again'
-  [ -e "$state/change" ] || { echo "$gone" >&2; exit 3; }
+  [ -e "$state/change" ] || gone "the machine has its old address again"
   read -r interface length new < "$state/change"
   # Somebody else may have restored the old address, for example a DHCP client.
   restored=$(find_interface "$address")
@@ -53,7 +49,7 @@ restore)
   if [ -z "$(find_interface "$address")" ]; then ip address add "$address/$length" dev "$interface"; fi
   add_routes < "$state/routes"
   rm -r "$state"
-  [ -z "$restored" ] || { echo "$gone" >&2; exit 3; }
+  [ -z "$restored" ] || gone "the machine had its old address again"
   echo "$interface has the address $address again"
   ;;
 esac

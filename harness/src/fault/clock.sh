@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # Skews a machine's clock or corrects it again, and prints the proof: clock.sh skew MILLISECONDS | right
-set -euo pipefail
 verb=$1
 state=${RUNTIME_DIRECTORY:-/run/quorate}/clock
 keepers='chrony chronyd ntp ntpd systemd-timesyncd vboxadd-service qemu-guest-agent'
@@ -11,13 +10,13 @@ shift_clock() { date --set "@$(awk -v now="$(date +%s%3N)" -v by="$1" 'BEGIN { p
 # check BY BEFORE: fails unless the clock has moved by BY since BEFORE. Allows one second for the commands in between.
 check() {
   local off=$(($(ahead) - $2 - $1))
-  if [ "${off#-}" -gt 1000 ]; then echo "the clock is off by $off ms after it was set" >&2; exit 1; fi
+  if [ "${off#-}" -gt 1000 ]; then fail "the clock is off by $off ms after it was set"; fi
 }
 
 case $verb in
 skew)
   by=$2
-  if [ -e "$state" ]; then echo "the clock is already skewed" >&2; exit 1; fi
+  if [ -e "$state" ]; then fail "the clock is already skewed"; fi
   stopped=''
   for unit in $keepers; do
     if systemctl is-active --quiet "$unit"; then
@@ -35,7 +34,7 @@ skew)
   echo "moved the clock by $by ms to $(date --utc --iso-8601=seconds); stopped:${stopped:- nothing}"
   ;;
 right)
-  [ -e "$state" ] || { echo "the fault did not last: the machine was rebooted, or its clock was never skewed" >&2; exit 3; }
+  [ -e "$state" ] || gone "the machine was rebooted, or its clock was never skewed"
   read -r by was stopped < "$state"
   rm "$state"
   now=$(ahead)
@@ -43,8 +42,7 @@ right)
   if [ "${held#-}" -le 1000 ]; then shift_clock "$((-by))"; fi
   for unit in $stopped; do systemctl start "$unit"; done
   if [ "${held#-}" -gt 1000 ]; then
-    echo "the fault did not last: something else moved the clock by $held ms" >&2
-    exit 3
+    gone "something else moved the clock by $held ms"
   fi
   echo "corrected the clock to $(date --utc --iso-8601=seconds); started: ${stopped:-nothing}"
   ;;

@@ -1,68 +1,67 @@
 //! What an administrator of etcd does, for the faults that act on its data. Requests go to the JSON gateway of the members:
 //! <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>. It writes 64-bit numbers as strings, and keys and values in Base64.
 
+use std::error::Error;
+use std::fmt::Display;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::{FaultContext, FaultError};
-use crate::model::MachineName;
+use super::service::STATIC_POD;
+use super::{FaultContext, FaultError, Result, args};
+use crate::model::{MachineName, Service};
 
 /// The time limit for one request. Defragmenting a large database takes the longest.
 const REQUEST: Duration = Duration::from_secs(60);
 /// How long a member may take to serve requests after its start, or to accept a change of the members.
 const PATIENCE: Duration = Duration::from_secs(270);
 const PAUSE: Duration = Duration::from_millis(500);
-
-/// The folder with a member's data.
-pub(super) async fn data(context: &FaultContext<'_>, machine: &MachineName) -> Result<String, FaultError> {
-    option(context, machine, "data-dir").await
-}
+/// What to do instead of the faults that act on etcd's data.
+pub(super) const CUT_OFF: &str = "cut the member off with `partition` or `block`";
 
 /// The value of an option of a member.
-pub(super) async fn option(
+pub(super) async fn option(context: &FaultContext<'_>, machine: &MachineName, name: &str) -> Result<String> {
+    context.script(machine, "option", r#"etcd_option "$@""#, &args(&[&context.layout.manifests, &name])).await
+}
+
+/// Starts or stops a member, or starts it with a manifest that `sed` changes.
+pub(super) async fn control(
     context: &FaultContext<'_>,
     machine: &MachineName,
-    name: &str,
-) -> Result<String, FaultError> {
-    context.script(machine, "option", include_str!("option.sh"), &["etcd", context.layout.manifests, name]).await
+    verb: &str,
+    change: &[&dyn Display],
+) -> Result<String> {
+    let args = [args(&[&verb, &Service::Etcd, &context.layout.manifests]), args(change)].concat();
+    context.script(machine, "static pod", STATIC_POD, &args).await
 }
 
 /// Sends a request to the member on a machine.
-pub(super) async fn ask(
-    context: &FaultContext<'_>,
-    machine: &MachineName,
-    path: &str,
-    body: Json,
-) -> Result<Json, FaultError> {
-    let failed = |reason: String| FaultError::Other(format!("etcd on {machine} rejects {path}: {reason}"));
-    let ip = context.fleet.machines().find(|other| other.name == *machine).map(|machine| machine.ip);
+pub(super) async fn ask(context: &FaultContext<'_>, machine: &MachineName, path: &str, body: Json) -> Result<Json> {
     let request = async {
-        let connector = context.access.etcd_connector(ip.ok_or_else(|| failed("it has no address".into()))?).await;
-        let mut connection =
-            connector.map_err(|it| failed(it.to_string()))?.connect().await.map_err(|it| failed(it.to_string()))?;
-        let answer = connection.post(&format!("/v3/{path}"), body.to_string().into()).await;
-        let (status, answer) = answer.map_err(|it| failed(it.to_string()))?;
+        let connector = context.access.etcd_connector(context.address(machine)).await?;
+        let mut connection = connector.connect().await?;
+        let (status, answer) = connection.post(&format!("/v3/{path}"), body.to_string().into()).await?;
         let answer: Json = serde_json::from_slice(&answer).unwrap_or_default();
         match status.is_success() {
             true => Ok(answer),
-            false => Err(failed(answer["message"].as_str().unwrap_or(status.as_str()).to_owned())),
+            false => Err(answer["message"].as_str().unwrap_or(status.as_str()).into()),
         }
     };
-    let answered = context.cancel.run_until_cancelled(tokio::time::timeout(REQUEST, request)).await;
-    match answered {
-        Some(Ok(answered)) => answered,
-        Some(Err(_)) => Err(failed(format!("no answer within {REQUEST:?}"))),
-        None => Err(failed("interrupted".into())),
-    }
+    let answered: Result<Json, Box<dyn Error + Send + Sync>> =
+        match context.cancel.run_until_cancelled(tokio::time::timeout(REQUEST, request)).await {
+            Some(Ok(answered)) => answered,
+            Some(Err(_)) => Err(format!("no answer within {REQUEST:?}").into()),
+            None => Err("interrupted".into()),
+        };
+    answered.map_err(|reason| FaultError::Other(format!("etcd on {machine} rejects {path}: {reason}")))
 }
 
 /// The size of a value that fills a database. etcd accepts requests of up to 1.5 MiB.
 pub(super) const VALUE: usize = 1 << 20;
 
 /// The size of a member's database in bytes.
-pub(super) async fn size(context: &FaultContext<'_>, machine: &MachineName) -> Result<u64, FaultError> {
+pub(super) async fn size(context: &FaultContext<'_>, machine: &MachineName) -> Result<u64> {
     let status = ask(context, machine, "maintenance/status", json!({})).await?;
     Ok(status["dbSize"].as_str().and_then(|size| size.parse().ok()).unwrap_or_default())
 }
@@ -73,7 +72,7 @@ pub(crate) async fn grow(
     machine: &MachineName,
     to: u64,
     report: impl Fn(u64),
-) -> Result<(), FaultError> {
+) -> Result<()> {
     let value = base64(vec![0; VALUE]);
     loop {
         let size = size(context, machine).await?;
@@ -89,10 +88,10 @@ pub(crate) async fn grow(
 }
 
 /// Repeats an attempt until it has a result.
-pub(super) async fn insist<T, F: Future<Output = Result<Option<T>, FaultError>> + Send>(
+pub(super) async fn insist<T, F: Future<Output = Result<Option<T>>>>(
     context: &FaultContext<'_>,
-    attempt: impl Fn() -> F + Send,
-) -> Result<T, FaultError> {
+    attempt: impl Fn() -> F,
+) -> Result<T> {
     let end = Instant::now() + PATIENCE;
     loop {
         let problem = match attempt().await {
@@ -108,13 +107,13 @@ pub(super) async fn insist<T, F: Future<Output = Result<Option<T>, FaultError>> 
 }
 
 /// Waits until a member answers reads that need a quorum.
-pub(super) async fn serves(context: &FaultContext<'_>, machine: &MachineName) -> Result<(), FaultError> {
+pub(super) async fn serves(context: &FaultContext<'_>, machine: &MachineName) -> Result<()> {
     let key = json!({ "key": base64("health") });
     insist(context, || async { ask(context, machine, "kv/range", key.clone()).await.map(|_| Some(())) }).await
 }
 
 /// The alarms that members have raised, as etcd lists them.
-pub(super) async fn alarms(context: &FaultContext<'_>, machine: &MachineName) -> Result<Vec<Json>, FaultError> {
+pub(super) async fn alarms(context: &FaultContext<'_>, machine: &MachineName) -> Result<Vec<Json>> {
     let mut answer = ask(context, machine, "maintenance/alarm", json!({ "action": "GET" })).await?;
     Ok(answer["alarms"].as_array_mut().map(std::mem::take).unwrap_or_default())
 }

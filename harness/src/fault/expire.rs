@@ -1,102 +1,89 @@
 //! `expire`: a certificate of the control plane has expired.
 
-use async_trait::async_trait;
-
-use super::syntax::{Key, ON, Value, key, runs};
-use super::{Changes, Definition, FaultContext, FaultError, Injected, Script};
-use crate::model::{Certificate, Fault, MachineName, Service, Verb};
+use super::key::{Given, Key, ON, Value};
+use super::{Facts, Script, Verb, args};
+use crate::model::Service;
+use crate::model::named::named;
 use crate::syntax::problem::Problems;
-use crate::syntax::table::{Field, Table, Words};
-use crate::syntax::target::{self, Scope};
-use crate::syntax::yaml::Node;
-
-const SCRIPT: &str = include_str!("expire.sh");
-
-pub(super) static KEY: Key = key!(
-    "expire",
-    "Replace a certificate of the control plane with one that has expired",
-    "expire: { on: master2, certificate: apiserver }",
-    || TABLE.schema(),
-    Value::Mapping(decode)
-);
+use crate::syntax::table::{Field, Words};
 
 static CERTIFICATE: Words<Certificate> = Words { what: "a certificate", words: Certificate::WORDS };
-static TABLE: Table = Table {
+
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "expire: { on: master2, certificate: apiserver }",
+        "Replace a certificate of the control plane with one that has expired",
+        || KEY.schema(),
+    ),
     what: "`expire`",
     fields: &[
         ON,
         Field::required(
-            "certificate",
+            "certificate: apiserver",
             "`apiserver` and `etcd-server`: for clients. `etcd-peer`: between etcd members. `apiserver-etcd-client`: of the API server \
              for etcd. `apiserver-kubelet-client`: of the API server for kubelets",
-            "certificate: apiserver",
             || CERTIFICATE.schema(),
         ),
     ],
+    value: Value::Mapping(decode),
 };
 
-fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
-    let fields = TABLE.open(node, problems)?;
-    let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
-    let certificate = fields.read("certificate", problems, |n, p| CERTIFICATE.decode(n, p));
-    let (on, certificate) = (on?, certificate?);
-    if scope.external_etcd() && user(certificate) == Service::Etcd {
-        problems
-            .error(&node.place, "the etcd machines do not have the key of their authority")
-            .fix("let a certificate of the API servers expire");
-        return None;
-    }
-    let place = fields.get("on").map_or(&node.place, |node| &node.place);
-    runs(user(certificate), &on, scope, place, problems).then_some(Fault { verb: Verb::Expire { certificate }, on })
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let certificate = given.fields.read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;
+    let is_possible = !given.scope.external_etcd() || certificate.user() != Service::Etcd;
+    let problem = "the etcd machines do not have the key of their authority";
+    given.check("certificate", is_possible, problem, "let a certificate of the API servers expire", problems)?;
+    Some(Verb::Expire { certificate })
 }
 
-/// The service that uses a certificate.
-fn user(certificate: Certificate) -> Service {
-    match certificate {
-        Certificate::EtcdServer | Certificate::EtcdPeer => Service::Etcd,
-        _ => Service::KubeApiserver,
+named! {
+    /// A certificate of the control plane, by its file name.
+    pub enum Certificate {
+        /// Of the API server for its clients.
+        Apiserver = "apiserver",
+        /// Of the API server for etcd.
+        ApiserverEtcdClient = "apiserver-etcd-client",
+        /// Of the API server for kubelets.
+        ApiserverKubeletClient = "apiserver-kubelet-client",
+        /// Of etcd for its clients.
+        EtcdServer = "etcd-server",
+        /// Of etcd for other members.
+        EtcdPeer = "etcd-peer",
     }
 }
 
-pub(super) struct Expire(pub(super) Certificate);
-
-#[async_trait]
-impl Definition for Expire {
-    async fn inject(&self, context: &FaultContext<'_>, machine: &MachineName) -> Result<Injected, FaultError> {
-        context.inject_script(machine, "expire", SCRIPT, &["expire", self.0.as_str(), &context.address(machine)]).await
-    }
-
-    async fn undo(&self, context: &FaultContext<'_>, machine: &MachineName) -> Result<Option<Script>, FaultError> {
-        let args = vec!["renew".to_owned(), self.0.as_str().to_owned(), context.address(machine)];
-        Ok(Some(Script { name: "expire", text: SCRIPT, args }))
-    }
-
-    fn takes_etcd(&self) -> bool {
-        user(self.0) == Service::Etcd
-    }
-
-    /// The program could not start with two certificates that have expired.
-    fn conflicts_with(&self, next: &Verb) -> bool {
-        matches!(next, Verb::Expire { .. })
-    }
-
-    /// kubelet restarts the program that uses the certificate.
-    fn needs(&self) -> &'static [Service] {
-        match user(self.0) {
-            Service::Etcd => &[Service::Kubelet, Service::Containerd, Service::Etcd],
-            _ => &[Service::Kubelet, Service::Containerd, Service::KubeApiserver],
+impl Certificate {
+    /// The service that uses it.
+    fn user(self) -> Service {
+        match self {
+            Self::EtcdServer | Self::EtcdPeer => Service::Etcd,
+            _ => Service::KubeApiserver,
         }
     }
+}
 
-    fn needs_to_restore(&self) -> &'static [Service] {
-        &[Service::Kubelet, Service::Containerd]
-    }
-
-    fn programs(&self) -> &'static [&'static str] {
-        &["openssl", "pgrep"]
-    }
-
-    fn changes(&self) -> Option<Changes> {
-        Changes::on_machine("replaces the certificate, and restarts the program that uses it")
+pub(super) fn facts(certificate: Certificate) -> Facts {
+    let user = certificate.user();
+    Facts {
+        subject: Some(certificate.to_string()),
+        risks_etcd: user == Service::Etcd,
+        acts_on: Some(user),
+        // kubelet restarts the program that uses the certificate.
+        needs: match user {
+            Service::Etcd => &[Service::Kubelet, Service::Containerd, Service::Etcd],
+            _ => &[Service::Kubelet, Service::Containerd, Service::KubeApiserver],
+        },
+        needs_to_restore: &[Service::Kubelet, Service::Containerd],
+        programs: &["openssl", "pgrep"],
+        without_kubeadm: Some("replace the certificate in a `run` step"),
+        script: Some(Box::new(move |context, machine| {
+            let own = context.address(machine);
+            Script {
+                text: include_str!("expire.sh"),
+                inject: args(&[&"expire", &certificate, &own]),
+                undo: args(&[&"renew", &certificate, &own]),
+            }
+        })),
+        ..Facts::on_machine(&KEY, "replaces the certificate, and restarts the program that uses it")
     }
 }

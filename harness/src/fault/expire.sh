@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Replaces a certificate of the control plane with one that has expired, or puts the original back, and restarts the program that uses
 # it: expire.sh expire|renew CERTIFICATE ADDRESS
-set -euo pipefail
 verb=$1 name=$2 address=$3
 pki=/etc/kubernetes/pki
 program=kube-apiserver ca=$pki/ca port=
@@ -22,10 +21,6 @@ original=/etc/kubernetes/quorate-stopped/$name.crt
 end_of() { openssl x509 -noout -enddate | cut -d = -f 2; }
 served() { timeout 5 openssl s_client -connect "$address:$port" < /dev/null 2> /dev/null | end_of 2> /dev/null || true; }
 is_used() { [ -z "$port" ] || [ "$(served)" = "$(end_of < "$file.crt")" ]; }
-refuse() {
-  echo "$1" >&2
-  exit 4
-}
 
 # The same certificate, but for its time.
 expired() {
@@ -66,12 +61,11 @@ expire)
   sync "$original"
   ;;
 renew)
-  [ -s "$original" ] || { echo "the fault did not last: $file.crt was replaced" >&2; exit 3; }
+  [ -s "$original" ] || gone "$file.crt was replaced"
   # Somebody may have renewed it.
   if openssl x509 -noout -checkend 0 -in "$file.crt" > /dev/null; then
     rm "$original"
-    echo "the fault did not last: $file.crt was renewed" >&2
-    exit 3
+    gone "$file.crt was renewed"
   fi
   new=$(cat "$original")
   ;;
@@ -90,5 +84,4 @@ while [ "$SECONDS" -lt "$end" ]; do
   fi
   sleep 1
 done
-echo "$program does not use the new $file.crt" >&2
-exit 1
+fail "$program does not use the new $file.crt"

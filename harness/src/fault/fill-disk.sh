@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Fills the file system that holds etcd's data, except for LEAVE bytes, or frees it again, and prints the proof:
-# fill-disk.sh DATA fill LEAVE | free
-set -euo pipefail
-data=$1 verb=$2 leave=${3:-0}
+# fill-disk.sh MANIFESTS fill LEAVE | free
+verb=$2 leave=${3:-0}
+state=/run/quorate/fill-disk # after a reboot, only the manifest says where the data is
+if [ "$verb" = free ] && [ -e "$state" ]; then data=$(cat "$state"); else data=$(etcd_option "$1" data-dir); fi
 fill=$data/quorate-fill
 free() { df --output=avail --block-size=1 "$data" | tail -n 1 | tr -d ' '; }
 # Whether etcd has been running for a minute. If it started later, the full disk may be about to stop it.
@@ -19,23 +20,24 @@ asks_itself() {
 case $verb in
 fill)
   # Otherwise, this would fill the host's disk.
-  mountpoint -q "$data" || { echo "refusing to fill the disk: $data is not a separate file system" >&2; exit 4; }
-  if [ -e "$fill" ]; then echo "$fill already exists" >&2; exit 4; fi
+  mountpoint -q "$data" || refuse "refusing to fill the disk: $data is not a separate file system"
+  if [ -e "$fill" ]; then refuse "$fill already exists"; fi
   size=$(df --output=size --block-size=1M "$data" | tail -n 1 | tr -d ' ')
+  mkdir -p "$(dirname "$state")"
+  echo "$data" > "$state"
   before=$(free)
-  if [ "$before" -le "$leave" ]; then echo "only $before bytes are free, so there is nothing to fill" >&2; exit 4; fi
+  if [ "$before" -le "$leave" ]; then refuse "only $before bytes are free, so there is nothing to fill"; fi
   fallocate --length "$((before - leave))" "$fill" 2> /dev/null || true
   # Fill what is left block by block.
   if [ "$leave" = 0 ]; then dd if=/dev/zero of="$fill" bs=4k oflag=append conv=notrunc status=none 2> /dev/null || true; fi
   sync --file-system "$data"
   now=$(free)
-  if [ "$now" -gt "$((leave + 1048576))" ]; then echo "$now bytes are still free instead of $leave" >&2; exit 1; fi
+  if [ "$now" -gt "$((leave + 1048576))" ]; then fail "$now bytes are still free instead of $leave"; fi
   told="free space on the $size MiB file system went from $before to $now bytes"
   if [ "$leave" = 0 ]; then
     if said=$(LC_ALL=C dd if=/dev/zero of="$data/quorate-probe" bs=64k count=1 conv=fsync status=none 2>&1); then
       rm -f "$data/quorate-probe"
-      echo "the disk is not full: 64 KiB could still be written" >&2
-      exit 1
+      fail "the disk is not full: 64 KiB could still be written"
     fi
     rm -f "$data/quorate-probe"
     # Deleting the probe may have freed a block.
@@ -46,12 +48,12 @@ fill)
   ;;
 free)
   if [ ! -e "$fill" ]; then
-    echo "the fault did not last: $fill does not exist" >&2
-    exit 3
+    gone "$fill does not exist"
   fi
   ran=yes
   runs || ran=no
   rm "$fill"
+  rm -f "$state"
   sync --file-system "$data"
   told="$(free) bytes are free again"
   if [ "$ran" = no ] && systemctl is-active --quiet kubelet; then

@@ -2,24 +2,18 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
 use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 
-use super::syntax::{Key, Value, key};
-use super::{Changes, Definition, FaultContext, FaultError, Injected, etcd, uses_etcd};
-use crate::model::{MachineName, Service, Verb};
-use crate::syntax::target;
+use super::key::Key;
+use super::{Done, Facts, FaultContext, FaultError, Result, Verb, etcd};
+use crate::model::{MachineName, Service};
 
-pub(super) static KEY: Key = key!(
-    "fill-etcd",
-    "Fill etcd's database to its quota, which raises the alarm `NOSPACE`",
+pub(super) static KEY: Key = Key::machines(
     "fill-etcd: master2",
-    target::schema,
-    Value::Members(|| Verb::FillEtcd)
+    "Fill etcd's database to its quota, which raises the alarm `NOSPACE`",
+    Verb::FillEtcd,
 );
-
-pub(super) struct FillEtcd;
 
 /// The keys that use up the quota.
 const KEYS: &str = "/quorate/fill/";
@@ -28,86 +22,73 @@ const KEYS_END: &str = "/quorate/fill0";
 /// How much space is left above the size of the database.
 const ROOM: u64 = 4 << 20;
 
-#[async_trait]
-impl Definition for FillEtcd {
-    /// Restarts the member with a quota slightly above the size of its database, and writes keys until the quota is reached. This raises an
-    /// alarm for the whole cluster: no member accepts writes until the alarm is disarmed.
-    async fn inject(&self, context: &FaultContext<'_>, machine: &MachineName) -> Result<Injected, FaultError> {
-        let raised = etcd::alarms(context, machine).await?;
-        if !raised.is_empty() {
-            return Err(FaultError::Other(format!("etcd already has an alarm: {}", Json::from(raised))));
+pub(super) fn facts() -> Facts {
+    let needs = &[Service::Kubelet, Service::Containerd, Service::Etcd];
+    Facts {
+        acts_on: Some(Service::Etcd),
+        needs,
+        needs_to_restore: needs,
+        programs: &["pgrep"],
+        without_kubeadm: Some(etcd::CUT_OFF),
+        ..Facts::from_outside(&KEY, "gives the member a lower quota, and writes keys below `/quorate/fill/`")
+    }
+}
+
+/// Restarts the member with a quota slightly above the size of its database, and writes keys until the quota is reached. This raises an
+/// alarm for the whole cluster: no member accepts writes until the alarm is disarmed.
+pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
+    let raised = etcd::alarms(context, machine).await?;
+    if !raised.is_empty() {
+        return Err(FaultError::Other(format!("etcd already has an alarm: {}", Json::from(raised))));
+    }
+    let begun = Timestamp::now();
+    let quota = etcd::size(context, machine).await? + ROOM;
+    let add = format!(r"s|^\( *- \)--data-dir=.*|&\n\1--quota-backend-bytes={quota}|");
+    etcd::control(context, machine, "change", &[&"-e", &"/--quota-backend-bytes=/d", &"-e", &add]).await?;
+    etcd::serves(context, machine).await?;
+    let (count, value) = (AtomicU64::new(0), etcd::base64(vec![0; etcd::VALUE]));
+    let full = etcd::insist(context, || async {
+        let key = etcd::base64(format!("{KEYS}{}", count.fetch_add(1, Ordering::Relaxed)));
+        match etcd::ask(context, machine, "kv/put", json!({ "key": key, "value": value })).await {
+            Ok(_) => Ok(None),
+            Err(error) if error.to_string().contains("database space exceeded") => Ok(Some(error.to_string())),
+            Err(error) => Err(error),
         }
-        let begun = Timestamp::now();
-        let quota = etcd::size(context, machine).await? + ROOM;
-        let add = format!(r"s|^\( *- \)--data-dir=.*|&\n\1--quota-backend-bytes={quota}|");
-        context.static_pod(machine, "change", "etcd", &["-e", "/--quota-backend-bytes=/d", "-e", &add]).await?;
-        etcd::serves(context, machine).await?;
-        let (count, value) = (AtomicU64::new(0), etcd::base64(vec![0; etcd::VALUE]));
-        let full = etcd::insist(context, || async {
-            let key = etcd::base64(format!("{KEYS}{}", count.fetch_add(1, Ordering::Relaxed)));
-            match etcd::ask(context, machine, "kv/put", json!({ "key": key, "value": value })).await {
-                Ok(_) => Ok(None),
-                Err(error) if error.to_string().contains("database space exceeded") => Ok(Some(error.to_string())),
-                Err(error) => Err(error),
-            }
-        });
-        let full = full.await?;
-        let raised = etcd::insist(context, || async { Ok(etcd::alarms(context, machine).await?.into_iter().next()) });
-        Ok(Injected {
-            begun,
-            proof: format!("etcd raised an alarm: {}; its quota is {quota} bytes; {full}", raised.await?),
-        })
-    }
+    });
+    let full = full.await?;
+    let raised = etcd::insist(context, || async { Ok(etcd::alarms(context, machine).await?.into_iter().next()) });
+    Ok(Done { begun, proof: format!("etcd raised an alarm: {}; its quota is {quota} bytes; {full}", raised.await?) })
+}
 
-    /// Puts the member's own quota back, and frees space as an operator would.
-    async fn restore(&self, context: &FaultContext<'_>, machine: &MachineName) -> Result<String, FaultError> {
-        let started = match context.static_pod(machine, "start", "etcd", &[]).await {
-            Ok(started) | Err(FaultError::Gone(started)) => started,
-            Err(error) => return Err(error),
-        };
-        etcd::serves(context, machine).await?;
-        let keys = json!({ "key": etcd::base64(KEYS), "range_end": etcd::base64(KEYS_END) });
-        let deleted = etcd::ask(context, machine, "kv/deleterange", keys).await?;
-        let mut raised = etcd::alarms(context, machine).await?;
-        raised.retain(|alarm| alarm["alarm"] == "NOSPACE");
-        if raised.is_empty() {
-            return Err(FaultError::Gone("the fault did not last: etcd no longer had an alarm".into()));
-        }
-        let revision = &deleted["header"]["revision"];
-        let compact = json!({ "revision": revision, "physical": true });
-        match etcd::ask(context, machine, "kv/compaction", compact).await {
-            // By an earlier attempt.
-            Err(error) if !error.to_string().contains("has been compacted") => return Err(error),
-            _ => {}
-        }
-        etcd::ask(context, machine, "maintenance/defragment", json!({})).await?;
-        for alarm in raised {
-            // Like etcdctl, disarm the alarm of each member by its id.
-            let disarm = json!({ "action": "DEACTIVATE", "memberID": alarm["memberID"], "alarm": alarm["alarm"] });
-            etcd::ask(context, machine, "maintenance/alarm", disarm).await?;
-        }
-        etcd::insist(context, || async { Ok(etcd::alarms(context, machine).await?.is_empty().then_some(())) }).await?;
-        Ok(format!("{started}; deleted the keys, compacted and defragmented the database, and disarmed the alarm"))
+/// Puts the member's own quota back, and frees space as an operator would.
+pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
+    let begun = Timestamp::now();
+    let started = match etcd::control(context, machine, "start", &[]).await {
+        Ok(started) | Err(FaultError::Gone(started)) => started,
+        Err(error) => return Err(error),
+    };
+    etcd::serves(context, machine).await?;
+    let keys = json!({ "key": etcd::base64(KEYS), "range_end": etcd::base64(KEYS_END) });
+    let deleted = etcd::ask(context, machine, "kv/deleterange", keys).await?;
+    let mut raised = etcd::alarms(context, machine).await?;
+    raised.retain(|alarm| alarm["alarm"] == "NOSPACE");
+    if raised.is_empty() {
+        return Err(FaultError::Gone("the fault did not last: etcd no longer had an alarm".into()));
     }
-
-    /// The member's manifest is set aside, so no other fault can do that.
-    fn conflicts_with(&self, next: &Verb) -> bool {
-        uses_etcd(next) && !matches!(next, Verb::KillService { .. })
+    let revision = &deleted["header"]["revision"];
+    let compact = json!({ "revision": revision, "physical": true });
+    match etcd::ask(context, machine, "kv/compaction", compact).await {
+        // By an earlier attempt.
+        Err(error) if !error.to_string().contains("has been compacted") => return Err(error),
+        _ => {}
     }
-
-    fn needs(&self) -> &'static [Service] {
-        &[Service::Kubelet, Service::Containerd, Service::Etcd]
+    etcd::ask(context, machine, "maintenance/defragment", json!({})).await?;
+    for alarm in raised {
+        // Like etcdctl, disarm the alarm of each member by its id.
+        let disarm = json!({ "action": "DEACTIVATE", "memberID": alarm["memberID"], "alarm": alarm["alarm"] });
+        etcd::ask(context, machine, "maintenance/alarm", disarm).await?;
     }
-
-    fn needs_to_restore(&self) -> &'static [Service] {
-        self.needs()
-    }
-
-    fn programs(&self) -> &'static [&'static str] {
-        &["pgrep"]
-    }
-
-    fn changes(&self) -> Option<Changes> {
-        Changes::from_outside("gives the member a lower quota, and writes keys below `/quorate/fill/`")
-    }
+    etcd::insist(context, || async { Ok(etcd::alarms(context, machine).await?.is_empty().then_some(())) }).await?;
+    let proof = format!("{started}; deleted the keys, compacted and defragmented the database, and disarmed the alarm");
+    Ok(Done { begun, proof })
 }

@@ -1,16 +1,14 @@
 #!/usr/bin/env bash
 # Kills all processes of a program, and prints the proof: kill-process.sh NAME
-set -euo pipefail
 name=$1
 
 # Match the command line, because the kernel truncates process names to 15 characters.
 mapfile -t pids < <(pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)" | grep -vx "$$" || true)
-[ "${#pids[@]}" -gt 0 ] || { echo "no $name process is running here" >&2; exit 1; }
+[ "${#pids[@]}" -gt 0 ] || fail "no $name process is running here"
 kill -KILL "${pids[@]}"
 for _ in $(seq 100); do
   # A killed process may stay as a zombie until its parent reads its exit status.
   ps -o stat= -p "$(IFS=,; echo "${pids[*]}")" | grep -qv '^Z' || { echo "killed $name (pid ${pids[*]})"; exit 0; }
   sleep 0.1
 done
-echo "$name (pid ${pids[*]}) is still running after SIGKILL" >&2
-exit 1
+fail "$name (pid ${pids[*]}) is still running after SIGKILL"

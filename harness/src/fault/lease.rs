@@ -1,13 +1,13 @@
 //! Faults in somebody else's cluster end by themselves if Quorate is gone: a timer on the machine reverts them.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::join_all;
 
-use super::{FaultContext, FaultError, Script};
-use crate::model::{MachineName, Verb};
+use super::inject::COMMON;
+use super::{FaultContext, FaultError, Result, Script, Verb};
+use crate::model::MachineName;
 
 /// How long a fault goes on without Quorate.
 pub const LEASE: Duration = Duration::from_secs(300);
@@ -21,17 +21,15 @@ const SCRIPT: &str = include_str!("lease.sh");
 
 impl FaultContext<'_> {
     /// Prepares the end of a fault before it is injected.
-    pub(super) async fn take_lease(&self, machine: &MachineName, verb: &Verb, undo: &Script) -> Result<(), FaultError> {
-        let (seconds, name) = (LEASE.as_secs().to_string(), name(verb));
-        let args = ["take", &seconds, &name, undo.text].into_iter().chain(undo.args.iter().map(String::as_str));
+    pub(super) async fn take_lease(&self, machine: &MachineName, verb: &Verb, script: &Script) -> Result<()> {
+        let (seconds, name, text) = (LEASE.as_secs().to_string(), name(verb), format!("{COMMON}{}", script.text));
+        let args = ["take", &seconds, &name, &text].into_iter().chain(script.undo.iter().map(String::as_str));
         self.lease(machine, &args.collect::<Vec<_>>()).await
     }
 
     /// The fault was reverted.
     pub(super) async fn end_lease(&self, machine: &MachineName, verb: &Verb) {
-        if !self.fleet.is_built()
-            && let Err(error) = self.lease(machine, &["end", &name(verb)]).await
-        {
+        if let Err(error) = self.lease(machine, &["end", &name(verb)]).await {
             tracing::debug!(%error, "the lease of a fault did not end");
         }
     }
@@ -40,18 +38,19 @@ impl FaultContext<'_> {
     pub async fn renew_leases(&self) -> Infallible {
         loop {
             tokio::time::sleep(RENEWAL).await;
-            let machines = if self.fleet.is_built() { BTreeSet::new() } else { self.active.leased() };
-            let renewed = machines.iter().map(async |machine| {
-                if let Err(error) = self.lease(machine, &["renew"]).await {
-                    tracing::debug!(%error, "the leases of {machine} were not renewed");
-                }
-            });
-            join_all(renewed).await;
+            let machines = self.active.leased();
+            let renewed = join_all(machines.iter().map(|machine| self.lease(machine, &["renew"]))).await;
+            for error in renewed.into_iter().filter_map(Result::err) {
+                tracing::debug!(%error, "leases were not renewed");
+            }
         }
     }
 
-    /// Unlike other scripts, this one never waits for another.
-    async fn lease(&self, machine: &MachineName, args: &[&str]) -> Result<(), FaultError> {
+    /// Does nothing in a cluster that Quorate built. Unlike other scripts, this one never waits for another.
+    async fn lease(&self, machine: &MachineName, args: &[&str]) -> Result<()> {
+        if self.fleet.is_built() {
+            return Ok(());
+        }
         let command = self.fleet.ssh(machine)?.script(SCRIPT, args).label("lease.sh").deadline(DEADLINE);
         let ended = command.run_async(self.cancel).await;
         ended.map(drop).map_err(|error| FaultError::Other(format!("{machine}: {error}")))
@@ -60,5 +59,5 @@ impl FaultContext<'_> {
 
 /// One word for each fault that can be active on a machine at the same time.
 fn name(verb: &Verb) -> String {
-    [verb.as_str(), verb.subject().unwrap_or_default()].join("-")
+    [verb.as_str(), verb.facts().subject.as_deref().unwrap_or_default()].join("-")
 }

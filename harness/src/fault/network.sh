@@ -6,13 +6,11 @@
 # ADDRESS is the machine's own address on the private network. Only the interface with this address is affected, so SSH still works.
 # The rules are in the mangle table. It also sees packets to and from pods, on new and established connections, before the addresses
 # of Services are translated. The rules for a peer cover its own address and everything that is routed through it.
-set -euo pipefail
 verb=$1 address=$2
 state=/run/quorate
 # Use the same variant of iptables as kube-proxy. Each variant shows only its own rules.
 tool=$(command -v iptables-legacy || command -v iptables)
-interface=$(ip -o -4 address show to "$address" | awk '{ print $2; exit }')
-[ -n "$interface" ] || { echo "no interface has the address $address" >&2; exit 1; }
+interface=$(interface_of "$address")
 
 ipt() { "$tool" --wait 10 --table mangle "$@"; }
 rules() { ipt -S | grep -e "quorate-$1-" || true; }
@@ -46,7 +44,7 @@ inject() {
   local direction=$1 ways='in out' way before after
   shift
   case $direction in in | out) ways=$direction ;; esac
-  if [ -n "$(rules "$verb")" ]; then echo "there are still rules of an earlier $verb" >&2; exit 4; fi
+  if [ -n "$(rules "$verb")" ]; then refuse "there are still rules of an earlier $verb"; fi
   if [ "$verb" = partition ]; then before=$(answering "$@"); fi
   for way in $ways; do
     ipt -N "quorate-$verb-$way"
@@ -71,11 +69,11 @@ inject() {
   local count
   count=$(grep -c -e '-j DROP' "$state/$verb")
   for way in $ways; do
-    grep -q -e "^-A P.*-j quorate-$verb-$way\$" "$state/$verb" || { echo "no rule sends packets of $interface through the chain quorate-$verb-$way" >&2; exit 1; }
+    grep -q -e "^-A P.*-j quorate-$verb-$way\$" "$state/$verb" || fail "no rule sends packets of $interface through the chain quorate-$verb-$way"
   done
   if [ "$verb" = partition ]; then
     after=$(answering "$@")
-    [ -z "$after" ] || { echo "these addresses still answer pings: $after" >&2; exit 1; }
+    [ -z "$after" ] || fail "these addresses still answer pings: $after"
     echo "$count rules on $interface drop packets; pinged $*; answers before: ${before:-none}; answers now: none"
   else
     echo "$count rules on $interface drop packets to TCP and UDP ports $*"
@@ -88,11 +86,10 @@ restore() {
   before=$(rules "$kind") count=$(lost "$kind")
   remove "$kind"
   after=$(rules "$kind")
-  [ -z "$after" ] || { echo "cannot remove these rules: $after" >&2; exit 1; }
+  [ -z "$after" ] || fail "cannot remove these rules: $after"
   if [ ! -e "$state/$kind" ] || [ "$before" != "$(cat "$state/$kind")" ]; then
     rm -f "$state/$kind"
-    echo "the fault did not last: the rules of $kind were changed or removed" >&2
-    exit 3
+    gone "the rules of $kind were changed or removed"
   fi
   rm "$state/$kind"
   echo "removed the rules of $kind, which dropped $count packets${*:+; pinged $*; answers now: $(answering "$@")}"

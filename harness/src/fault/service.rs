@@ -1,94 +1,163 @@
-//! `stop-service`, `kill-service`, `start-service` and `restart-service`: static pods by their manifests, units by systemd.
+//! `stop-service`, `kill-service`, `start-service` and `restart-service`: static pods by their manifests, units by systemd. `stop-unit`,
+//! `start-unit` and `kill-process` are for units and programs that Quorate does not know as a service.
 
-use async_trait::async_trait;
-use jiff::Timestamp;
+use serde_json::json;
 
-use super::syntax::{Key, ON_SERVICE, Value, key};
-use super::{Changes, Definition, FaultContext, FaultError, Injected, STATIC_POD, Script, UNIT, needs};
-use crate::model::{Keeper, MachineName, Service, Verb};
+use super::key::{Decode, Given, Key, ON, Value};
+use super::{Facts, Script, Verb, args};
+use crate::model::{Keeper, Service};
+use crate::syntax::problem::{Problems, quoted};
+use crate::syntax::table::{Field, Words, text};
 
-pub(super) static STOP: Key = key!(
-    "stop-service",
-    "Stop a service and keep it down",
-    "stop-service: { service: etcd, on: master2 }",
-    || ON_SERVICE.schema(),
-    Value::Service(|service| Verb::StopService { service })
-);
-pub(super) static KILL: Key = key!(
-    "kill-service",
-    "Kill the processes of a service; kubelet or systemd restarts them",
+/// Controls systemd units.
+const UNIT: &str = include_str!("unit.sh");
+/// Controls static pods.
+pub(super) const STATIC_POD: &str = include_str!("static-pod.sh");
+
+static SERVICE: Words<Service> = Words { what: "a service", words: Service::WORDS };
+
+pub(super) static STOP: Key =
+    on_service("stop-service: { service: etcd, on: master2 }", "Stop a service and keep it down", |given, problems| {
+        Some(Verb::StopService { service: service(given, problems)? })
+    });
+pub(super) static KILL: Key = on_service(
     "kill-service: { service: etcd, on: master2 }",
-    || ON_SERVICE.schema(),
-    Value::Service(|service| Verb::KillService { service })
+    "Kill the processes of a service; kubelet or systemd restarts them",
+    |given, problems| Some(Verb::KillService { service: service(given, problems)? }),
 );
-pub(super) static START: Key = key!(
-    "start-service",
-    "Start a service after `stop-service`",
+pub(super) static START: Key = on_service(
     "start-service: { service: etcd, on: master2 }",
-    || ON_SERVICE.schema(),
-    Value::Service(|service| Verb::StartService { service })
+    "Start a service after `stop-service`",
+    |given, problems| Some(Verb::StartService { service: service(given, problems)? }),
 );
-pub(super) static RESTART: Key = key!(
-    "restart-service",
-    "Stop a service and start it again",
+pub(super) static RESTART: Key = on_service(
     "restart-service: { service: kubelet, on: master2 }",
-    || ON_SERVICE.schema(),
-    Value::Service(|service| Verb::RestartService { service })
+    "Stop a service and start it again",
+    |given, problems| Some(Verb::RestartService { service: service(given, problems)? }),
 );
+pub(super) static STOP_UNIT: Key = on_unit(
+    "stop-unit: { on: balancer, unit: keepalived }",
+    "Stop any systemd unit, and keep it down",
+    |given, problems| Some(Verb::StopUnit { unit: unit(given, problems)? }),
+);
+pub(super) static START_UNIT: Key =
+    on_unit("start-unit: { on: balancer, unit: keepalived }", "Start a unit after `stop-unit`", |given, problems| {
+        Some(Verb::StartUnit { unit: unit(given, problems)? })
+    });
 
-/// One of the verbs above, with its service.
-pub(super) struct OnService<'a> {
-    pub(super) verb: &'a Verb,
-    pub(super) service: Service,
+pub(super) static KILL_PROCESS: Key = Key {
+    field: Field::required(
+        "kill-process: { on: master2, name: calico-node }",
+        "Kill all processes of a program, for example one of your own",
+        || KILL_PROCESS.schema(),
+    ),
+    what: "`kill-process`",
+    fields: &[
+        ON,
+        Field::required(
+            "name: calico-node",
+            "File name of the program, without its folder",
+            || json!({ "type": "string", "pattern": "^[A-Za-z0-9._-]+$", "examples": ["calico-node"] }),
+        ),
+    ],
+    value: Value::Mapping(decode_process),
+};
+
+const fn on_service(example: &'static str, doc: &'static str, decode: Decode) -> Key {
+    const FIELDS: &[Field] = &[
+        Field::required(
+            "service: etcd",
+            "The service. Masters run kube-apiserver, kube-controller-manager, kube-scheduler, and etcd unless it has its own \
+                  machines; nodes and etcd machines run kubelet and containerd; the balancer runs haproxy",
+            || SERVICE.schema(),
+        ),
+        ON,
+    ];
+    let field = Field::required(example, doc, || STOP.schema());
+    Key { field, what: "a service fault", fields: FIELDS, value: Value::Mapping(decode) }
 }
 
-impl OnService<'_> {
-    /// The script that does something to the service.
-    fn control(&self, context: &FaultContext<'_>, action: &str) -> Script {
-        let args = [action, self.service.as_str(), context.layout.manifests].map(str::to_owned).into();
-        match context.layout.keeper(self.service) {
-            Keeper::StaticPod => Script { name: "static pod", text: STATIC_POD, args },
-            Keeper::Unit | Keeper::Part(_) => Script { name: "unit", text: UNIT, args },
+const fn on_unit(example: &'static str, doc: &'static str, decode: Decode) -> Key {
+    const FIELDS: &[Field] = &[
+        ON,
+        Field::required(
+            "unit: keepalived",
+            "Name of the unit. Without a suffix, it is a service",
+            || json!({ "type": "string", "pattern": "^[A-Za-z0-9:_.@-]+$", "examples": ["keepalived"] }),
+        ),
+    ];
+    let field = Field::required(example, doc, || STOP_UNIT.schema());
+    Key { field, what: "a unit fault", fields: FIELDS, value: Value::Mapping(decode) }
+}
+
+fn service(given: &Given<'_>, problems: &mut Problems) -> Option<Service> {
+    given.fields.read("service", problems, |n, p| SERVICE.decode(n, p))
+}
+
+fn unit(given: &Given<'_>, problems: &mut Problems) -> Option<String> {
+    let name = given.fields.read("unit", problems, text)?;
+    let is_good = !name.starts_with('-') && name.chars().all(|c| c.is_ascii_alphanumeric() || ":_.@-".contains(c));
+    let problem = format!("{} is not the name of a systemd unit", quoted(name));
+    let fix = "write it as `systemctl` lists it, for example `unit: keepalived`";
+    given.check("unit", is_good, problem, fix, problems)?;
+    Some(name.strip_suffix(".service").unwrap_or(name).to_owned())
+}
+
+fn decode_process(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let name = given.fields.read("name", problems, text)?.to_owned();
+    let is_good = name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    let problem = format!("{} is not the file name of a program", quoted(&name));
+    let fix = "write it without its folder and arguments: `name: calico-node`";
+    given.check("name", is_good, problem, fix, problems)?;
+    Some(Verb::KillProcess { name })
+}
+
+pub(super) fn facts(verb: &Verb, name: &str) -> Facts {
+    let (action, facts) = match verb {
+        Verb::StopService { service } => {
+            let lasting = Facts::on_machine(&STOP, "stops the unit, or moves the manifest of the static pod away");
+            let inverse = Some(Verb::StartService { service: *service });
+            ("stop", Facts { inverse, disables: vec![*service], ..lasting })
         }
-    }
-}
-
-#[async_trait]
-impl Definition for OnService<'_> {
-    async fn inject(&self, context: &FaultContext<'_>, machine: &MachineName) -> Result<Injected, FaultError> {
-        let begun = Timestamp::now();
-        let script = self.control(context, self.verb.as_str().trim_end_matches("-service"));
-        Ok(Injected { begun, proof: context.run(machine, &script).await? })
-    }
-
-    async fn undo(&self, context: &FaultContext<'_>, _machine: &MachineName) -> Result<Option<Script>, FaultError> {
-        Ok(self.inverse().map(|_| self.control(context, "start")))
-    }
-
-    fn inverse(&self) -> Option<Verb> {
-        matches!(self.verb, Verb::StopService { .. }).then_some(Verb::StartService { service: self.service })
-    }
-
-    fn conflicts_with(&self, next: &Verb) -> bool {
-        matches!(self.verb, Verb::StopService { .. }) && needs(next).contains(&self.service)
-    }
-
-    /// Killing a process needs no kubelet.
-    fn needs(&self) -> &'static [Service] {
-        match self.service.keeper() {
-            Keeper::StaticPod if !matches!(self.verb, Verb::KillService { .. }) => {
-                &[Service::Kubelet, Service::Containerd]
+        Verb::StopUnit { unit } => {
+            let inverse = Some(Verb::StartUnit { unit: unit.clone() });
+            ("stop", Facts { inverse, ..Facts::on_machine(&STOP_UNIT, "stops the unit") })
+        }
+        Verb::KillService { .. } => ("kill", Facts::brief(&KILL)),
+        Verb::RestartService { .. } => ("restart", Facts::brief(&RESTART)),
+        Verb::StartService { .. } => ("start", Facts::brief(&START)),
+        _ => ("start", Facts::brief(&START_UNIT)),
+    };
+    let (name, service) = (name.to_owned(), verb.service());
+    let is_static_pod = service.is_some_and(|service| service.keeper() == Keeper::StaticPod);
+    Facts {
+        subject: Some(name.clone()),
+        acts_on: service,
+        // Killing a process needs no kubelet.
+        needs: if is_static_pod && action != "kill" { &[Service::Kubelet, Service::Containerd] } else { &[] },
+        programs: if service.is_some() { &["pgrep"] } else { &[] },
+        script: Some(Box::new(move |context, _| {
+            let is_static_pod = service.is_some_and(|service| context.layout.keeper(service) == Keeper::StaticPod);
+            Script {
+                text: if is_static_pod { STATIC_POD } else { UNIT },
+                inject: args(&[&action, &name, &context.layout.manifests]),
+                undo: args(&[&"start", &name, &context.layout.manifests]),
             }
-            _ => &[],
-        }
+        })),
+        ..facts
     }
+}
 
-    fn programs(&self) -> &'static [&'static str] {
-        &["pgrep"]
-    }
-
-    fn changes(&self) -> Option<Changes> {
-        self.inverse()?;
-        Changes::on_machine("stops the unit, or moves the manifest of the static pod away")
+pub(super) fn kill_process(name: &str) -> Facts {
+    let inject = args(&[&name]);
+    Facts {
+        subject: Some(name.to_owned()),
+        programs: &["pgrep", "ps"],
+        script: Some(Box::new(move |_, _| Script {
+            text: include_str!("kill-process.sh"),
+            inject: inject.clone(),
+            undo: Vec::new(),
+        })),
+        ..Facts::brief(&KILL_PROCESS)
     }
 }

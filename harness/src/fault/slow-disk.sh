@@ -1,23 +1,9 @@
 #!/usr/bin/env bash
-# Limits how fast etcd can write to its disk, and prints the proof: slow-disk.sh DATA add BYTES_PER_SECOND | remove
+# Limits how fast etcd can write to its disk, and prints the proof: slow-disk.sh MANIFESTS add BYTES_PER_SECOND | remove
 # The limit is set on the control group of etcd's container. If kubelet starts a new container, the limit is gone.
-set -euo pipefail
-data=$1 verb=$2
+verb=$2
 state=/run/quorate/slow-disk
-pid=$(pgrep -x etcd | head -n 1 || true)
 
-# Limits apply to whole disks, not to partitions.
-device=$(findmnt --noheadings --output MAJ:MIN --target "$data" | tr -d ' ')
-if [ -e "/sys/dev/block/$device/partition" ]; then device=$(cat "/sys/dev/block/$device/../dev"); fi
-
-if [ -n "$pid" ]; then
-  group=$(awk -F : '$2 == "blkio" { print "/sys/fs/cgroup/blkio" $3 }' "/proc/$pid/cgroup")
-  if [ -n "$group" ]; then
-    file=blkio.throttle.write_bps_device
-  else
-    group=$(awk -F : '$1 == 0 { print "/sys/fs/cgroup" $3 }' "/proc/$pid/cgroup") file=io.max
-  fi
-fi
 limit() { grep -h "^$device " "$1" 2> /dev/null || true; }
 # measure RATE: writes as much as RATE allows in two seconds, in etcd's control group, and prints the actual bytes per second.
 measure() {
@@ -34,25 +20,30 @@ measure() {
 case $verb in
 add)
   rate=$3
-  [ -n "$pid" ] || { echo "no etcd process is running here" >&2; exit 4; }
-  if [ -n "$(limit "$group/$file")" ]; then echo "etcd's disk already has a limit: $(limit "$group/$file")" >&2; exit 4; fi
+  data=$(etcd_option "$1" data-dir)
+  pid=$(pgrep -x etcd | head -n 1) || refuse "no etcd process is running here"
+  # Limits apply to whole disks, not to partitions.
+  device=$(findmnt --noheadings --output MAJ:MIN --target "$data" | tr -d ' ')
+  if [ -e "/sys/dev/block/$device/partition" ]; then device=$(cat "/sys/dev/block/$device/../dev"); fi
+  group=$(awk -F : '$2 == "blkio" { print "/sys/fs/cgroup/blkio" $3 }' "/proc/$pid/cgroup") file=blkio.throttle.write_bps_device
+  if [ -z "$group" ]; then group=$(awk -F : '$1 == 0 { print "/sys/fs/cgroup" $3 }' "/proc/$pid/cgroup") file=io.max; fi
+  if [ -n "$(limit "$group/$file")" ]; then refuse "etcd's disk already has a limit: $(limit "$group/$file")"; fi
   before=$(measure "$rate")
   mkdir -p "$(dirname "$state")"
-  echo "$group/$file" > "$state"
+  echo "$device $group/$file" > "$state"
   case $file in
   io.max) echo "$device wbps=$rate" > "$group/$file" ;;
   *) echo "$device $rate" > "$group/$file" ;;
   esac
   now=$(measure "$rate")
   if [ "$now" -gt "$((rate * 3 / 2))" ]; then
-    echo "etcd can still write $now bytes per second" >&2
-    exit 1
+    fail "etcd can still write $now bytes per second"
   fi
   echo "writes to etcd's disk $device slowed down from $before to $now bytes per second"
   ;;
 remove)
-  [ -e "$state" ] || { echo "the fault did not last: the machine was rebooted, or etcd's disk never had a limit" >&2; exit 3; }
-  path=$(cat "$state")
+  [ -e "$state" ] || gone "the machine was rebooted, or etcd's disk never had a limit"
+  read -r device path < "$state"
   held=$(limit "$path")
   rm "$state"
   case $path in
@@ -60,10 +51,9 @@ remove)
   *) [ ! -e "$path" ] || echo "$device 0" > "$path" ;;
   esac
   if [ -z "$held" ]; then
-    echo "the fault did not last: etcd's container was replaced, or its limit was removed" >&2
-    exit 3
+    gone "etcd's container was replaced, or its limit was removed"
   fi
-  [ -z "$(limit "$path")" ] || { echo "the limit is still active: $(limit "$path")" >&2; exit 1; }
+  [ -z "$(limit "$path")" ] || fail "the limit is still active: $(limit "$path")"
   echo "removed the limit from etcd's disk $device"
   ;;
 esac

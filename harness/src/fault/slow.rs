@@ -2,131 +2,78 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use serde_json::{Value as Json, json};
 
-use super::syntax::{Key, ON, Value, key};
-use super::{Changes, Definition, FaultContext, FaultError, Injected, Script};
+use super::key::{Given, Key, ON, Value};
+use super::{Facts, Script, Verb, args};
 use crate::machine::capability::Capability;
-use crate::model::{Fault, MachineName, Verb};
 use crate::syntax::duration::format_duration;
 use crate::syntax::problem::Problems;
 use crate::syntax::rate::format_rate;
-use crate::syntax::table::{Field, Table};
-use crate::syntax::target::{self, Scope};
-use crate::syntax::yaml::Node;
+use crate::syntax::table::Field;
 use crate::syntax::{duration, rate, share};
-
-const SCRIPT: &str = include_str!("slow.sh");
-
-pub(super) static KEY: Key = key!(
-    "slow",
-    "Limit, delay or drop what machines send to the private network",
-    "slow: { on: master2, rate: 1mbit }",
-    schema,
-    Value::Mapping(decode)
-);
-
-static TABLE: Table = Table {
-    what: "`slow`",
-    fields: &[
-        ON,
-        Field::optional("rate", "Bandwidth limit", "rate: 1mbit", rate::schema),
-        Field::optional("delay", "Added latency, less than 2s", "delay: 100ms", duration::schema),
-        Field::optional("loss", "Share of packets to drop at random", "loss: 5%", share::whole_schema),
-    ],
-};
 
 /// The proof waits this long for an answer.
 const LONGEST: Duration = Duration::from_secs(2);
 
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "slow: { on: master2, rate: 1mbit }",
+        "Limit, delay or drop what machines send to the private network",
+        schema,
+    ),
+    what: "`slow`",
+    fields: &[
+        ON,
+        Field::optional("rate: 1mbit", "Bandwidth limit", rate::schema),
+        Field::optional("delay: 100ms", "Added latency, less than 2s", duration::schema),
+        Field::optional("loss: 5%", "Share of packets to drop at random", share::whole_schema),
+    ],
+    value: Value::Mapping(decode),
+};
+
 fn schema() -> Json {
-    let mut schema = TABLE.schema();
+    let mut schema = KEY.schema();
     schema["anyOf"] = json!([{ "required": ["rate"] }, { "required": ["delay"] }, { "required": ["loss"] }]);
     schema
 }
 
-fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
-    let fields = TABLE.open(node, problems)?;
-    let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
-    let rate = fields.read_or("rate", None, problems, |n, p| rate::decode(n, p).map(Some));
-    let delay = fields.read_or("delay", None, problems, |n, p| decode_delay(n, p).map(Some));
-    let loss = fields.read_or("loss", None, problems, |n, p| share::decode_whole(n, p).map(Some));
-    if ["rate", "delay", "loss"].into_iter().all(|key| fields.get(key).is_none()) {
-        // Any other key is a misspelled one of these, and was reported already.
-        if node.entries().is_some_and(|entries| entries.len() == 1) {
-            problems
-                .error(&node.place, "a slow network needs `rate`, `delay` or `loss`")
-                .fix("add for example `rate: 1mbit`, `delay: 100ms` or `loss: 5%`");
-        }
-        return None;
-    }
-    Some(Fault { verb: Verb::Slow { rate: rate?, delay: delay?, loss: loss? }, on: on? })
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let Given { node, fields, .. } = given;
+    let rate = fields.read("rate", problems, rate::decode);
+    let delay = fields.read("delay", problems, duration::decode);
+    let loss = fields.read("loss", problems, share::decode_whole);
+    let fix = "write a shorter `delay`, or use `isolate`: an answer that takes 2s counts as no answer";
+    let is_short = delay.is_none_or(|delay| delay < LONGEST);
+    given.check("delay", is_short, "a delay must be less than 2s", fix, problems)?;
+    // Any other key is a misspelled one of these, and was reported already.
+    let has_limit = node.entries().is_none_or(|entries| entries.iter().any(|entry| entry.key != "on"));
+    let fix = "add for example `rate: 1mbit`, `delay: 100ms` or `loss: 5%`";
+    given.check("rate", has_limit, "a slow network needs `rate`, `delay` or `loss`", fix, problems)?;
+    Some(Verb::Slow { rate, delay, loss })
 }
 
-fn decode_delay(node: &Node, problems: &mut Problems) -> Option<Duration> {
-    if let Some(number) = node.scalar().filter(|text| text.parse::<u32>().is_ok()) {
-        problems.expected("a duration", node).fix(format!("write a unit, such as `{number}ms`"));
-        return None;
-    }
-    let delay = duration::decode(node, problems)?;
-    if delay >= LONGEST {
-        let longest = format_duration(LONGEST);
-        problems.error(&node.place, format!("a delay must be less than {longest}")).fix(format!(
-            "write a shorter `delay`, or use `isolate`: an answer that takes {longest} counts as no answer"
-        ));
-        return None;
-    }
-    Some(delay)
-}
-
-pub(super) struct Slow {
-    pub(super) rate: Option<u64>,
-    pub(super) delay: Option<Duration>,
-    pub(super) loss: Option<u32>,
-}
-
-#[async_trait]
-impl Definition for Slow {
-    async fn inject(&self, context: &FaultContext<'_>, machine: &MachineName) -> Result<Injected, FaultError> {
-        let or_none = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
-        let args = [
-            "add".to_owned(),
-            context.address(machine),
-            or_none(self.rate.map(|rate| rate.to_string())),
-            or_none(self.delay.map(|delay| delay.as_millis().to_string())),
-            or_none(self.loss.map(|loss| loss.to_string())),
-        ];
-        let others = context.fleet.machines().filter(|other| other.name != *machine).map(|other| other.ip.to_string());
-        let args: Vec<String> = args.into_iter().chain(others).collect();
-        let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        context.inject_script(machine, "slow", SCRIPT, &args).await
-    }
-
-    async fn undo(&self, context: &FaultContext<'_>, machine: &MachineName) -> Result<Option<Script>, FaultError> {
-        let args = vec!["remove".to_owned(), context.address(machine)];
-        Ok(Some(Script { name: "slow", text: SCRIPT, args }))
-    }
-
-    fn details(&self) -> String {
-        let parts = [
-            self.rate.map(|rate| format!(" to {}/s", format_rate(rate))),
-            self.delay.map(|delay| format!(" by {}", format_duration(delay))),
-            self.loss.map(|loss| format!(" dropping {loss}%")),
-        ];
-        parts.into_iter().flatten().collect()
-    }
-
-    fn requires(&self) -> Option<Capability> {
-        let is_limited_only = self.delay.is_none() && self.loss.is_none();
-        Some(if is_limited_only { Capability::NetworkRate } else { Capability::NetworkDelay })
-    }
-
-    fn programs(&self) -> &'static [&'static str] {
-        &["tc", "ping"]
-    }
-
-    fn changes(&self) -> Option<Changes> {
-        Changes::on_machine("adds a queueing discipline to the network interface, which also slows down ssh")
+pub(super) fn facts(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> Facts {
+    let parts = [
+        rate.map(|rate| format!(" to {}/s", format_rate(rate))),
+        delay.map(|delay| format!(" by {}", format_duration(delay))),
+        loss.map(|loss| format!(" dropping {loss}%")),
+    ];
+    let is_limited_only = delay.is_none() && loss.is_none();
+    let limits = [rate.map(u128::from), delay.map(|delay| delay.as_millis()), loss.map(u128::from)];
+    let limits = limits.map(|limit| limit.map_or("-".to_owned(), |limit| limit.to_string()));
+    Facts {
+        details: parts.into_iter().flatten().collect(),
+        requires: Some(if is_limited_only { Capability::NetworkRate } else { Capability::NetworkDelay }),
+        programs: &["tc", "ping"],
+        script: Some(Box::new(move |context, machine| {
+            let own = context.address(machine);
+            Script {
+                text: include_str!("slow.sh"),
+                inject: [args(&[&"add", &own]), limits.to_vec(), context.others(machine)].concat(),
+                undo: args(&[&"remove", &own]),
+            }
+        })),
+        ..Facts::on_machine(&KEY, "adds a queueing discipline to the network interface, which also slows down ssh")
     }
 }

@@ -3,11 +3,9 @@
 #   slow.sh add ADDRESS RATE_IN_BITS|- DELAY_IN_MS|- LOSS_IN_PERCENT|- PEER...
 #   slow.sh remove ADDRESS
 # A rate alone needs only the kernel's token bucket filter (tbf). Delay and loss need netem.
-set -euo pipefail
 verb=$1 address=$2
 state=/run/quorate/slow
-interface=$(ip -o -4 address show to "$address" | awk '{ print $2; exit }')
-[ -n "$interface" ] || { echo "no interface has the address $address" >&2; exit 1; }
+interface=$(interface_of "$address")
 
 shaped() { tc qdisc show dev "$interface" | awk '/ root / && ($2 == "tbf" || $2 == "netem")'; }
 # Sends as much as possible to the first peer that answers, for one second. Prints the kilobits sent, the average round-trip time in
@@ -23,15 +21,14 @@ measure() {
     echo "$(((after - before) * 8 / 1000)) $times $peer"
     return
   done
-  echo "cannot measure the network: no machine answers on the private network" >&2
-  return 1
+  fail "cannot measure the network: no machine answers on the private network"
 }
 
 case $verb in
 add)
   rate=$3 delay=$4 loss=$5
   shift 5
-  if [ -n "$(shaped)" ]; then echo "$interface already has traffic shaping: $(shaped)" >&2; exit 4; fi
+  if [ -n "$(shaped)" ]; then refuse "$interface already has traffic shaping: $(shaped)"; fi
   # From here on, traffic shaping on this interface is Quorate's.
   mkdir -p "$(dirname "$state")"
   echo incomplete > "$state"
@@ -50,7 +47,7 @@ add)
     tc qdisc add dev "$interface" root netem "${options[@]}"
   fi
   shaped > "$state"
-  [ -s "$state" ] || { echo "$interface still has no traffic shaping" >&2; exit 1; }
+  [ -s "$state" ] || fail "$interface still has no traffic shaping"
   if ! after=$(measure "$@"); then
     if [ "$loss" != 100 ]; then exit 1; fi
     echo "$(cat "$state"): no machine answers any more"
@@ -59,12 +56,10 @@ add)
   read -r kbits time peer <<< "$after"
   # Tolerate 50% and half a megabit more, for other traffic and the burst.
   if [ "$rate" != - ] && [ "$((kbits * 1000))" -gt "$((rate * 3 / 2 + 524288))" ]; then
-    echo "$interface sent $kbits kbit in one second, but the limit is $rate bit" >&2
-    exit 1
+    fail "$interface sent $kbits kbit in one second, but the limit is $rate bit"
   fi
   if [ "$delay" != - ] && [ "${time%.*}" -lt "$((delay * 9 / 10))" ]; then
-    echo "$peer answered within $time ms, but the delay is $delay ms" >&2
-    exit 1
+    fail "$peer answered within $time ms, but the delay is $delay ms"
   fi
   echo "$(cat "$state"): sent $kbits kbit in one second ($kbits_before before); $peer answered within $time ms ($time_before before)"
   ;;
@@ -74,10 +69,9 @@ remove)
   if [ -n "$now" ] && { [ "$now" = "$was" ] || [ "$was" = incomplete ]; }; then tc qdisc del dev "$interface" root; fi
   rm -f "$state"
   if [ -z "$now" ] || [ "$now" != "$was" ]; then
-    echo "the fault did not last: the traffic shaping of $interface was changed or removed" >&2
-    exit 3
+    gone "the traffic shaping of $interface was changed or removed"
   fi
-  [ -z "$(shaped)" ] || { echo "$interface still has traffic shaping: $(shaped)" >&2; exit 1; }
+  [ -z "$(shaped)" ] || fail "$interface still has traffic shaping: $(shaped)"
   echo "removed the traffic shaping from $interface"
   ;;
 esac

@@ -3,7 +3,6 @@
 #   static-pod.sh stop|kill|start|restart NAME MANIFESTS
 #   static-pod.sh change NAME MANIFESTS SED_ARGUMENT...
 # `stop` and `change` keep the original manifest, and `start` puts it back. The process has the same name as the pod.
-set -euo pipefail
 verb=$1 name=$2 manifests=$3
 shift 3
 manifest=$manifests/$name.yaml
@@ -32,13 +31,12 @@ await() { # gone PID | there
 running() {
   [ -n "$(pid)" ] || await there || true
   before=$(pid)
-  [ -n "$before" ] || { echo "no $name process is running here, so $verb would do nothing" >&2; exit 4; }
+  [ -n "$before" ] || refuse "no $name process is running here, so $verb would do nothing"
 }
 set_aside() {
   # Never overwrite the only copy of the original.
   if [ -e "$original" ]; then
-    echo "$original is left from an earlier fault: compare it with $manifest, and remove it" >&2
-    exit 4
+    refuse "$original is left from an earlier fault: compare it with $manifest, and remove it"
   fi
   mkdir -p "$(dirname "$original")"
   mv "$manifest" "$original"
@@ -59,7 +57,7 @@ case $verb in
 stop)
   running
   set_aside
-  [ -z "$(pid)" ] || { echo "$name is still running (pid $(pid))" >&2; exit 1; }
+  [ -z "$(pid)" ] || fail "$name is still running (pid $(pid))"
   echo "stopped $name (pid $before) by moving its manifest away"
   ;;
 kill)
@@ -75,8 +73,7 @@ start)
     # Never overwrite what somebody else has put there.
     if [ -e "$original" ] && cmp --silent "$original" "$manifest"; then rm "$original"; fi
     await there
-    echo "the fault did not last: $manifest was put back" >&2
-    exit 3
+    gone "$manifest was put back"
   fi
   put_back
   echo "started $name (pid $(pid)) by moving its manifest back"

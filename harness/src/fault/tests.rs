@@ -1,50 +1,28 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::model::{Certificate, Direction, Peers};
+use crate::scenario::{LoadOptions, load};
 
-pub(crate) const ALL: fn() -> Vec<Verb> = || {
-    let service = Service::Etcd;
-    vec![
-        Verb::Kill,
-        Verb::Stop,
-        Verb::Start,
-        Verb::Reboot,
-        Verb::Crash,
-        Verb::Pause,
-        Verb::Resume,
-        Verb::StopService { service },
-        Verb::KillService { service },
-        Verb::StartService { service },
-        Verb::RestartService { service },
-        Verb::StopUnit { unit: "keepalived".to_owned() },
-        Verb::StartUnit { unit: "keepalived".to_owned() },
-        Verb::KillProcess { name: "calico-node".to_owned() },
-        Verb::Isolate,
-        Verb::ChangeAddress,
-        Verb::Partition { from: Peers::Others, direction: Direction::In },
-        Verb::Block { ports: vec![2380], direction: Direction::Both },
-        Verb::Slow { rate: Some(1_000_000), delay: Some(Duration::from_millis(1500)), loss: None },
-        Verb::FillDisk { leave: 0 },
-        Verb::SlowDisk { rate: 1 << 20 },
-        Verb::FillEtcd,
-        Verb::Wipe,
-        Verb::Expire { certificate: Certificate::Apiserver },
-        Verb::SkewClock { by: jiff::SignedDuration::from_mins(-5) },
-        Verb::Restore,
-    ]
-};
+/// What the examples of all steps do, in the order of the reference.
+pub(crate) fn all() -> Vec<Verb> {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("scenario.yaml");
+    let steps: String = KEYS.iter().map(|key| format!("  - {}\n", key.field.example)).collect();
+    std::fs::write(&file, format!("name: all\ntopology: stacked-3\nsteps:\n{steps}")).unwrap();
+    let scenario = load(&file, &LoadOptions::default()).unwrap().scenario;
+    scenario.steps.iter().map(|step| step.fault().unwrap().verb.clone()).collect()
+}
 
 #[test]
-fn every_verb_has_a_step_of_its_name() {
+fn every_step_has_the_name_of_its_verb() {
     let steps: Vec<&str> = KEYS.iter().map(|key| key.name()).collect();
-    assert_eq!(steps, ALL().iter().map(Verb::as_str).collect::<Vec<_>>());
+    assert_eq!(steps, all().iter().map(Verb::as_str).collect::<Vec<_>>());
     assert_eq!(steps.iter().collect::<BTreeSet<_>>().len(), steps.len());
 }
 
 #[test]
 fn every_fault_is_reverted_by_a_step_that_reverts_it() {
-    for verb in ALL() {
+    for verb in all() {
         if let Some(inverse) = inverse(&verb) {
             assert!(inverse.reverts() && reverts(&inverse, &verb), "{verb:?} by {inverse:?}");
             assert!(!verb.reverts(), "{verb:?} would need to be reverted itself");
@@ -54,7 +32,12 @@ fn every_fault_is_reverted_by_a_step_that_reverts_it() {
 
 #[test]
 fn verbs_are_written_to_events_and_read_back() {
-    for verb in ALL() {
+    let others = [
+        Verb::Partition { from: Peers::Others, direction: Direction::In },
+        Verb::Slow { rate: None, delay: Some(Duration::from_millis(1500)), loss: Some(5) },
+        Verb::SkewClock { by: SignedDuration::from_mins(-5) },
+    ];
+    for verb in all().into_iter().chain(others) {
         let text = serde_json::to_string(&verb).unwrap();
         assert!(text.starts_with(&format!(r#"{{"verb":"{}""#, verb.as_str())), "{text}");
         assert_eq!(serde_json::from_str::<Verb>(&text).unwrap(), verb, "{text}");

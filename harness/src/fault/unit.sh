@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # Stops, kills, starts or restarts a systemd unit, and prints the proof: unit.sh stop|kill|start|restart UNIT
-set -euo pipefail
 verb=$1 unit=$2
 show() { systemctl show --property "$1" --value "$unit"; }
 describe() { echo "$(show ActiveState) (pid $(show MainPID))"; }
@@ -8,15 +7,14 @@ describe() { echo "$(show ActiveState) (pid $(show MainPID))"; }
 before=$(describe) pid=$(show MainPID)
 case $verb-$before in
 stop-active* | kill-active* | restart-active* | start-inactive* | start-failed* | start-deactivating*) ;;
-start-*) echo "the fault did not last: unit $unit is $before" >&2; exit 3 ;;
-*) echo "unit $unit is $before, so $verb would do nothing" >&2; exit 4 ;;
+start-*) gone "unit $unit is $before" ;;
+*) refuse "unit $unit is $before, so $verb would do nothing" ;;
 esac
 if [ "$verb" = stop ]; then
   # Starting it again would not start those.
   for other in $(show RequiredBy) $(show BoundBy) $(show ConsistsOf); do
     if systemctl is-active --quiet "$other"; then
-      echo "stopping unit $unit would also stop $other" >&2
-      exit 4
+      refuse "stopping unit $unit would also stop $other"
     fi
   done
 fi
@@ -37,5 +35,4 @@ for _ in $(seq 100); do
   fi
   sleep 0.1
 done
-echo "unit $unit is $(describe) after $verb" >&2
-exit 1
+fail "unit $unit is $(describe) after $verb"

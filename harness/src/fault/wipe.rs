@@ -1,27 +1,17 @@
 //! `wipe`: an etcd member loses its data. It is reverted as an operator would, by replacing the member.
 
-use async_trait::async_trait;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::syntax::{Key, Value, key};
-use super::{Changes, Definition, FaultContext, FaultError, Injected, etcd, uses_etcd};
-use crate::model::{MachineName, Role, Service, Verb};
-use crate::syntax::target;
+use super::key::Key;
+use super::{Done, Facts, FaultContext, FaultError, Result, Verb, etcd};
+use crate::model::{MachineName, Role, Service};
 
-pub(super) static KEY: Key = key!(
-    "wipe",
-    "Stop etcd members and delete their data",
-    "wipe: master2",
-    target::schema,
-    Value::Members(|| Verb::Wipe)
-);
-
-pub(super) struct Wipe;
+pub(super) static KEY: Key = Key::machines("wipe: master2", "Stop etcd members and delete their data", Verb::Wipe);
 
 /// Another machine with a healthy member, which can change the members.
-fn helper<'a>(context: &FaultContext<'a>, machine: &MachineName) -> Result<&'a MachineName, FaultError> {
+fn helper<'a>(context: &FaultContext<'a>, machine: &MachineName) -> Result<&'a MachineName> {
     let external = context.fleet.machines().any(|machine| machine.role == Role::Etcd);
     let roles = Service::Etcd.roles(external);
     let others = context.fleet.machines().filter(|other| roles.contains(&other.role) && other.name != *machine);
@@ -31,7 +21,7 @@ fn helper<'a>(context: &FaultContext<'a>, machine: &MachineName) -> Result<&'a M
     })
 }
 
-async fn members(context: &FaultContext<'_>, helper: &MachineName) -> Result<Vec<Member>, FaultError> {
+async fn list(context: &FaultContext<'_>, helper: &MachineName) -> Result<Vec<Member>> {
     let mut answer = etcd::ask(context, helper, "cluster/member/list", json!({})).await?;
     let members = serde_json::from_value(answer["members"].take());
     members.map_err(|error| FaultError::Other(format!("cannot read the members of etcd: {error}")))
@@ -39,15 +29,11 @@ async fn members(context: &FaultContext<'_>, helper: &MachineName) -> Result<Vec
 
 /// Replaces the dead member of a machine, and returns all members as the option `--initial-cluster` wants them. etcd rejects changes
 /// until it is connected to all remaining members, which may take a few seconds.
-async fn replace(
-    context: &FaultContext<'_>,
-    helper: &MachineName,
-    machine: &MachineName,
-) -> Result<String, FaultError> {
+async fn replace(context: &FaultContext<'_>, helper: &MachineName, machine: &MachineName) -> Result<String> {
     let name = etcd::option(context, machine, "name").await?;
     let url = etcd::option(context, machine, "initial-advertise-peer-urls").await?;
     etcd::insist(context, || async {
-        let members = members(context, helper).await?;
+        let members = list(context, helper).await?;
         match members.iter().find(|member| member.urls.contains(&url)) {
             Some(dead) if !dead.name.is_empty() => {
                 etcd::ask(context, helper, "cluster/member/remove", json!({ "ID": dead.id })).await?;
@@ -81,69 +67,52 @@ struct Member {
     urls: Vec<String>,
 }
 
-#[async_trait]
-impl Definition for Wipe {
-    async fn inject(&self, context: &FaultContext<'_>, machine: &MachineName) -> Result<Injected, FaultError> {
-        // What the revert needs.
-        let helper = helper(context, machine)?;
-        members(context, helper).await?;
-        etcd::option(context, machine, "name").await?;
-        etcd::option(context, machine, "initial-cluster").await?;
-        let data = etcd::data(context, machine).await?;
-        let begun = Timestamp::now();
-        let stopped = context.static_pod(machine, "stop", "etcd", &[]).await?;
-        let wiped = context.script(machine, "wipe", include_str!("wipe.sh"), &[&data]).await?;
-        Ok(Injected { begun, proof: format!("{stopped}; {wiped}") })
+pub(super) fn facts() -> Facts {
+    Facts {
+        disables: vec![Service::Etcd],
+        acts_on: Some(Service::Etcd),
+        needs: &[Service::Kubelet, Service::Containerd, Service::Etcd],
+        needs_to_restore: &[Service::Kubelet, Service::Containerd],
+        programs: &["pgrep"],
+        without_kubeadm: Some(etcd::CUT_OFF),
+        ..Facts::from_outside(&KEY, "deletes the data of the member")
     }
+}
 
-    /// Removes the dead member from the cluster and adds a new one. Quorum is safe: with the dead member gone, fewer have to agree.
-    async fn restore(&self, context: &FaultContext<'_>, machine: &MachineName) -> Result<String, FaultError> {
-        let data = etcd::data(context, machine).await?;
-        let test = r#"rm -rf "$1/member.wiped"; if ls "$1"/member/wal/*.wal > /dev/null 2>&1; then echo yes; fi"#;
-        // A member that could not join has no log yet.
-        if !context.script(machine, "look for etcd's data", test, &[&data]).await?.is_empty() {
-            match context.static_pod(machine, "start", "etcd", &[]).await {
-                Ok(_) | Err(FaultError::Gone(_)) => etcd::serves(context, machine).await?,
-                Err(error) => return Err(error),
-            }
-            return Err(FaultError::Gone("the fault did not last: etcd has data again".into()));
+pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
+    // What the revert needs.
+    let helper = helper(context, machine)?;
+    list(context, helper).await?;
+    etcd::option(context, machine, "name").await?;
+    etcd::option(context, machine, "initial-cluster").await?;
+    let data = etcd::option(context, machine, "data-dir").await?;
+    let begun = Timestamp::now();
+    let stopped = etcd::control(context, machine, "stop", &[]).await?;
+    let wiped = context.script(machine, "wipe", include_str!("wipe.sh"), &[data]).await?;
+    Ok(Done { begun, proof: format!("{stopped}; {wiped}") })
+}
+
+/// Removes the dead member from the cluster and adds a new one. Quorum is safe: with the dead member gone, fewer have to agree.
+pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
+    let begun = Timestamp::now();
+    let data = etcd::option(context, machine, "data-dir").await?;
+    let test = r#"rm -rf "$1/member.wiped"; if ls "$1"/member/wal/*.wal > /dev/null 2>&1; then echo yes; fi"#;
+    // A member that could not join has no log yet.
+    if !context.script(machine, "look for etcd's data", test, &[data]).await?.is_empty() {
+        match etcd::control(context, machine, "start", &[]).await {
+            Ok(_) | Err(FaultError::Gone(_)) => etcd::serves(context, machine).await?,
+            Err(error) => return Err(error),
         }
-        let helper = helper(context, machine)?;
-        let cluster = replace(context, helper, machine).await?;
-        let change = [
-            "-e",
-            "/--initial-cluster-state=/d",
-            "-e",
-            &format!(
-                r"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|"
-            ),
-        ];
-        context.static_pod(machine, "change", "etcd", &change).await?;
-        etcd::serves(context, machine).await?;
-        // A member with data ignores these options, so the original manifest can come back.
-        let started = context.static_pod(machine, "start", "etcd", &[]).await?;
-        etcd::serves(context, machine).await?;
-        Ok(format!("{helper} replaced the dead member with a new one: {cluster}; {started}"))
+        return Err(FaultError::Gone("the fault did not last: etcd has data again".into()));
     }
-
-    /// No member runs there.
-    fn conflicts_with(&self, next: &Verb) -> bool {
-        uses_etcd(next)
-    }
-
-    fn needs(&self) -> &'static [Service] {
-        &[Service::Kubelet, Service::Containerd, Service::Etcd]
-    }
-
-    fn needs_to_restore(&self) -> &'static [Service] {
-        &[Service::Kubelet, Service::Containerd]
-    }
-
-    fn programs(&self) -> &'static [&'static str] {
-        &["pgrep"]
-    }
-
-    fn changes(&self) -> Option<Changes> {
-        Changes::from_outside("deletes the data of the member")
-    }
+    let helper = helper(context, machine)?;
+    let cluster = replace(context, helper, machine).await?;
+    let add =
+        format!(r"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|");
+    etcd::control(context, machine, "change", &[&"-e", &"/--initial-cluster-state=/d", &"-e", &add]).await?;
+    etcd::serves(context, machine).await?;
+    // A member with data ignores these options, so the original manifest can come back.
+    let started = etcd::control(context, machine, "start", &[]).await?;
+    etcd::serves(context, machine).await?;
+    Ok(Done { begun, proof: format!("{helper} replaced the dead member with a new one: {cluster}; {started}") })
 }

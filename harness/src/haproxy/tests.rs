@@ -1,8 +1,8 @@
 use std::path::Path;
 
 use super::*;
-use crate::model::{LoadBalancerCheck, Template};
 use crate::scenario::{LoadOptions, load_topology};
+use crate::syntax::source::Source;
 
 fn cluster(name: &str) -> (Topology, LoadBalancer) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../scenarios/topologies/{name}.yaml"));
@@ -13,7 +13,7 @@ fn cluster(name: &str) -> (Topology, LoadBalancer) {
 
 fn with_file(topology: &str, text: &str) -> Result<Haproxy, BadHaproxy> {
     let (topology, mut settings) = cluster(topology);
-    settings.template = Some(Template { path: "my.cfg".into(), text: text.to_owned() });
+    settings.template = Some(Source::new(Path::new("my.cfg"), text));
     Haproxy::of(&topology, &settings)
 }
 
@@ -21,7 +21,7 @@ fn with_file(topology: &str, text: &str) -> Result<Haproxy, BadHaproxy> {
 fn the_default_configuration_stays_the_same() {
     let (topology, mut settings) = cluster("stacked-3");
     insta::assert_snapshot!("haproxy-tcp", Haproxy::of(&topology, &settings).unwrap().text);
-    settings.check = LoadBalancerCheck::Readyz;
+    settings.settings = minijinja::context! { check => "readyz", ..settings.settings };
     insta::assert_snapshot!("haproxy-readyz", Haproxy::of(&topology, &settings).unwrap().text);
 }
 
@@ -159,8 +159,12 @@ fn what_cannot_work_is_refused_with_its_line() {
             "the token",
         ),
         ("backend b\n server-template m 3 masters:6443 check\n", 1, "server-template"),
-        ("global\n nbproc 8\nlisten k\n bind *:6443\n server a 10.0.0.1:6443 check\n", 1, "not know `nbproc`"),
-        ("listen k\n bind *:6443\n contimeout 5000\n server a 10.0.0.1:6443\n", 2, "not know `contimeout`"),
+        (
+            "global\n nbproc 8\nlisten k\n bind *:6443\n server a 10.0.0.1:6443 check\n",
+            1,
+            "no longer supports `nbproc`",
+        ),
+        ("listen k\n bind *:6443\n contimeout 5000\n server a 10.0.0.1:6443\n", 2, "no longer supports `contimeout`"),
         ("listen k\n bind *:6443\n server a 10.0.0.1:6443\n server a 10.0.0.2:6443\n", 3, "two servers `a`"),
         (&format!("frontend api\n bind *:6443\n default_backend api\n{api}listen api\n"), 5, "two frontends `api`"),
         (

@@ -1,12 +1,11 @@
-//! Requests to the API through the balancer, and the outages that clients experienced.
+//! Requests through the balancer, and the outages that clients experienced.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::History;
 use crate::event::{Event, What, rounded};
 
-/// One request to the API through the balancer, or to an application. Times are in seconds since the run started.
+/// One request to the API through the balancer, a write, or an attempt to use an application. Times are in seconds since the run started.
 #[derive(Debug, Clone)]
 pub struct Request {
     /// When it was sent.
@@ -27,7 +26,9 @@ impl Request {
     pub(super) fn of(event: &Event) -> Option<Self> {
         let (ok, latency_ms, server, error) = match &event.what {
             What::ApiSample { ok, latency_ms, server, error, .. } => (ok, latency_ms, server, error),
-            What::AppSample { ok, latency_ms, error, .. } => (ok, latency_ms, &None, error),
+            What::AppSample { ok, latency_ms, error, .. } | What::Write { acknowledged: ok, latency_ms, error, .. } => {
+                (ok, latency_ms, &None, error)
+            }
             _ => return None,
         };
         let (sent, done) = (rounded(event.at - latency_ms / 1e3), event.at);
@@ -65,20 +66,8 @@ pub(crate) fn percentile(mut values: Vec<f64>, share: f64) -> Option<f64> {
 }
 
 /// The requests that were sent after `from` and had ended by `to`.
-fn between(requests: &[Request], from: f64, to: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
+pub(crate) fn between(requests: &[Request], from: f64, to: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
     requests.iter().filter(move |request| request.sent >= from && request.done <= to)
-}
-
-impl History {
-    /// The requests to the API that were sent after `from` and had ended by `to`.
-    pub fn requests_between(&self, from: f64, to: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
-        between(&self.requests, from, to)
-    }
-
-    /// The outages of the API between `from` and `to`, in order.
-    pub fn outages(&self, from: f64, to: f64) -> Vec<Outage> {
-        Outage::among(&self.requests, from, to)
-    }
 }
 
 impl Outage {
@@ -125,8 +114,10 @@ mod tests {
             server: None,
             error: None,
         });
-        let history = History { requests: requests.collect(), ..History::default() };
-        history.outages(0.5, 10.0).iter().map(|outage| (outage.start, outage.end, outage.failed)).collect()
+        Outage::among(&requests.collect::<Vec<_>>(), 0.5, 10.0)
+            .iter()
+            .map(|outage| (outage.start, outage.end, outage.failed))
+            .collect()
     }
 
     #[test]

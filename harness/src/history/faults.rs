@@ -1,8 +1,9 @@
 //! Faults over time: when each was active, and what reverted it.
 
 use crate::event::{Event, What};
+use crate::fault::Verb;
 use crate::fault::inverse;
-use crate::model::{State, Verb};
+use crate::model::State;
 
 /// A fault that a step injected. Times are in seconds since the start of the run.
 #[derive(Debug, Clone)]
@@ -43,8 +44,7 @@ pub(super) fn machine_is(faults: &mut [ActiveFault], machine: &str, state: State
         return;
     }
     let off = |fault: &&mut ActiveFault| {
-        let off = matches!(fault.verb, Verb::Kill | Verb::Stop | Verb::Pause);
-        off && fault.machine == machine && fault.begun < since && fault.over.is_none()
+        fault.verb.halts() && fault.machine == machine && fault.begun < since && fault.over.is_none()
     };
     faults.iter_mut().filter(off).for_each(|fault| fault.over = Some(since));
 }

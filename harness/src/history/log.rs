@@ -1,72 +1,42 @@
 //! Reads the events of a run back from disk, even if the run was killed while it wrote a line.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::event::{Event, FORMAT, What};
-use crate::pack;
 
-/// The event log of a run, which may be truncated.
+/// The event log of a run. If the run was killed while it wrote a line, this line is missing.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Log {
     /// The complete events, in order. Never empty, and the first is [`What::RunStarted`].
     pub events: Vec<Event>,
-    /// Where the log ends, if its last line is incomplete.
-    pub cut: Option<Cut>,
 }
 
-/// The end of a log that was truncated in the middle of a line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cut {
-    /// The number of the incomplete line, from 1.
-    pub line: usize,
-    /// The length of the incomplete line in bytes.
-    pub bytes: usize,
-}
-
-/// Why a log could not be read.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The file could not be opened or read.
-    #[error("cannot read {path}: {source}")]
-    Read {
-        /// The log.
-        path: PathBuf,
-        /// The error of the system.
-        source: std::io::Error,
-    },
-    /// It is not the log of a run, or a newer Quorate wrote it.
-    #[error("{0}")]
-    Invalid(String),
-}
-
-/// Reads the log at `path`, compressed or not.
-pub fn read(path: &Path) -> Result<Log, Error> {
-    let file = pack::open(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
-    parse(BufReader::new(file), path)
+/// Reads the log at `path`.
+pub fn read(path: &Path) -> Result<Log, String> {
+    parse(open(path)?, path)
 }
 
 /// Reads only the first event of the log at `path`, which identifies the run.
-pub fn first(path: &Path) -> Result<Event, Error> {
-    let file = pack::open(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
+pub fn first(path: &Path) -> Result<Event, String> {
     let mut line = Vec::new();
-    BufReader::new(file)
-        .read_until(b'\n', &mut line)
-        .map_err(|source| Error::Read { path: path.to_owned(), source })?;
-    let mut log = parse(line.as_slice(), path)?;
-    Ok(log.events.remove(0))
+    open(path)?.read_until(b'\n', &mut line).map_err(unreadable(path))?;
+    Ok(parse(line.as_slice(), path)?.events.remove(0))
 }
 
-pub(crate) fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, Error> {
+fn open(path: &Path) -> Result<impl BufRead, String> {
+    File::open(path).map(BufReader::new).map_err(unreadable(path))
+}
+
+fn unreadable(path: &Path) -> impl Fn(std::io::Error) -> String {
+    |error| format!("cannot read {}: {error}", path.display())
+}
+
+pub(crate) fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
     let mut events: Vec<Event> = Vec::new();
-    let mut cut = None;
     let mut line = Vec::new();
-    for number in 1.. {
-        line.clear();
-        let bytes = log.read_until(b'\n', &mut line).map_err(|source| Error::Read { path: path.to_owned(), source })?;
-        if bytes == 0 {
-            break;
-        }
+    while log.read_until(b'\n', &mut line).map_err(unreadable(path))? > 0 {
         match serde_json::from_slice(&line).and_then(plausible) {
             Ok(event) => {
                 if events.is_empty() {
@@ -75,17 +45,19 @@ pub(crate) fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, Error> {
                 events.push(event);
             }
             // A line without a line break may be incomplete.
-            Err(_) if !line.ends_with(b"\n") => cut = Some(Cut { line: number, bytes }),
+            Err(_) if !line.ends_with(b"\n") => break,
             Err(error) => {
-                return Err(Error::Invalid(format!("{}:{number}: not an event: {error}", path.display())));
+                let (path, number) = (path.display(), events.len() + 1);
+                return Err(format!("{path}:{number}: not an event: {error}"));
             }
         }
+        line.clear();
     }
     if events.is_empty() {
         let path = path.display();
-        return Err(Error::Invalid(format!("{path} has no complete event: the run ended before it wrote one")));
+        return Err(format!("{path} has no complete event: the run ended before it wrote one"));
     }
-    Ok(Log { events, cut })
+    Ok(Log { events })
 }
 
 /// Rejects an event with an impossible time or step: reports could not show it, and calculations could overflow.
@@ -110,16 +82,14 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
     Ok(event)
 }
 
-fn check_start(event: &Event, path: &Path) -> Result<(), Error> {
+fn check_start(event: &Event, path: &Path) -> Result<(), String> {
     let path = path.display();
     match event.what {
-        What::RunStarted { format, .. } if format != FORMAT => Err(Error::Invalid(format!(
+        What::RunStarted { format, .. } if format != FORMAT => Err(format!(
             "{path} has format {format}, but this version reads only format {FORMAT}: use the version that wrote it"
-        ))),
+        )),
         What::RunStarted { .. } => Ok(()),
-        _ => {
-            Err(Error::Invalid(format!("{path} does not begin with `run-started`: it is not a complete log of a run")))
-        }
+        _ => Err(format!("{path} does not begin with `run-started`: it is not a complete log of a run")),
     }
 }
 
@@ -132,36 +102,35 @@ mod tests {
 
     use super::*;
     use crate::event::Verdict;
-    use crate::report::{html, json, junit, markdown, support, text};
+    use crate::report::{html, json, junit, markdown, testing, text};
 
     fn parsed(text: &[u8]) -> Result<Log, String> {
-        parse(text, Path::new("events.jsonl")).map_err(|error| error.to_string())
+        parse(text, Path::new("events.jsonl"))
     }
 
     #[test]
     fn a_log_is_read_back_as_it_was_written() {
-        let events = support::passed();
-        assert!(parsed(&support::jsonl(&events)) == Ok(Log { events, cut: None }));
+        let events = testing::passed();
+        assert!(parsed(&testing::jsonl(&events)) == Ok(Log { events }));
     }
 
     #[test]
-    fn a_log_that_is_truncated_in_its_last_line_says_where_it_ends() {
-        let whole = support::jsonl(&support::failed());
+    fn a_line_that_is_incomplete_is_left_out() {
+        let events = testing::failed();
+        let whole = testing::jsonl(&events);
         let last = whole[..whole.len() - 1].iter().rposition(|byte| *byte == b'\n').unwrap() + 1;
-        let lines = whole.iter().filter(|byte| **byte == b'\n').count();
         for end in last + 1..whole.len() - 1 {
-            let history = parsed(&whole[..end]).unwrap();
-            assert_eq!(history.cut, Some(Cut { line: lines, bytes: end - last }));
-            let summary = history.summary();
-            assert_eq!(summary.verdict, Verdict::Interrupted);
+            let log = parsed(&whole[..end]).unwrap();
+            assert!(log.events == events[..events.len() - 1]);
+            assert_eq!(log.summary().verdict, Verdict::Interrupted);
         }
     }
 
     #[test]
     fn a_complete_last_line_needs_no_line_break() {
-        let events = support::passed();
-        let text = support::jsonl(&events);
-        assert!(parsed(&text[..text.len() - 1]) == Ok(Log { events, cut: None }));
+        let events = testing::passed();
+        let text = testing::jsonl(&events);
+        assert!(parsed(&text[..text.len() - 1]) == Ok(Log { events }));
     }
 
     /// The paths of all numbers and times in a value.
@@ -183,7 +152,7 @@ mod tests {
     fn no_number_or_time_in_a_log_makes_a_report_panic() {
         let odd = [json!(-1), json!(1e300), json!(u64::MAX), json!(Timestamp::MIN), json!(Timestamp::MAX)];
         let mut tried = std::collections::BTreeSet::new();
-        for events in [support::passed(), support::violated(), support::interrupted(), support::regressed()] {
+        for events in [testing::passed(), testing::violated(), testing::interrupted(), testing::regressed()] {
             let mut lines: Vec<Value> = events.iter().map(|event| json!(event)).collect();
             let mut seen = BTreeMap::new();
             // A few of each kind of measurement are enough.
@@ -211,16 +180,16 @@ mod tests {
     /// Writes the report in all formats.
     fn show(log: &Log) {
         let (summary, folder) = (log.summary(), Path::new("runs/x"));
-        text::report(log, None, text::Style { color: true, width: Some(80) });
+        text::report(log, None, Some(80));
         markdown::markdown(log, None);
-        html::html(log, None).unwrap();
+        html::html(log).unwrap();
         json::write(&summary, std::io::sink()).unwrap();
         junit::write(&[(&summary, folder)], std::io::sink()).unwrap();
     }
 
     #[test]
     fn an_invalid_log_is_rejected_with_the_line_number() {
-        let first = String::from_utf8(support::jsonl(&support::passed()[..1])).unwrap();
+        let first = String::from_utf8(testing::jsonl(&testing::passed()[..1])).unwrap();
         let newer = first.replace("\"format\":2", "\"format\":99");
         for (text, message) in [
             (String::new(), "has no complete event"),

@@ -6,24 +6,22 @@ mod api;
 mod faults;
 pub mod log;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::event::{
-    Controllers, Dns, Etcd, EtcdHash, Event, Pod, Reach, Ready, Readyz, StreamState, What, WritesAudit,
-};
-use crate::model::{State, Verb};
-pub(crate) use api::percentile;
+use crate::check::Judgement;
+use crate::event::{Etcd, EtcdHash, Event, Pod, Ready, Readyz, StreamState, What, WritesAudit};
+use crate::fault::Verb;
+use crate::model::State;
 pub use api::{Outage, Request};
+pub(crate) use api::{between, percentile};
 pub use faults::ActiveFault;
 pub use log::Log;
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
-/// How many seconds of writes are kept for checks of recent writes.
-const WRITES_KEPT: f64 = 60.0;
 
 /// The current and past state of the cluster. Only [`History::apply`] changes it.
 #[derive(Debug, Default, Clone)]
@@ -42,6 +40,8 @@ pub struct History {
     pub etcd: BTreeMap<String, Seen<Etcd>>,
     /// The machine of each etcd member, by its id.
     pub members: BTreeMap<String, String>,
+    /// The latest known term of each etcd member, by its machine.
+    terms: BTreeMap<String, u64>,
     /// Elections of etcd leaders, oldest first. The first one took place before the run began to observe etcd.
     pub elections: Vec<Election>,
     /// The last comparison of the data of etcd's members.
@@ -52,16 +52,14 @@ pub struct History {
     pub requests: Vec<Request>,
     /// All faults, in the order in which they were confirmed.
     pub faults: Vec<ActiveFault>,
-    /// The results of writes through the balancer.
-    pub writes: Writes,
+    /// All writes through the balancer, in the order in which they ended.
+    pub writes: Vec<Request>,
+    /// The latest comparison of all writes in the cluster with the acknowledged ones.
+    pub audit: Option<Seen<WritesAudit>>,
     /// The long watch of these writes.
     pub stream: Stream,
-    /// The latest connection test between pods, by DaemonSet and port.
-    pub reach: BTreeMap<(String, u16), Seen<Reach>>,
-    /// The latest test of the cluster's DNS.
-    pub dns: Option<Seen<Dns>>,
-    /// The latest test of the controllers.
-    pub controllers: Option<Seen<Controllers>>,
+    /// The latest test for each check that needs one, and when it began.
+    pub tests: BTreeMap<String, Seen<Judgement>>,
     /// The last step that acted on each machine, by the machine's name.
     pub disturbed: BTreeMap<String, Disturbance>,
     /// The machine that holds the lease of each control plane component, by component.
@@ -132,38 +130,6 @@ pub struct Election {
     pub leader: String,
 }
 
-/// The results of writes through the balancer.
-#[derive(Debug, Default, Clone)]
-pub struct Writes {
-    /// The latest of them, oldest first.
-    pub latest: VecDeque<Write>,
-    /// How many were acknowledged.
-    pub acknowledged: usize,
-    /// When each of these was sent, and its latency in milliseconds.
-    pub latencies: Vec<(f64, f64)>,
-    /// When the latest acknowledged one was sent, in seconds since the run started, and its number.
-    pub last_good: Option<(f64, u64)>,
-    /// The pauses between two acknowledgements, from a second on: when they began and ended.
-    pub pauses: Vec<(f64, f64)>,
-    /// When the latest write was acknowledged.
-    pub acknowledged_at: Option<f64>,
-    /// The result of the latest audit.
-    pub audit: Option<Seen<WritesAudit>>,
-}
-
-/// One write.
-#[derive(Debug, Clone)]
-pub struct Write {
-    /// When it was sent, in seconds since the run started.
-    pub sent: f64,
-    /// When its outcome was known.
-    pub done: f64,
-    /// Whether it was acknowledged.
-    pub acknowledged: bool,
-    /// What went wrong.
-    pub error: Option<String>,
-}
-
 /// The long watch of all writes.
 #[derive(Debug, Default, Clone)]
 pub struct Stream {
@@ -173,10 +139,14 @@ pub struct Stream {
     pub gap_since: Option<f64>,
     /// Earlier gaps in delivery, as (end, length) in seconds.
     pub gaps: Vec<(f64, f64)>,
+    /// When it was cut.
+    pub cuts: Vec<f64>,
     /// How many acknowledged writes it did not deliver.
     pub missed: u64,
     /// How many changes it delivered twice.
     pub repeated: u64,
+    /// How often it could not resume, and everything had to be listed again.
+    pub relisted: u64,
     /// The latest error that disconnected it.
     pub error: Option<String>,
 }
@@ -284,14 +254,10 @@ impl History {
             What::Etcd(etcd) => self.etcd(event.at, etcd),
             What::EtcdHash(hash) => self.hash = Some(Seen::new(event.at, hash)),
             What::Readyz(server) => _ = self.servers.insert(server.machine.clone(), Seen::new(event.at, server)),
-            What::Write { .. } => self.write(event.at, &event.what),
-            What::WritesAudit(audit) => self.writes.audit = Some(Seen::new(event.at, audit)),
+            What::Write { .. } => self.writes.extend(Request::of(event)),
+            What::WritesAudit(audit) => self.audit = Some(Seen::new(event.at, audit)),
             What::Stream { .. } => self.stream(event.at, &event.what),
-            What::Reach(reach) => {
-                self.reach.insert((reach.of.clone(), reach.port), Seen::new(event.at, reach));
-            }
-            What::Dns(test) => self.dns = Some(Seen::new(event.at, test)),
-            What::Controllers(test) => self.controllers = Some(Seen::new(event.at, test)),
+            What::Test(test) => _ = self.tests.insert(test.check.clone(), Seen::new(test.began, &test.judgement)),
             What::Machine { machine, state, .. } => {
                 self.machines.insert(machine.clone(), *state);
                 faults::machine_is(&mut self.faults, machine, *state, event.began());
@@ -355,35 +321,21 @@ impl History {
 
     fn etcd(&mut self, at: f64, etcd: &Etcd) {
         self.members.extend(etcd.member.iter().map(|member| (member.clone(), etcd.machine.clone())));
-        if let (Some(term), Some(leader)) = (etcd.term, &etcd.leader)
-            && self.elections.last().is_none_or(|last| last.term < term)
-        {
-            self.elections.push(Election { at, term, leader: leader.clone() });
+        if let (Some(term), Some(leader)) = (etcd.term, &etcd.leader) {
+            // A member's term decreases only if etcd was restored from a snapshot.
+            let restored = self.terms.insert(etcd.machine.clone(), term).is_some_and(|before| before > term);
+            if self.elections.last().is_none_or(|last| last.term < term || restored && last.term != term) {
+                self.elections.push(Election { at, term, leader: leader.clone() });
+            }
         }
         self.etcd.insert(etcd.machine.clone(), Seen::new(at, etcd));
     }
 
-    fn write(&mut self, at: f64, what: &What) {
-        let What::Write { seq, acknowledged, latency_ms, error, .. } = what else { return };
-        let sent = at - latency_ms / 1000.0;
-        let writes = &mut self.writes;
-        writes.latest.push_back(Write { sent, done: at, acknowledged: *acknowledged, error: error.clone() });
-        while writes.latest.front().is_some_and(|write| write.done < at - WRITES_KEPT) {
-            writes.latest.pop_front();
-        }
-        if *acknowledged {
-            writes.acknowledged += 1;
-            writes.latencies.push((sent, *latency_ms));
-            writes.last_good = Some((sent, *seq));
-            let before = writes.acknowledged_at.replace(at);
-            writes.pauses.extend(before.filter(|before| at - before >= 1.0).map(|before| (before, at)));
-        }
-    }
-
     fn stream(&mut self, at: f64, what: &What) {
-        let What::Stream { state, gap, missed, repeated, error, .. } = what else { return };
+        let What::Stream { state, gap, missed, repeated, relisted, error, .. } = what else { return };
         let stream = &mut self.stream;
-        (stream.missed, stream.repeated) = (*missed, *repeated);
+        (stream.missed, stream.repeated, stream.relisted) = (*missed, *repeated, *relisted);
+        stream.cuts.extend((*state == StreamState::Cut).then_some(at));
         if error.is_some() {
             stream.error.clone_from(error);
         }

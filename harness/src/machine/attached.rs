@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
+use super::MachineError;
 use super::capability::{Capability, Unsupported};
 use super::commands::Commands;
 use super::power::{Power, State};
-use super::provider::ProviderError;
-use super::{providers, vagrant};
+use super::{interruptible, providers, vagrant};
 use crate::model::{Attachment, Handle, Login, MachineName};
 use crate::process::Command;
 
@@ -35,27 +35,27 @@ struct Switch {
 
 impl Attached {
     /// Finds out what switches each machine.
-    pub fn new(attachment: &Attachment) -> Result<Self, ProviderError> {
+    pub fn new(attachment: &Attachment) -> Result<Self, MachineError> {
         let created = vagrant::created(&attachment.vagrant);
-        let switch = |(name, handle): (&MachineName, &Handle)| {
-            let Handle { login, power } = handle;
-            let own = power.clone().map(|commands| Box::new(Commands(Some(commands))) as Box<dyn Power>);
-            let (power, id) = match login {
-                Login::Ssh(_) => (own.unwrap_or_else(|| Box::new(Commands(None))), name.to_string()),
+        let switch = |(name, Handle { login, power }): (&MachineName, &Handle)| {
+            let (id, provider) = match login {
+                Login::Ssh(_) => (name.to_string(), None),
                 Login::Vagrant(machine) => {
-                    let (provider, id) = created.get(machine).cloned().ok_or_else(|| {
+                    let (provider, id) = created.get(machine).ok_or_else(|| {
                         let folder = attachment.vagrant.display();
-                        ProviderError::new(
-                            format!("Vagrant has not created the machine `{machine}` in {folder}"),
-                            "run `vagrant up` there, or correct `vagrant` in the cluster file",
-                        )
+                        let problem = format!("Vagrant has not created the machine `{machine}` in {folder}");
+                        MachineError::new(problem, "run `vagrant up` there, or correct `vagrant` in the cluster file")
                     })?;
-                    (own.unwrap_or_else(|| of_provider(&provider)), id)
+                    (id.clone(), providers::by_name(provider).ok())
                 }
+            };
+            let power: Box<dyn Power> = match (power, provider) {
+                (None, Some(provider)) => provider,
+                (commands, _) => Box::new(Commands(commands.clone())),
             };
             Ok((name.clone(), Switch { login: login.clone(), power, id }))
         };
-        let machines = attachment.handles.iter().map(switch).collect::<Result<_, ProviderError>>()?;
+        let machines = attachment.handles.iter().map(switch).collect::<Result<_, MachineError>>()?;
         Ok(Self { vagrant: attachment.vagrant.clone(), logins: OnceCell::new(), machines })
     }
 
@@ -64,28 +64,24 @@ impl Attached {
         &self,
         capability: Capability,
         machines: impl IntoIterator<Item = &MachineName>,
-        cancel: &CancellationToken,
     ) -> Option<Unsupported> {
-        let (mut names, mut first) = (Vec::new(), None);
+        let (mut names, mut lacks) = (Vec::new(), None);
         for machine in machines {
-            if let Some(lacks) = self.machines.get(machine)?.power.lacks(capability, cancel).await {
-                names.push(machine.clone());
-                first.get_or_insert(lacks);
-            }
+            let missing = self.machines.get(machine)?.power.lacks(capability).await;
+            names.extend(missing.is_some().then(|| machine.clone()));
+            lacks = lacks.or(missing);
         }
-        let lacks = first?;
-        Some(Unsupported { reason: format!("{} ({})", lacks.reason, MachineName::list(&names)), ..lacks })
+        let Unsupported { reason, alternative } = lacks?;
+        Some(Unsupported::new(format!("{reason} ({})", MachineName::list(&names)), alternative))
     }
 
     /// Fails if a machine is off, because logging in to it would only time out.
-    pub async fn all_run(&self, cancel: &CancellationToken) -> Result<(), ProviderError> {
+    pub async fn all_run(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
         for (name, Switch { power, id, .. }) in &self.machines {
-            let state = power.state(id, cancel).await?.state;
+            let state = interruptible(cancel, power.state(id)).await?.state;
             if state != State::Running {
-                return Err(ProviderError::new(
-                    format!("{name} is {state}"),
-                    "start it, or remove it from the cluster file",
-                ));
+                let fix = "start it, or remove it from the cluster file";
+                return Err(MachineError::new(format!("{name} is {state}"), fix));
             }
         }
         Ok(())
@@ -100,21 +96,16 @@ impl Attached {
     }
 
     /// The OpenSSH configuration of a running machine. `changed`: the earlier one no longer works.
-    pub(super) async fn ssh_config(
-        &self,
-        name: &MachineName,
-        changed: bool,
-        cancel: &CancellationToken,
-    ) -> Result<String, ProviderError> {
+    pub(super) async fn ssh_config(&self, name: &MachineName, changed: bool) -> Result<String, MachineError> {
         let config = match &self.machines[name].login {
             Login::Vagrant(machine) => {
-                let all = async || vagrant::ssh_config(&self.vagrant, None, cancel).await.unwrap_or_default();
+                let all = async || vagrant::ssh_config(&self.vagrant, None).await.unwrap_or_default();
                 match host(self.logins.get_or_init(all).await, machine) {
                     Some(config) if !changed => config,
-                    _ => vagrant::ssh_config(&self.vagrant, Some(machine), cancel).await?,
+                    _ => vagrant::ssh_config(&self.vagrant, Some(machine)).await?,
                 }
             }
-            Login::Ssh(destination) => resolve(destination, cancel).await?,
+            Login::Ssh(destination) => resolve(destination).await?,
         };
         // The first line names the host as Vagrant or the user does.
         let options = config.lines().filter(|line| !line.trim_start().to_lowercase().starts_with("host "));
@@ -128,18 +119,11 @@ fn host(config: &str, name: &str) -> Option<String> {
     Some(options.split("\nHost ").next()?.to_owned())
 }
 
-fn of_provider(name: &str) -> Box<dyn Power> {
-    match providers::by_name(name) {
-        Ok(provider) => provider,
-        Err(_) => Box::new(Commands(None)),
-    }
-}
-
 /// The options with which the user's own OpenSSH configuration connects to a destination.
-async fn resolve(destination: &str, cancel: &CancellationToken) -> Result<String, ProviderError> {
+async fn resolve(destination: &str) -> Result<String, MachineError> {
     const KEPT: [&str; 8] =
         ["hostname", "user", "port", "identityfile", "identitiesonly", "identityagent", "proxyjump", "proxycommand"];
-    let printed = Command::new("ssh").args(["-G", destination]).run_async(cancel).await?.stdout;
+    let printed = Command::new("ssh").args(["-G", destination]).output().await?.stdout;
     let is_kept = |line: &&str| line.split_once(' ').is_some_and(|(option, _)| KEPT.contains(&option));
     Ok(printed.lines().filter(is_kept).map(|line| format!("  {line}\n")).collect())
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
-use super::provider::ProviderError;
+use super::MachineError;
 use super::ssh::Ssh;
 
 /// How far a machine's clock is from the host's.
@@ -24,13 +24,13 @@ impl Clock {
     }
 
     /// Reads the clock of a machine.
-    pub(super) async fn read(ssh: &Ssh, cancel: &CancellationToken) -> Result<Self, ProviderError> {
+    pub(super) async fn read(ssh: &Ssh, cancel: &CancellationToken) -> Result<Self, MachineError> {
         let asked = now();
         let output = ssh.command(["date", "+%s.%N"]).run_async(cancel).await?;
         let answered = now();
         let date = output.stdout.trim();
         let theirs = date.parse().map_err(|_| {
-            ProviderError::new(format!("`date` printed `{date}`, not a time"), "check `date` on the machine")
+            MachineError::new(format!("`date` printed `{date}`, not a time"), "check `date` on the machine")
         })?;
         Ok(Self::new(theirs, asked, answered))
     }

@@ -2,11 +2,10 @@
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use tokio_util::sync::CancellationToken;
 
+use super::MachineError;
 use super::capability::{Capability, Unsupported};
-use super::power::{Link, Observed, Power, State};
-use super::provider::ProviderError;
+use super::power::{Link, Observed, Power, State, Switch};
 use crate::model::PowerCommands;
 use crate::process::Command;
 
@@ -15,22 +14,17 @@ use crate::process::Command;
 pub(super) struct Commands(pub(super) Option<PowerCommands>);
 
 impl Commands {
-    async fn run(
-        &self,
-        choose: fn(&PowerCommands) -> &String,
-        id: &str,
-        cancel: &CancellationToken,
-    ) -> Result<String, ProviderError> {
+    async fn run(&self, choose: fn(&PowerCommands) -> &String, id: &str) -> Result<String, MachineError> {
         let commands = self.0.as_ref().ok_or_else(no_power)?;
         let command = choose(commands);
         let run = Command::new("sh").args(["-c", command]).env("ID", id).label(command);
-        Ok(run.run_async(cancel).await?.stdout)
+        Ok(run.output().await?.stdout)
     }
 }
 
 #[async_trait]
 impl Power for Commands {
-    async fn lacks(&self, capability: Capability, _cancel: &CancellationToken) -> Option<Unsupported> {
+    async fn lacks(&self, capability: Capability) -> Option<Unsupported> {
         match capability {
             Capability::Power if self.0.is_none() => Some(no_power()),
             Capability::Pause => Some(no("pause this machine", "use `kill`, or cut it off with `partition`")),
@@ -39,41 +33,34 @@ impl Power for Commands {
         }
     }
 
-    async fn state(&self, id: &str, cancel: &CancellationToken) -> Result<Observed, ProviderError> {
+    async fn state(&self, id: &str) -> Result<Observed, MachineError> {
         if self.0.is_none() {
             let proof = "unknown: the cluster file has no `power` for it".to_owned();
             return Ok(Observed { state: State::Running, proof, since: None });
         }
-        let printed = self.run(|commands| &commands.state, id, cancel).await?;
+        let printed = self.run(|commands| &commands.state, id).await?;
         let proof = printed.trim().to_owned();
         let state = read_state(&proof).ok_or_else(|| {
             let problem = format!("the `state` command in the cluster file printed `{proof}`");
-            ProviderError::new(problem, "make it print `on` or `off`")
+            MachineError::new(problem, "make it print `on` or `off`")
         })?;
         Ok(Observed { state, proof, since: None })
     }
 
-    async fn kill(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        self.run(|commands| &commands.off, id, cancel).await.map(drop)
+    async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
+        match to {
+            Switch::On => self.run(|commands| &commands.on, id).await.map(drop),
+            Switch::Off => self.run(|commands| &commands.off, id).await.map(drop),
+            Switch::Pause => Err(no("pause this machine", "`kill` it").into()),
+            Switch::Resume => Err(no("resume this machine", "start it").into()),
+        }
     }
 
-    async fn start(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        self.run(|commands| &commands.on, id, cancel).await.map(drop)
-    }
-
-    async fn pause(&self, _id: &str, _cancel: &CancellationToken) -> Result<(), ProviderError> {
-        Err(no("pause this machine", "`kill` it").into())
-    }
-
-    async fn resume(&self, _id: &str, _cancel: &CancellationToken) -> Result<(), ProviderError> {
-        Err(no("resume this machine", "start it").into())
-    }
-
-    async fn set_link(&self, _: &str, _: Ipv4Net, _: bool, _: &CancellationToken) -> Result<(), ProviderError> {
+    async fn set_link(&self, _: &str, _: Ipv4Net, _: bool) -> Result<(), MachineError> {
         Err(no("take this machine off its network", "use `partition`").into())
     }
 
-    async fn link(&self, _: &str, _: Ipv4Net, _: &CancellationToken) -> Result<Link, ProviderError> {
+    async fn link(&self, _: &str, _: Ipv4Net) -> Result<Link, MachineError> {
         Err(no("check the cable of this machine", "use `partition`").into())
     }
 }
@@ -126,21 +113,19 @@ mod tests {
             on: format!("echo on > {path}"),
             state: format!("cat {path}"),
         }));
-        let cancel = CancellationToken::new();
-        commands.start("m", &cancel).await.unwrap();
-        assert_eq!(commands.state("m", &cancel).await.unwrap().state, State::Running);
-        commands.kill("m", &cancel).await.unwrap();
-        assert_eq!(commands.state("m", &cancel).await.unwrap().state, State::Stopped);
+        commands.switch("m", Switch::On).await.unwrap();
+        assert_eq!(commands.state("m").await.unwrap().state, State::Running);
+        commands.switch("m", Switch::Off).await.unwrap();
+        assert_eq!(commands.state("m").await.unwrap().state, State::Stopped);
         std::fs::write(file.path(), "broken").unwrap();
-        let error = commands.state("m", &cancel).await.unwrap_err().to_string();
+        let error = commands.state("m").await.unwrap_err().to_string();
         assert!(error.contains("printed `broken`") && error.contains("make it print `on` or `off`"), "{error}");
     }
 
     #[tokio::test]
     async fn a_machine_without_commands_cannot_be_switched() {
-        let cancel = CancellationToken::new();
         let commands = Commands(None);
-        assert!(commands.lacks(Capability::Power, &cancel).await.is_some());
-        assert!(commands.kill("m", &cancel).await.is_err());
+        assert!(commands.lacks(Capability::Power).await.is_some());
+        assert!(commands.switch("m", Switch::Off).await.is_err());
     }
 }

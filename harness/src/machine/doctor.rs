@@ -4,12 +4,12 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use tokio_util::sync::CancellationToken;
 
+use super::MachineError;
 use super::finding::{Finding, Status};
 use super::host::Host;
 use super::network;
-use super::provider::{Provider, ProviderError};
+use super::provider::Provider;
 use super::{providers, tools};
 use crate::artifact::DefaultKubernetes;
 use crate::model::Topology;
@@ -50,30 +50,24 @@ pub struct Examined {
 }
 
 /// Checks a host for the machines of a topology, with the requested provider or with all.
-pub async fn examine(
-    host: &Host,
-    requested: Option<&str>,
-    topology: &Topology,
-    cancel: &CancellationToken,
-) -> Result<Examination, ProviderError> {
+pub async fn examine(host: &Host, requested: Option<&str>, topology: &Topology) -> Result<Examination, MachineError> {
     let providers = match requested {
         Some(name) => vec![providers::by_name(name)?],
         None => providers::all(),
     };
-    let examined = providers.iter().map(|provider| examined(provider.as_ref(), host, topology, cancel));
+    let examined = providers.iter().map(|provider| examined(provider.as_ref(), host, topology));
     let examined = futures::future::join_all(examined).await;
-    let usable = |name: &str| examined.iter().any(|examined| examined.usable && examined.name == name);
-    let chosen = providers::all().into_iter().find(|provider| usable(provider.name()));
+    let chosen = providers.iter().zip(&examined).find(|(_, examined)| examined.usable).map(|(provider, _)| provider);
     let mut findings = tools::findings(host);
-    if host.has("vagrant") && host.run("vagrant", &["--version"], cancel).await.is_err() {
+    if host.has("vagrant") && host.run("vagrant", &["--version"]).await.is_err() {
         findings.retain(|finding| finding.part != "vagrant");
         findings.push(Finding::new("vagrant", Status::Unusable, "`vagrant --version` fails", "install Vagrant again"));
     }
     let mut topology = topology.clone();
     if host.has("ip") {
-        let provider = chosen.as_ref().unwrap_or(&providers[0]).as_ref();
-        drop(network::reserve(host, provider, &mut topology, cancel).await);
-        findings.push(network::finding(host, topology.network, cancel).await);
+        let provider = chosen.unwrap_or(&providers[0]).as_ref();
+        drop(network::reserve(host, provider, &mut topology).await);
+        findings.push(network::finding(host, topology.network).await);
     }
     Ok(Examination {
         format: FORMAT,
@@ -87,11 +81,11 @@ pub async fn examine(
     })
 }
 
-async fn examined(provider: &dyn Provider, host: &Host, topology: &Topology, cancel: &CancellationToken) -> Examined {
-    let mut findings = providers::findings(provider, host, topology, cancel).await;
+async fn examined(provider: &dyn Provider, host: &Host, topology: &Topology) -> Examined {
+    let mut findings = providers::findings(provider, host, topology).await;
     let usable = !findings.iter().any(Finding::blocks);
     if usable {
-        findings.extend(provider.limits(host, cancel).await);
+        findings.extend(provider.limits(host).await);
     }
     Examined { name: provider.name().to_owned(), usable, findings }
 }

@@ -1,11 +1,10 @@
 //! The files and tools of a host. Checks access them through [`Host`], so that tests can use a fake host.
 
 use std::ffi::OsString;
-use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tokio_util::sync::CancellationToken;
+use semver::Version;
 
 use crate::process::{Command, Output, ProcessError};
 
@@ -56,43 +55,27 @@ impl Host {
     }
 
     /// Runs a tool. Its output is in English.
-    pub(super) async fn run(
-        &self,
-        tool: &str,
-        args: &[&str],
-        cancel: &CancellationToken,
-    ) -> Result<Output, ProcessError> {
+    pub(super) async fn run(&self, tool: &str, args: &[&str]) -> Result<Output, ProcessError> {
         let missing = || ProcessError::Start { program: tool.to_owned(), source: std::io::ErrorKind::NotFound.into() };
         let program = self.find(tool).ok_or_else(missing)?;
         let command = Command::new(program).args(args).label(format!("{tool} {}", args.join(" "))).deadline(TIMEOUT);
-        command.env("LC_ALL", "C").env("VAGRANT_CHECKPOINT_DISABLE", "1").run_async(cancel).await
+        command.env("LC_ALL", "C").env("VAGRANT_CHECKPOINT_DISABLE", "1").output().await
     }
 
     /// The version of the kernel.
-    pub(super) fn kernel(&self) -> Option<Release> {
-        Release::parse(self.read("/proc/sys/kernel/osrelease")?.trim())
+    pub(super) fn kernel(&self) -> Option<Version> {
+        parse_version(self.read("/proc/sys/kernel/osrelease")?.trim())
     }
 }
 
-/// The numbers at the start of a version. Distributions add their own suffixes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Release(pub(super) u32, pub(super) u32, pub(super) u32);
-
-impl Release {
-    /// Parses for example `7.0.20r163906`, `6.18.44-fc-v669` or `20.10.24+dfsg1`. Missing numbers are 0.
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-        let mut numbers = text[..end].split('.').map(|number| number.parse::<u32>().ok());
-        let first = numbers.next()??;
-        let mut next = || numbers.next().flatten().unwrap_or(0);
-        Some(Self(first, next(), next()))
-    }
-}
-
-impl fmt::Display for Release {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.0, self.1, self.2)
-    }
+/// Parses the numbers at the start of a version, for example of `7.0.20r163906`, `6.18.44-fc-v669` or `20.10.24+dfsg1`. Missing numbers
+/// are 0.
+pub(super) fn parse_version(text: &str) -> Option<Version> {
+    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    let mut numbers = text[..end].split('.').map(|number| number.parse().ok());
+    let first = numbers.next()??;
+    let mut next = || numbers.next().flatten().unwrap_or(0);
+    Some(Version::new(first, next(), next()))
 }
 
 #[cfg(test)]
@@ -102,18 +85,18 @@ mod tests {
     #[test]
     fn suffixes_of_versions_are_ignored() {
         for (text, expected) in [
-            ("7.0.20r163906", Some(Release(7, 0, 20))),
-            ("7.0.16_Ubuntur162802", Some(Release(7, 0, 16))),
-            ("2.4.2.dev", Some(Release(2, 4, 2))),
-            ("6.18.44-fc-v669", Some(Release(6, 18, 44))),
-            ("20.10.24+dfsg1", Some(Release(20, 10, 24))),
-            ("6.12", Some(Release(6, 12, 0))),
+            ("7.0.20r163906", Some(Version::new(7, 0, 20))),
+            ("7.0.16_Ubuntur162802", Some(Version::new(7, 0, 16))),
+            ("2.4.2.dev", Some(Version::new(2, 4, 2))),
+            ("6.18.44-fc-v669", Some(Version::new(6, 18, 44))),
+            ("20.10.24+dfsg1", Some(Version::new(20, 10, 24))),
+            ("6.12", Some(Version::new(6, 12, 0))),
             ("WARNING: The", None),
             ("", None),
         ] {
-            assert_eq!(Release::parse(text), expected, "{text}");
+            assert_eq!(parse_version(text), expected, "{text}");
         }
-        assert!(Release(6, 9, 0) < Release(6, 12, 0) && Release(6, 1, 50) < Release(7, 0, 0));
+        assert!(Version::new(6, 9, 0) < Version::new(6, 12, 0) && Version::new(6, 1, 50) < Version::new(7, 0, 0));
     }
 
     #[tokio::test]
@@ -121,7 +104,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let host = Host::at(folder.path(), folder.path());
         assert!(!host.has("sh"));
-        assert!(host.run("no-such-tool", &[], &CancellationToken::new()).await.is_err());
+        assert!(host.run("no-such-tool", &[]).await.is_err());
         assert!(Host::here().has("sh"));
     }
 }

@@ -1,20 +1,19 @@
 //! The provider `libvirt`: KVM virtual machines, through virsh and Vagrant's plugin vagrant-libvirt.
 
 mod findings;
-mod virsh;
 
 use async_trait::async_trait;
-use tokio_util::sync::CancellationToken;
 
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Observed, State};
-use super::vm::{Hypervisor, Other};
+use super::power::{Observed, Switch};
+use super::provider::Objects;
+use super::vm::{Hypervisor, observed, value};
 use crate::model::Topology;
 use crate::process::Command;
-use virsh::virsh;
 
-pub use virsh::URI;
+/// The address of libvirt. Vagrant uses the same one.
+pub const URI: &str = "qemu:///system";
 
 /// The storage pool that Vagrant uses.
 const POOL: &str = "default";
@@ -26,26 +25,18 @@ pub(super) struct Libvirt;
 #[async_trait]
 impl Hypervisor for Libvirt {
     const NAME: &'static str = "libvirt";
-    const TOOL: &'static str = "virsh";
 
-    async fn findings(&self, host: &Host, topology: Option<&Topology>, cancel: &CancellationToken) -> Vec<Finding> {
-        findings::all(host, topology, cancel).await
+    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
+        findings::all(host, topology).await
     }
 
-    fn on(&self, vm: &str) -> Command {
-        virsh(["start", vm])
-    }
-
-    fn off(&self, vm: &str) -> Command {
-        virsh(["destroy", vm])
-    }
-
-    fn pause(&self, vm: &str) -> Command {
-        virsh(["suspend", vm])
-    }
-
-    fn resume(&self, vm: &str) -> Command {
-        virsh(["resume", vm])
+    fn switch(&self, vm: &str, to: Switch) -> Command {
+        match to {
+            Switch::On => virsh(["start", vm]),
+            Switch::Off => virsh(["destroy", vm]),
+            Switch::Pause => virsh(["suspend", vm]),
+            Switch::Resume => virsh(["resume", vm]),
+        }
     }
 
     fn interfaces(&self, vm: &str) -> Command {
@@ -76,53 +67,43 @@ impl Hypervisor for Libvirt {
 
     /// A domain gets a new id whenever it starts.
     fn read_state(&self, printed: &str) -> Observed {
-        let value = |key: &str| {
-            let line = printed.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':'));
-            line.map_or("?", str::trim)
-        };
-        let (status, id) = (value("State"), value("Id"));
-        let state = match status {
-            "running" => State::Running,
-            "paused" => State::Paused,
-            _ => State::Stopped,
-        };
-        Observed { state, proof: format!("domain is {status}, id {id}"), since: None }
+        let (status, id) = (value(printed, "State"), value(printed, "Id"));
+        observed(status, format!("domain is {status}, id {id}"), None)
     }
 
-    fn says_absent(&self, line: &str) -> bool {
-        line.contains("failed to get domain") || line.contains("Domain not found")
-    }
-
-    fn list(&self) -> Command {
-        virsh(["list", "--all", "--name"])
-    }
-
-    fn read_name<'a>(&self, line: &'a str) -> Option<&'a str> {
-        (!line.is_empty()).then_some(line)
-    }
-
-    fn remove(&self, vm: &str) -> Command {
-        virsh(["undefine", vm, "--remove-all-storage", "--snapshots-metadata", "--managed-save"])
-    }
-
-    fn others(&self) -> Vec<Other> {
+    fn objects(&self) -> Vec<Objects> {
         vec![
-            Other {
+            Objects {
+                what: "VM",
+                list: virsh(["list", "--all", "--name"]),
+                remove: |vms| {
+                    let options = ["--remove-all-storage", "--snapshots-metadata", "--managed-save"];
+                    vms.iter().map(|vm| virsh(["undefine", vm]).args(options)).collect()
+                },
+            },
+            Objects {
                 what: "volume",
                 list: virsh(["vol-list", POOL]),
-                remove: |volume| vec![virsh(["vol-delete", volume, "--pool", POOL])],
+                remove: |volumes| volumes.iter().map(|it| virsh(["vol-delete", it, "--pool", POOL])).collect(),
             },
-            Other {
+            Objects {
                 what: "network",
                 list: virsh(["net-list", "--all", "--name"]),
-                remove: |network| vec![virsh(["net-destroy", network]), virsh(["net-undefine", network])],
+                remove: |networks| {
+                    networks.iter().flat_map(|it| [virsh(["net-destroy", it]), virsh(["net-undefine", it])]).collect()
+                },
             },
         ]
     }
 }
 
+fn virsh<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
+    Command::new("virsh").args(["--connect", URI]).args(args)
+}
+
 #[cfg(test)]
 mod tests {
+    use super::super::power::State;
     use super::*;
 
     #[test]

@@ -12,7 +12,7 @@ pub mod doctor;
 pub mod finding;
 pub mod host;
 pub mod libvirt;
-mod memory;
+pub(crate) mod memory;
 pub mod network;
 pub mod power;
 pub mod provider;
@@ -25,13 +25,12 @@ mod virtualbox;
 mod vm;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use indexmap::IndexMap;
-use ipnet::Ipv4Net;
 use jiff::Timestamp;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -39,36 +38,65 @@ use tokio_util::sync::CancellationToken;
 
 use crate::event::What;
 use crate::model::{Login, Machine, MachineName, Role, Topology};
-use crate::process::{Command, slowness};
+use crate::process::{Command, ProcessError, slowness};
 use crate::record::Recorder;
 use attached::Attached;
-use capability::Capability;
+use capability::{Capability, Unsupported};
 use clock::Clock;
-use power::{Link, Observed, Power, State};
-use provider::{Provider, ProviderError};
+use finding::Finding;
+use power::{Link, Observed, Power, State, Switch};
+use provider::Provider;
 use site::Site;
 use ssh::Ssh;
 use vagrant::Vagrant;
 
-/// How long `vagrant up` may take. Containers take ten seconds.
-const UP: Duration = Duration::from_secs(600);
-/// How long a machine may take to shut down.
-const HALT: Duration = Duration::from_secs(150);
 /// How long a running machine may take to accept ssh connections.
 const LOGIN: Duration = Duration::from_secs(120);
 /// The time limit for logging in with the configuration that worked before.
 const RETRY: Duration = Duration::from_secs(15);
 /// How long a machine may then take to answer on the private network.
 const REACHABLE: Duration = Duration::from_secs(15);
-/// How long `vagrant destroy` may take.
-const DESTROY: Duration = Duration::from_secs(120);
 
-/// Why an action on a machine failed.
+/// Why something could not be done with machines or their provider, and how to fix it.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {action}: {source}")]
-pub struct MachineError {
-    action: String,
-    source: Box<ProviderError>,
+#[error("{0}")]
+pub struct MachineError(String);
+
+impl MachineError {
+    fn new(problem: impl Display, fix: impl Display) -> Self {
+        Self(format!("{problem}\n  fix: {fix}"))
+    }
+
+    /// Fails if one of the findings blocks a run.
+    fn check(findings: &[Finding]) -> Result<(), Self> {
+        let blocking: Vec<String> = findings.iter().filter(|it| it.blocks()).map(ToString::to_string).collect();
+        if blocking.is_empty() { Ok(()) } else { Err(Self(blocking.join("\n"))) }
+    }
+}
+
+impl From<ProcessError> for MachineError {
+    fn from(error: ProcessError) -> Self {
+        Self(error.to_string())
+    }
+}
+
+impl From<Unsupported> for MachineError {
+    fn from(Unsupported { reason, alternative }: Unsupported) -> Self {
+        Self::new(reason, alternative)
+    }
+}
+
+/// Waits for something that ends its programs when it is dropped.
+async fn interruptible<T>(
+    cancel: &CancellationToken,
+    work: impl Future<Output = Result<T, MachineError>>,
+) -> Result<T, MachineError> {
+    cancel.run_until_cancelled(work).await.unwrap_or_else(|| Err(MachineError("interrupted".to_owned())))
+}
+
+/// For `map_err`: adds the action that failed.
+fn cannot<E: Display>(action: impl Display) -> impl FnOnce(E) -> MachineError {
+    move |error| MachineError(format!("cannot {action}: {error}"))
 }
 
 /// How the machines that a run has created are controlled.
@@ -91,11 +119,7 @@ enum Control {
 #[derive(Debug)]
 pub struct Fleet {
     control: Control,
-    /// The private network of the machines.
-    network: Ipv4Net,
-    machines: IndexMap<MachineName, Machine>,
-    /// The address that moves between the balancers.
-    virtual_address: Option<Ipv4Addr>,
+    topology: Topology,
     /// The folder for the OpenSSH configurations.
     logins: PathBuf,
     sockets: PathBuf,
@@ -131,21 +155,20 @@ impl Fleet {
     }
 
     fn new(control: Control, topology: &Topology, logins: PathBuf, sockets: PathBuf, recorder: Recorder) -> Self {
-        let (network, machines) = (topology.network, topology.machines.clone());
-        let virtual_address = topology.recipe().and_then(|recipe| recipe.virtual_address);
-        let (connections, recorded) = (Mutex::default(), Mutex::default());
-        Self { control, network, machines, virtual_address, logins, sockets, connections, recorded, recorder }
+        let (topology, connections, recorded) = (topology.clone(), Mutex::default(), Mutex::default());
+        Self { control, topology, logins, sockets, connections, recorded, recorder }
     }
 
     /// All machines, in the order of the topology.
     pub fn machines(&self) -> impl Iterator<Item = &Machine> {
-        self.machines.values()
+        self.topology.machines.values()
     }
 
     /// The address that moves between the balancers, if all of them are among these machines.
     pub(crate) fn virtual_address_of(&self, machines: &[MachineName]) -> Option<Ipv4Addr> {
         let mut balancers = self.machines().filter(|machine| machine.role == Role::Balancer);
-        self.virtual_address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
+        let address = self.topology.recipe().and_then(|recipe| recipe.virtual_address);
+        address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
     }
 
     /// The machines that a run has created. Fails if somebody else has created them.
@@ -153,8 +176,7 @@ impl Fleet {
         match &self.control {
             Control::Built(built) => Ok(built),
             Control::Attached(_) => {
-                let error = ProviderError::new("somebody else created the machines", "report this bug in Quorate");
-                Err(cannot("create machines")(error))
+                Err(MachineError::new("somebody else created the machines", "report this bug in Quorate"))
             }
         }
     }
@@ -169,19 +191,13 @@ impl Fleet {
         &self.logins
     }
 
-    /// Whether the machines have a capability.
-    pub async fn has(&self, capability: Capability, cancel: &CancellationToken) -> bool {
+    /// Whether these machines have a capability.
+    pub async fn can(&self, names: impl IntoIterator<Item = &MachineName>, capability: Capability) -> bool {
         let lacks = match &self.control {
-            Control::Built(built) => built.provider.lacks(capability, cancel).await,
-            Control::Attached(attached) => attached.lack(capability, self.machines.keys(), cancel).await,
+            Control::Built(built) => built.provider.lacks(capability).await,
+            Control::Attached(attached) => attached.lack(capability, names).await,
         };
         lacks.is_none()
-    }
-
-    /// Whether one machine that somebody else created has a capability.
-    pub async fn can(&self, name: &MachineName, capability: Capability, cancel: &CancellationToken) -> bool {
-        let Control::Attached(attached) = &self.control else { return self.has(capability, cancel).await };
-        attached.lack(capability, [name], cancel).await.is_none()
     }
 
     /// How to log in to a machine that somebody else created.
@@ -200,7 +216,7 @@ impl Fleet {
         create_key(site, cancel).await.map_err(cannot("create an ssh key"))?;
         let warning = provider.prepare(site, cancel).await.map_err(cannot("prepare this host"))?;
         warning.into_iter().for_each(|warning| self.recorder.notice(warning));
-        vagrant.up(None, self.timeout(UP), cancel).await.map_err(|error| {
+        vagrant.up(None, cancel).await.map_err(|error| {
             let reason = vagrant::reason(error.tail()).map(|reason| format!(" ({reason})")).unwrap_or_default();
             cannot(format!("create the machines{reason}"))(error)
         })?;
@@ -210,7 +226,7 @@ impl Fleet {
 
     /// Connects to all machines, which must be running, and records their state.
     pub async fn connect(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
-        let connections = self.machines.keys().map(|name| async move {
+        let connections = self.topology.machines.keys().map(|name| async move {
             self.connect_to(name, LOGIN, cancel).await?;
             self.record_state(name, self.state(name, cancel).await?);
             Ok(())
@@ -233,16 +249,16 @@ impl Fleet {
         // The user's Vagrant takes seconds to say how to log in, and this rarely changes.
         let known = matches!(self.control, Control::Attached(_)) && ssh.is_configured();
         if !(known && ssh.wait(RETRY, cancel).await.is_ok()) {
-            let config = match &self.control {
-                Control::Built(Built { provider, site, vagrant }) => {
-                    provider.ssh_config(vagrant, site, &self.machines[name], cancel).await
+            let config = async {
+                match &self.control {
+                    Control::Built(Built { provider, site, vagrant }) => {
+                        provider.ssh_config(vagrant, site, &self.topology.machines[name]).await
+                    }
+                    Control::Attached(attached) => attached.ssh_config(name, known).await,
                 }
-                Control::Attached(attached) => attached.ssh_config(name, known, cancel).await,
             };
-            ssh.configure(&config.map_err(cannot(format!("find the address of {name}")))?).map_err(|error| {
-                let error = ProviderError::new(error.to_string(), "check the disk of this host");
-                cannot(format!("write the ssh configuration of {name}"))(error)
-            })?;
+            let config = interruptible(cancel, config).await.map_err(cannot(format!("find the address of {name}")))?;
+            ssh.configure(&config).map_err(cannot(format!("write the ssh configuration of {name}")))?;
             ssh.wait(self.timeout(limit), cancel).await.map_err(cannot(format!("log in to {name}")))?;
         }
         self.connections().insert(name.clone(), ssh.clone());
@@ -251,9 +267,9 @@ impl Fleet {
 
     /// The connection to a machine.
     pub fn ssh(&self, name: &MachineName) -> Result<Ssh, MachineError> {
-        self.connections().get(name).cloned().ok_or_else(|| {
-            let error = ProviderError::new("there is no ssh connection to it", "see logs/vagrant.log of the run");
-            cannot(format!("run commands on {name}"))(error)
+        let ssh = self.connections().get(name).cloned();
+        ssh.ok_or_else(|| {
+            MachineError::new(format!("there is no ssh connection to {name}"), "see logs/vagrant.log of the run")
         })
     }
 
@@ -267,16 +283,14 @@ impl Fleet {
     pub async fn start(&self, name: &MachineName, cancel: &CancellationToken) -> Result<(), MachineError> {
         let started = match &self.control {
             // Vagrant also prepares the network of the machine.
-            Control::Built(built) => {
-                built.vagrant.up(Some(name), self.timeout(UP), cancel).await.map_err(ProviderError::from)
-            }
-            Control::Attached(_) => {
-                let (power, id) = self.switch(name)?;
-                match power.state(&id, cancel).await {
-                    Ok(Observed { state: State::Running, .. }) => Ok(()),
-                    _ => power.start(&id, cancel).await,
+            Control::Built(built) => built.vagrant.up(Some(name), cancel).await.map_err(MachineError::from),
+            Control::Attached(_) => match self.state(name, cancel).await {
+                Ok(Observed { state: State::Running, .. }) => Ok(()),
+                _ => {
+                    let (power, id) = self.switch(name)?;
+                    interruptible(cancel, power.switch(&id, Switch::On)).await
                 }
-            }
+            },
         };
         started.map_err(cannot(format!("start {name}")))?;
         self.disconnect(name).await;
@@ -285,10 +299,9 @@ impl Fleet {
 
     /// Shuts a machine down cleanly.
     pub async fn halt(&self, name: &MachineName, cancel: &CancellationToken) -> Result<(), MachineError> {
-        let (failed, limit) = (cannot(format!("shut down {name}")), self.timeout(HALT));
         if let Control::Built(built) = &self.control {
             self.disconnect(name).await;
-            return built.vagrant.halt(name, limit, cancel).await.map_err(cannot(format!("shut down {name}")));
+            return built.vagrant.halt(name, cancel).await.map_err(cannot(format!("shut down {name}")));
         }
         let off = self.ssh(name)?.command(["systemctl", "poweroff"]).run_async(cancel).await;
         // The connection may end before the command does.
@@ -301,18 +314,19 @@ impl Fleet {
             }
             Ok(())
         };
+        let limit = self.timeout(vagrant::HALT);
         let stopped = tokio::time::timeout(limit, stopped).await;
         self.disconnect(name).await;
         stopped.unwrap_or_else(|_| {
-            let fix = "look at its console: something keeps it from shutting down";
-            Err(failed(ProviderError::new(format!("it is still running after {} s", limit.as_secs()), fix)))
+            let problem = format!("cannot shut down {name}: it is still running after {} s", limit.as_secs());
+            Err(MachineError::new(problem, "look at its console: something keeps it from shutting down"))
         })
     }
 
     /// Cuts the power to a machine.
     pub async fn kill(&self, name: &MachineName, cancel: &CancellationToken) -> Result<(), MachineError> {
         let (power, id) = self.switch(name)?;
-        power.kill(&id, cancel).await.map_err(cannot(format!("kill {name}")))?;
+        interruptible(cancel, power.switch(&id, Switch::Off)).await.map_err(cannot(format!("kill {name}")))?;
         self.disconnect(name).await;
         Ok(())
     }
@@ -320,26 +334,27 @@ impl Fleet {
     /// Freezes a machine.
     pub async fn pause(&self, name: &MachineName, cancel: &CancellationToken) -> Result<(), MachineError> {
         let (power, id) = self.switch(name)?;
-        power.pause(&id, cancel).await.map_err(cannot(format!("pause {name}")))
+        interruptible(cancel, power.switch(&id, Switch::Pause)).await.map_err(cannot(format!("pause {name}")))
     }
 
     /// Lets a paused machine continue.
     pub async fn resume(&self, name: &MachineName, cancel: &CancellationToken) -> Result<(), MachineError> {
         let (power, id) = self.switch(name)?;
-        power.resume(&id, cancel).await.map_err(cannot(format!("resume {name}")))
+        interruptible(cancel, power.switch(&id, Switch::Resume)).await.map_err(cannot(format!("resume {name}")))
     }
 
     /// Plugs in or pulls the cable of a machine's private network.
-    pub async fn set_link(&self, name: &MachineName, up: bool, cancel: &CancellationToken) -> Result<(), MachineError> {
+    pub async fn set_link(&self, name: &MachineName, up: bool) -> Result<(), MachineError> {
         let (power, id) = self.switch(name)?;
-        let set = power.set_link(&id, self.network, up, cancel).await;
+        // Not interruptible: the cable must not be pulled after the fault was reverted.
+        let set = power.set_link(&id, self.topology.network, up).await;
         set.map_err(cannot(format!("{} the network cable of {name}", if up { "plug in" } else { "pull" })))
     }
 
     /// Reads whether the cable of a machine's private network is plugged in.
     pub async fn link(&self, name: &MachineName, cancel: &CancellationToken) -> Result<Link, MachineError> {
         let (power, id) = self.switch(name)?;
-        let link = power.link(&id, self.network, cancel).await;
+        let link = interruptible(cancel, power.link(&id, self.topology.network)).await;
         link.map_err(cannot(format!("check the network cable of {name}")))
     }
 
@@ -351,9 +366,9 @@ impl Fleet {
     /// Reads the state of a machine.
     pub async fn state(&self, name: &MachineName, cancel: &CancellationToken) -> Result<Observed, MachineError> {
         let Ok((power, id)) = self.switch(name) else {
-            return Ok(Observed::absent(NOT_CREATED));
+            return Ok(Observed::absent("Vagrant has not created it"));
         };
-        power.state(&id, cancel).await.map_err(cannot(format!("read the state of {name}")))
+        interruptible(cancel, power.state(&id)).await.map_err(cannot(format!("read the state of {name}")))
     }
 
     /// Records the state of a machine in the run's log.
@@ -368,7 +383,7 @@ impl Fleet {
 
     /// Records the state of every machine whose state can be read.
     pub async fn record_states(&self, cancel: &CancellationToken) {
-        let each = self.machines.keys().map(|name| async move {
+        let each = self.topology.machines.keys().map(|name| async move {
             match self.state(name, cancel).await {
                 Ok(observed) => self.record_state(name, observed),
                 Err(error) => tracing::debug!(%error, "the state of {name} is unknown"),
@@ -379,7 +394,7 @@ impl Fleet {
 
     /// Waits until this host can reach every machine on the private network. The observers need this.
     async fn wait_for_network(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
-        let each = self.machines.values().map(|machine| async {
+        let each = self.machines().map(|machine| async {
             let reached = async {
                 while let Err(error) = greet(machine).await {
                     tracing::debug!(%error, "{} does not answer at {} yet", machine.name, machine.ip);
@@ -389,8 +404,8 @@ impl Fleet {
             let reached = tokio::time::timeout(self.timeout(REACHABLE), reached);
             let Some(Err(_)) = cancel.run_until_cancelled(reached).await else { return Ok(()) };
             let fix = "check the firewall of this host; if libvirt runs on another host, follow docs/how-to/use-virtual-machines.md";
-            let error = ProviderError::new("the machine is running, but does not answer there", fix);
-            Err(cannot(format!("reach {} at {} from this host", machine.name, machine.ip))(error))
+            let problem = format!("cannot reach {} at {} from this host, but it is running", machine.name, machine.ip);
+            Err(MachineError::new(problem, fix))
         });
         futures::future::try_join_all(each).await.map(drop)
     }
@@ -414,13 +429,11 @@ impl Fleet {
             }
             Control::Attached(attached) => attached.switch(name),
         };
-        found.ok_or_else(|| cannot(format!("find {name}"))(ProviderError::new(NOT_CREATED, "see the log of Vagrant")))
+        found.ok_or_else(|| MachineError::new(format!("Vagrant has not created {name}"), "see the log of Vagrant"))
     }
 }
 
-const NOT_CREATED: &str = "Vagrant has not created it";
-
-async fn create_key(site: &Site, cancel: &CancellationToken) -> Result<(), ProviderError> {
+async fn create_key(site: &Site, cancel: &CancellationToken) -> Result<(), MachineError> {
     let key = site.private_key();
     if !key.exists() {
         let keygen = Command::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-C", &site.prefix()]);
@@ -437,20 +450,15 @@ async fn greet(machine: &Machine) -> std::io::Result<()> {
     if greeting == *b"SSH-" { Ok(()) } else { Err(std::io::Error::other("this is not an ssh server")) }
 }
 
-fn cannot<E: Into<ProviderError>>(action: impl Into<String>) -> impl FnOnce(E) -> MachineError {
-    let action = action.into();
-    move |source| MachineError { action, source: Box::new(source.into()) }
-}
-
 /// Removes all machines of a run and everything else that the provider created for it. `folder` is the run's folder, and `log`
 /// gets Vagrant's output. This also works if only some of the machines were created.
-pub async fn remove(provider: &dyn Provider, run: &str, folder: &Path, log: &Path) -> Result<(), ProviderError> {
+pub async fn remove(provider: &dyn Provider, run: &str, folder: &Path, log: &Path) -> Result<(), MachineError> {
     let prefix = site::prefix(run);
     provider.remove(&prefix).await?;
     // Vagrant takes much longer. Now it only has to forget the machines.
     let vagrant = Vagrant::new(folder.join("vagrant"), provider.name(), log.to_owned());
     if vagrant.folder().join(".vagrant").exists()
-        && let Err(error) = vagrant.destroy(DESTROY).await
+        && let Err(error) = vagrant.destroy().await
     {
         tracing::debug!(%error, "Vagrant still lists machines that no longer exist");
     }

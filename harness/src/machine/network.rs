@@ -6,11 +6,11 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 
 use ipnet::Ipv4Net;
 use serde::Deserialize;
-use tokio_util::sync::CancellationToken;
 
+use super::MachineError;
 use super::finding::{Finding, Status};
 use super::host::Host;
-use super::provider::{Provider, ProviderError};
+use super::provider::Provider;
 use crate::model::{DEFAULT_NETWORK, Topology};
 
 #[derive(Debug, Deserialize)]
@@ -41,17 +41,12 @@ impl Reservation {
 
 /// Reserves the network of a topology. If the user has not chosen one, moves the machines to the first one that is free. If there is
 /// none, changes nothing: the check before the machines start then says what is wrong.
-pub async fn reserve(
-    host: &Host,
-    provider: &dyn Provider,
-    topology: &mut Topology,
-    cancel: &CancellationToken,
-) -> Option<Reservation> {
+pub async fn reserve(host: &Host, provider: &dyn Provider, topology: &mut Topology) -> Option<Reservation> {
     let recipe = topology.recipe()?;
     if !recipe.any_network {
         return Reservation::of(topology.network);
     }
-    let (routes, pods) = (routes(host, cancel).await.ok()?, recipe.kubernetes.pod_subnet);
+    let (routes, pods) = (routes(host).await.ok()?, recipe.kubernetes.pod_subnet);
     let is_usable = |network: &Ipv4Net| {
         !is_free(&routes, *network).blocks() && !overlap(*network, pods) && provider.allows(host, *network)
     };
@@ -63,15 +58,13 @@ pub async fn reserve(
 }
 
 /// Fails if machines cannot use the network.
-pub(super) async fn check(network: Ipv4Net, cancel: &CancellationToken) -> Result<(), ProviderError> {
-    let finding = finding(&Host::here(), network, cancel).await;
-    // An interrupted `ip` says nothing about the network.
-    if cancel.is_cancelled() { Ok(()) } else { ProviderError::check(vec![finding]) }
+pub(super) async fn check(network: Ipv4Net) -> Result<(), MachineError> {
+    MachineError::check(&[finding(&Host::here(), network).await])
 }
 
 /// Checks whether machines can use the network.
-pub(super) async fn finding(host: &Host, network: Ipv4Net, cancel: &CancellationToken) -> Finding {
-    match routes(host, cancel).await {
+pub(super) async fn finding(host: &Host, network: Ipv4Net) -> Finding {
+    match routes(host).await {
         Ok(routes) => is_free(&routes, network),
         Err(error) => {
             let found = format!("cannot read the routes of this host: {error}");
@@ -92,14 +85,11 @@ fn is_free(routes: &[Route], network: Ipv4Net) -> Finding {
     }
 }
 
-async fn routes(
-    host: &Host,
-    cancel: &CancellationToken,
-) -> Result<Vec<Route>, Box<dyn std::error::Error + Send + Sync>> {
-    let output = host.run("ip", &["-json", "-4", "route", "show", "table", "all"], cancel).await?;
+async fn routes(host: &Host) -> Result<Vec<Route>, Box<dyn std::error::Error + Send + Sync>> {
+    let output = host.run("ip", &["-json", "-4", "route", "show", "table", "all"]).await?;
     let mut routes: Vec<Route> = serde_json::from_str(&output.stdout)?;
     if host.has("VBoxManage") {
-        let output = host.run("VBoxManage", &["list", "hostonlyifs"], cancel).await?;
+        let output = host.run("VBoxManage", &["list", "hostonlyifs"]).await?;
         routes.extend(output.stdout.split("\n\n").filter_map(host_only));
     }
     Ok(routes)
@@ -139,7 +129,7 @@ mod tests {
         let options = LoadOptions { network: network.map(|it| it.parse().unwrap()), ..LoadOptions::default() };
         let mut topology = load_topology(None, &options).unwrap();
         let (host, docker) = (Host::at(folder.path(), folder.path()), by_name("docker").unwrap());
-        let reservation = reserve(&host, docker.as_ref(), &mut topology, &CancellationToken::new()).await;
+        let reservation = reserve(&host, docker.as_ref(), &mut topology).await;
         assert!(topology.machines.values().all(|machine| topology.network.contains(&machine.ip)));
         (topology.network, reservation)
     }

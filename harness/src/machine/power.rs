@@ -3,10 +3,9 @@
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
-use tokio_util::sync::CancellationToken;
 
+use super::MachineError;
 use super::capability::{Capability, Unsupported};
-use super::provider::ProviderError;
 pub use crate::model::State;
 
 /// Controls machines from outside. Quorate may not have created them.
@@ -15,36 +14,34 @@ pub use crate::model::State;
 #[async_trait]
 pub trait Power: std::fmt::Debug + Send + Sync {
     /// Why the machines lack a capability, or `None` if they have it.
-    async fn lacks(&self, _capability: Capability, _cancel: &CancellationToken) -> Option<Unsupported> {
+    async fn lacks(&self, _capability: Capability) -> Option<Unsupported> {
         None
     }
 
     /// Reads the state of a machine. The proof must change when the machine is restarted.
-    async fn state(&self, id: &str, cancel: &CancellationToken) -> Result<Observed, ProviderError>;
+    async fn state(&self, id: &str) -> Result<Observed, MachineError>;
 
-    /// Cuts the power to a machine.
-    async fn kill(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError>;
-
-    /// Switches a machine on.
-    async fn start(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError>;
-
-    /// Freezes a machine.
-    async fn pause(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError>;
-
-    /// Lets a paused machine continue.
-    async fn resume(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError>;
+    /// Switches a machine.
+    async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError>;
 
     /// Plugs in or pulls the cable of a machine's private network.
-    async fn set_link(
-        &self,
-        id: &str,
-        network: Ipv4Net,
-        up: bool,
-        cancel: &CancellationToken,
-    ) -> Result<(), ProviderError>;
+    async fn set_link(&self, id: &str, network: Ipv4Net, up: bool) -> Result<(), MachineError>;
 
     /// Reads whether the cable of a machine's private network is plugged in.
-    async fn link(&self, id: &str, network: Ipv4Net, cancel: &CancellationToken) -> Result<Link, ProviderError>;
+    async fn link(&self, id: &str, network: Ipv4Net) -> Result<Link, MachineError>;
+}
+
+/// What can be done to the power of a machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Switch {
+    /// Switches it on.
+    On,
+    /// Cuts the power.
+    Off,
+    /// Freezes it.
+    Pause,
+    /// Lets it continue.
+    Resume,
 }
 
 /// The state of a machine, as the provider reported it.

@@ -4,15 +4,15 @@ use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use tokio_util::sync::CancellationToken;
 
-use super::capability::Unsupported;
+use super::MachineError;
 use super::finding::Finding;
 use super::host::Host;
 use super::power::Power;
 use super::site::Site;
-use super::vagrant::{Rendering, Vagrant};
-use crate::artifact::{Form, NodeImage};
+use super::vagrant::Vagrant;
+use crate::artifact::Form;
 use crate::model::{Machine, Topology};
-use crate::process::ProcessError;
+use crate::process::{Command, ProcessError, is_on_path};
 
 /// Creates and removes machines. Vagrant does most of the work; a provider does what Vagrant has no command for.
 ///
@@ -23,10 +23,10 @@ pub trait Provider: Power {
     fn name(&self) -> &'static str;
 
     /// Checks whether it works on a host, and whether the host is big enough for a topology.
-    async fn findings(&self, host: &Host, topology: Option<&Topology>, cancel: &CancellationToken) -> Vec<Finding>;
+    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding>;
 
     /// Finds features that do not work on this host although the provider itself does. Slower than [`Provider::findings`].
-    async fn limits(&self, _host: &Host, _cancel: &CancellationToken) -> Vec<Finding> {
+    async fn limits(&self, _host: &Host) -> Vec<Finding> {
         Vec::new()
     }
 
@@ -38,27 +38,18 @@ pub trait Provider: Power {
     /// The form in which its machines get their software. `own_box` is whether virtual machines start from a box of the user.
     fn form(&self, own_box: bool) -> Form;
 
-    /// Its part of the Vagrantfile.
-    fn rendering(&self, topology: &Topology, site: &Site, image: Option<&NodeImage>) -> Rendering;
-
     /// Creates everything that the machines need but Vagrant does not create. Fails if the network is in use. Returns a warning
     /// if the machines may have problems.
-    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, ProviderError>;
+    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, MachineError>;
 
     /// The OpenSSH configuration for a running machine. Its address must not be on the private network, which scenarios break.
-    async fn ssh_config(
-        &self,
-        vagrant: &Vagrant,
-        site: &Site,
-        machine: &Machine,
-        cancel: &CancellationToken,
-    ) -> Result<String, ProviderError>;
+    async fn ssh_config(&self, vagrant: &Vagrant, site: &Site, machine: &Machine) -> Result<String, MachineError>;
 
     /// Lists what exists with this prefix.
-    async fn list(&self, prefix: &str) -> Result<Vec<String>, ProviderError>;
+    async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError>;
 
     /// Removes everything with this prefix.
-    async fn remove(&self, prefix: &str) -> Result<(), ProviderError>;
+    async fn remove(&self, prefix: &str) -> Result<(), MachineError>;
 
     /// How to restore settings of this host that Quorate could not restore after it removed the last machine.
     async fn unrestored(&self) -> Option<String> {
@@ -66,39 +57,61 @@ pub trait Provider: Power {
     }
 }
 
-/// Why a provider could not do something.
-#[derive(Debug, thiserror::Error)]
-pub enum ProviderError {
-    /// A tool of the provider failed.
-    #[error(transparent)]
-    Process(#[from] ProcessError),
-    /// The host is not ready.
-    #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
-    Host(Vec<Finding>),
-    /// Anything else.
-    #[error("{problem}\n  fix: {fix}")]
-    Other {
-        /// What is wrong.
-        problem: String,
-        /// How to fix it.
-        fix: String,
-    },
+/// A kind of object that a provider creates, such as networks. The names start with the run's prefix.
+#[derive(Debug)]
+pub(super) struct Objects {
+    /// The name of this kind.
+    pub(super) what: &'static str,
+    /// Prints one per line, with the name first.
+    pub(super) list: Command,
+    /// Removes these. All commands run, even if one of them fails.
+    pub(super) remove: fn(&[String]) -> Vec<Command>,
 }
 
-impl ProviderError {
-    pub(super) fn new(problem: impl Into<String>, fix: impl Into<String>) -> Self {
-        Self::Other { problem: problem.into(), fix: fix.into() }
+impl Objects {
+    pub(super) async fn names(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
+        match self.list.clone().output().await {
+            Ok(output) => {
+                // VBoxManage prints names in quotes.
+                let names =
+                    output.stdout.lines().filter_map(|line| line.split([' ', '"']).find(|word| !word.is_empty()));
+                // The name of one run may be the start of another's.
+                let is_meant = |name: &&str| {
+                    let rest = name.strip_prefix(prefix);
+                    rest.is_some_and(|rest| prefix.ends_with('-') || rest.is_empty() || rest.starts_with(['-', '_']))
+                };
+                Ok(names.filter(is_meant).map(str::to_owned).collect())
+            }
+            // Without the provider's tool, there are none.
+            Err(ProcessError::Start { program, .. }) if !is_on_path(&program) => Ok(Vec::new()),
+            // There are no volumes either.
+            Err(error) if error.tail().iter().any(|line| line.contains("Storage pool not found")) => Ok(Vec::new()),
+            Err(error) => Err(error.into()),
+        }
     }
 
-    /// Fails if one of the findings blocks a run.
-    pub(super) fn check(mut findings: Vec<Finding>) -> Result<(), Self> {
-        findings.retain(Finding::blocks);
-        if findings.is_empty() { Ok(()) } else { Err(Self::Host(findings)) }
+    pub(super) async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
+        let names = self.names(prefix).await?;
+        if names.is_empty() {
+            return Ok(());
+        }
+        let mut last = None;
+        for command in (self.remove)(&names) {
+            last = command.output().await.err().or(last);
+        }
+        match last {
+            // Some errors are harmless, for example if an inactive network cannot be stopped. Fail only if something is left.
+            Some(error) if !self.names(prefix).await?.is_empty() => Err(error.into()),
+            _ => Ok(()),
+        }
     }
-}
 
-impl From<Unsupported> for ProviderError {
-    fn from(Unsupported { reason, alternative }: Unsupported) -> Self {
-        Self::new(reason, alternative)
+    /// Lists the objects of all kinds.
+    pub(super) async fn list(all: &[Self], prefix: &str) -> Result<Vec<String>, MachineError> {
+        let mut listed = Vec::new();
+        for kind in all {
+            listed.extend(kind.names(prefix).await?.iter().map(|name| format!("{} {name}", kind.what)));
+        }
+        Ok(listed)
     }
 }

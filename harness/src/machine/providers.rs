@@ -1,10 +1,9 @@
 //! Lists all providers, and chooses one for a run.
 
-use tokio_util::sync::CancellationToken;
-
+use super::MachineError;
 use super::finding::Finding;
 use super::host::Host;
-use super::provider::{Provider, ProviderError};
+use super::provider::Provider;
 use super::vm::Vms;
 use super::{docker, libvirt, network, tools, virtualbox};
 use crate::model::Topology;
@@ -15,23 +14,18 @@ pub fn all() -> Vec<Box<dyn Provider>> {
 }
 
 /// Finds a provider by its name.
-pub fn by_name(name: &str) -> Result<Box<dyn Provider>, ProviderError> {
+pub fn by_name(name: &str) -> Result<Box<dyn Provider>, MachineError> {
     all().into_iter().find(|provider| provider.name() == name).ok_or_else(|| {
         let names: Vec<&str> = all().iter().map(|provider| provider.name()).collect();
-        ProviderError::new(format!("there is no provider `{name}`"), format!("choose one of {}", names.join(", ")))
+        MachineError::new(format!("there is no provider `{name}`"), format!("choose one of {}", names.join(", ")))
     })
 }
 
 /// What a provider finds on a host for a topology, on the network that its machines would use now.
-pub(super) async fn findings(
-    provider: &dyn Provider,
-    host: &Host,
-    topology: &Topology,
-    cancel: &CancellationToken,
-) -> Vec<Finding> {
+pub(super) async fn findings(provider: &dyn Provider, host: &Host, topology: &Topology) -> Vec<Finding> {
     let mut topology = topology.clone();
-    drop(network::reserve(host, provider, &mut topology, cancel).await);
-    provider.findings(host, Some(&topology), cancel).await
+    drop(network::reserve(host, provider, &mut topology).await);
+    provider.findings(host, Some(&topology)).await
 }
 
 /// The provider of a run.
@@ -44,28 +38,22 @@ pub struct Choice {
 }
 
 /// Chooses the requested provider, or else the first one that works on the host and can run the topology.
-pub async fn choose(
-    host: &Host,
-    requested: Option<&str>,
-    topology: &Topology,
-    cancel: &CancellationToken,
-) -> Result<Choice, ProviderError> {
-    ProviderError::check(tools::findings(host))?;
+pub async fn choose(host: &Host, requested: Option<&str>, topology: &Topology) -> Result<Choice, MachineError> {
+    MachineError::check(&tools::findings(host))?;
     if let Some(name) = requested {
         let provider = by_name(name)?;
-        ProviderError::check(findings(provider.as_ref(), host, topology, cancel).await)?;
+        MachineError::check(&findings(provider.as_ref(), host, topology).await)?;
         return Ok(Choice { provider, reason: "as requested" });
     }
     let mut problems = String::new();
     for provider in all() {
-        let findings = findings(provider.as_ref(), host, topology, cancel).await;
+        let findings = findings(provider.as_ref(), host, topology).await;
         match findings.iter().find(|finding| finding.blocks()) {
             None => return Ok(Choice { provider, reason: "the first provider that works on this host" }),
             Some(Finding { found, .. }) => problems += &format!("\n  {}: {found}", provider.name()),
         }
     }
-    Err(ProviderError::new(
-        format!("no provider works on this host:{problems}"),
-        "install and start Docker, for example with `./quickstart setup`; `quorate doctor` has fixes for all providers",
-    ))
+    let fix =
+        "install and start Docker, for example with `./quickstart setup`; `quorate doctor` has fixes for all providers";
+    Err(MachineError::new(format!("no provider works on this host:{problems}"), fix))
 }

@@ -18,11 +18,11 @@ pub struct Site {
     pub log: PathBuf,
     /// The private network of the machines.
     pub network: Ipv4Net,
-    /// The Vagrant box for virtual machines.
+    /// What the machines start from.
     pub vm_box: VmBox,
 }
 
-/// A Vagrant box for virtual machines.
+/// A Vagrant box for virtual machines, or an image for containers.
 #[derive(Debug, Clone, Default)]
 pub struct VmBox {
     /// Vagrant's name for it.
@@ -32,9 +32,9 @@ pub struct VmBox {
 }
 
 impl VmBox {
-    /// The box that the user chose, or else the one that Quorate built.
+    /// The box that the user chose for virtual machines, or else what Quorate built.
     pub fn new(chosen: Option<&str>, built: &NodeImage) -> Self {
-        match chosen {
+        match chosen.filter(|_| built.bundle.is_some()) {
             Some(name) => Self { name: name.to_owned(), file: None },
             None => Self { name: built.reference.clone(), file: built.vm_box.clone() },
         }

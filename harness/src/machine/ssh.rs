@@ -37,12 +37,10 @@ impl Ssh {
     /// Writes the configuration.
     pub(super) fn configure(&self, config: &str) -> std::io::Result<()> {
         let known_hosts = self.config.with_file_name(format!("known_hosts.{}", self.machine));
+        let known_hosts = known_hosts.display();
         // OpenSSH uses the first value that it finds for an option.
-        let text = format!(
-            "UserKnownHostsFile \"{}\"\nStrictHostKeyChecking accept-new\nLogLevel ERROR\n{config}",
-            known_hosts.display()
-        );
-        std::fs::write(&self.config, text)
+        let own = format!("UserKnownHostsFile \"{known_hosts}\"\nStrictHostKeyChecking accept-new\nLogLevel ERROR\n");
+        std::fs::write(&self.config, own + config)
     }
 
     fn ssh(&self) -> Command {

@@ -4,66 +4,56 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use minijinja::{Environment, UndefinedBehavior, Value, context};
+use minijinja::{Environment, UndefinedBehavior, context};
 use tokio_util::sync::CancellationToken;
 
-use super::provider::ProviderError;
+use super::MachineError;
 use super::providers;
 use super::site::{self, Site, VmBox};
-use crate::artifact::BOX;
-use crate::model::{MachineName, Topology};
+use crate::artifact::{BOX, cache};
+use crate::model::{Machine, MachineName, Topology};
 use crate::paths;
 use crate::process::{Command, ProcessError, slowness};
 
 const TEMPLATE: &str = include_str!("../../../Vagrantfile.tmpl");
 
+/// How long `vagrant up` may take. Containers take ten seconds.
+const UP: Duration = Duration::from_secs(600);
+/// How long a machine may take to shut down.
+pub(super) const HALT: Duration = Duration::from_secs(150);
+/// How long `vagrant destroy` may take.
+const DESTROY: Duration = Duration::from_secs(120);
 /// How long the download of a box may take.
 const DOWNLOAD: Duration = Duration::from_secs(3600);
 
-/// A provider's part of the Vagrantfile.
-#[derive(Debug, Clone, Default)]
-pub struct Rendering {
-    /// Variables for the template.
-    pub values: Vec<(&'static str, Value)>,
-    /// Arguments for `docker create`, one list per machine in the order of the topology.
-    pub create_args: Vec<Vec<String>>,
-}
-
 /// Renders the Vagrantfile for a topology.
-pub fn render(topology: &Topology, site: &Site, provider: &str, extra: Rendering) -> Result<String, minijinja::Error> {
-    let domain = topology.domain();
-    let machines: Vec<Value> = topology
-        .machines
-        .values()
-        .zip(extra.create_args.into_iter().chain(std::iter::repeat_with(Vec::new)))
-        .map(|(machine, create_args)| {
-            context! {
-                name => machine.name.as_str(),
-                hostname => format!("{}.{domain}", machine.name),
-                ip => machine.ip.to_string(),
-                memory_mib => machine.memory / (1024 * 1024),
-                cpus => machine.cpus,
-                container => site.name(&machine.name),
-                prefix => format!("{}-", site.prefix()),
-                create_args,
-            }
-        })
-        .collect();
-    let mut environment = Environment::new();
-    environment.set_undefined_behavior(UndefinedBehavior::Strict);
-    environment.add_filter("ruby", ruby);
-    let base = context! {
+pub fn render(topology: &Topology, site: &Site, provider: &str) -> Result<String, minijinja::Error> {
+    let machine = |machine: &Machine| {
+        context! {
+            name => machine.name.as_str(),
+            hostname => format!("{}.{}", machine.name, topology.domain()),
+            ip => machine.ip.to_string(),
+            memory => machine.memory,
+            cpus => machine.cpus,
+        }
+    };
+    let values = context! {
         run => site.run.as_str(),
         topology => topology.name.as_str(),
         provider,
         boot_timeout => 120 * slowness(),
         halt_timeout => 60 * slowness(),
         netmask => topology.network.netmask().to_string(),
-        machines,
+        prefix => site.prefix(),
+        private_key => site.private_key().display().to_string(),
+        box => site.vm_box.name.as_str(),
+        machines => topology.machines.values().map(machine).collect::<Vec<_>>(),
     };
-    let own = Value::from(extra.values.into_iter().collect::<std::collections::BTreeMap<_, _>>());
+    let mut environment = Environment::new();
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.add_filter("ruby", ruby);
     // minijinja drops the newline at the end of a template.
-    environment.render_str(TEMPLATE, context! { ..own, ..base }).map(|text| text + "\n")
+    environment.render_str(TEMPLATE, values).map(|text| text + "\n")
 }
 
 /// A Ruby string literal without interpolation.
@@ -91,42 +81,26 @@ impl Vagrant {
     }
 
     /// Creates and starts a machine, or all of them in parallel.
-    pub async fn up(
-        &self,
-        machine: Option<&MachineName>,
-        deadline: Duration,
-        cancel: &CancellationToken,
-    ) -> Result<(), ProcessError> {
-        let name = machine.map(MachineName::as_str);
-        let up = self.command("up").args(["--provider", self.provider, "--no-provision"]).args(name);
-        up.deadline(deadline).log(&self.log).run_async(cancel).await.map(drop)
+    pub async fn up(&self, machine: Option<&MachineName>, cancel: &CancellationToken) -> Result<(), ProcessError> {
+        let up = self.command("up").args(["--provider", self.provider, "--no-provision"]);
+        up.args(machine.map(MachineName::as_str)).deadline(UP * slowness()).run_async(cancel).await.map(drop)
     }
 
     /// Shuts a machine down cleanly.
-    pub async fn halt(
-        &self,
-        machine: &MachineName,
-        deadline: Duration,
-        cancel: &CancellationToken,
-    ) -> Result<(), ProcessError> {
+    pub async fn halt(&self, machine: &MachineName, cancel: &CancellationToken) -> Result<(), ProcessError> {
         let halt = self.command("halt").arg(machine.as_str());
-        halt.deadline(deadline).log(&self.log).run_async(cancel).await.map(drop)
+        halt.deadline(HALT * slowness()).run_async(cancel).await.map(drop)
     }
 
     /// Removes all machines.
-    pub async fn destroy(&self, deadline: Duration) -> Result<(), ProcessError> {
+    pub async fn destroy(&self) -> Result<(), ProcessError> {
         let destroy = self.command("destroy").args(["--force", "--parallel"]).env("QUORATE_STOP_TIMEOUT", "0");
-        destroy.deadline(deadline).log(&self.log).run_async(&CancellationToken::new()).await.map(drop)
+        destroy.deadline(DESTROY).output().await.map(drop)
     }
 
     /// Checks the Vagrantfile. The provider does not have to work on this host.
     pub async fn validate(&self, cancel: &CancellationToken) -> Result<(), ProcessError> {
-        self.command("validate").arg("--ignore-provider").log(&self.log).run_async(cancel).await.map(drop)
-    }
-
-    /// The OpenSSH configuration of a machine.
-    pub async fn ssh_config(&self, machine: &MachineName, cancel: &CancellationToken) -> Result<String, ProcessError> {
-        ssh_config(&self.folder, Some(machine.as_str()), cancel).await
+        self.command("validate").arg("--ignore-provider").run_async(cancel).await.map(drop)
     }
 
     /// The provider's id of a machine, if the machine was created.
@@ -135,17 +109,13 @@ impl Vagrant {
     }
 
     fn command(&self, verb: &str) -> Command {
-        command_in(&self.folder, verb)
+        command_in(&self.folder, verb).log(&self.log)
     }
 }
 
 /// The OpenSSH configuration of a machine, or of all machines, which must be running.
-pub async fn ssh_config(
-    folder: &Path,
-    machine: Option<&str>,
-    cancel: &CancellationToken,
-) -> Result<String, ProcessError> {
-    command_in(folder, "ssh-config").args(machine).run_async(cancel).await.map(|output| output.stdout)
+pub async fn ssh_config(folder: &Path, machine: Option<&str>) -> Result<String, ProcessError> {
+    command_in(folder, "ssh-config").args(machine).output().await.map(|output| output.stdout)
 }
 
 /// The machines that were created with the Vagrantfile of a user: their names, with their providers and ids.
@@ -186,18 +156,10 @@ fn command_in(folder: &Path, verb: &str) -> Command {
 }
 
 /// Adds a box unless Vagrant has it.
-pub async fn ensure_box(
-    VmBox { name, file }: &VmBox,
-    provider: &str,
-    cancel: &CancellationToken,
-) -> Result<(), ProcessError> {
-    // Vagrant fails if two processes add a box at once.
-    let lock = std::fs::File::create(paths::cache().join("box.lock"));
-    while lock.as_ref().is_ok_and(|lock| matches!(lock.try_lock(), Err(std::fs::TryLockError::WouldBlock)))
-        && !cancel.is_cancelled()
-    {
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+pub async fn ensure_box(vm_box: &VmBox, provider: &str, cancel: &CancellationToken) -> Result<(), ProcessError> {
+    let VmBox { name, file } = vm_box;
+    // Vagrant fails if two processes add a box at once. Without the lock, the commands below decide what happens.
+    let _lock = cache::lock(&paths::cache().join("box.lock"), cancel, || {}).await;
     // Ignore a Vagrantfile in the current folder.
     let command = |verb| command(verb).env("VAGRANT_CWD", "/");
     let listed = command("box").arg("list").run_async(cancel).await?;
@@ -213,14 +175,12 @@ pub async fn ensure_box(
 }
 
 /// Removes a box that Quorate built, and what the provider copied from it. Fails while there are machines that may use it.
-pub async fn remove_box(name: &str, provider: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
+pub async fn remove_box(name: &str, provider: &str, cancel: &CancellationToken) -> Result<(), MachineError> {
     let hypervisor = providers::by_name(provider)?;
     let all = hypervisor.list(&site::prefix("")).await?;
     if let Some(machine) = all.iter().find(|it| !it.contains(BOX)) {
-        return Err(ProviderError::new(
-            format!("{machine} may use it"),
-            "remove the machines with `quorate clean --kept`",
-        ));
+        let fix = "remove the machines with `quorate clean --kept`";
+        return Err(MachineError::new(format!("{machine} may use it"), fix));
     }
     hypervisor.remove(name).await?;
     let command = || command("box").env("VAGRANT_CWD", "/");

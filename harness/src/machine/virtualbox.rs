@@ -5,12 +5,12 @@ mod networks;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use tokio_util::sync::CancellationToken;
 
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Observed, State};
-use super::vm::Hypervisor;
+use super::power::{Observed, Switch};
+use super::provider::Objects;
+use super::vm::{Hypervisor, observed, value};
 use crate::model::Topology;
 use crate::process::Command;
 
@@ -21,30 +21,22 @@ pub(super) struct VirtualBox;
 #[async_trait]
 impl Hypervisor for VirtualBox {
     const NAME: &'static str = "virtualbox";
-    const TOOL: &'static str = "VBoxManage";
 
-    async fn findings(&self, host: &Host, topology: Option<&Topology>, cancel: &CancellationToken) -> Vec<Finding> {
-        findings::all(host, topology, cancel).await
+    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
+        findings::all(host, topology).await
     }
 
     fn allows(&self, host: &Host, network: Ipv4Net) -> bool {
         networks::allowed(host).iter().any(|range| range.contains(&network))
     }
 
-    fn on(&self, vm: &str) -> Command {
-        manage(["startvm", vm, "--type", "headless"])
-    }
-
-    fn off(&self, vm: &str) -> Command {
-        manage(["controlvm", vm, "poweroff"])
-    }
-
-    fn pause(&self, vm: &str) -> Command {
-        manage(["controlvm", vm, "pause"])
-    }
-
-    fn resume(&self, vm: &str) -> Command {
-        manage(["controlvm", vm, "resume"])
+    fn switch(&self, vm: &str, to: Switch) -> Command {
+        match to {
+            Switch::On => manage(["startvm", vm, "--type", "headless"]),
+            Switch::Off => manage(["controlvm", vm, "poweroff"]),
+            Switch::Pause => manage(["controlvm", vm, "pause"]),
+            Switch::Resume => manage(["controlvm", vm, "resume"]),
+        }
     }
 
     fn interfaces(&self, vm: &str) -> Command {
@@ -76,44 +68,22 @@ impl Hypervisor for VirtualBox {
 
     /// The time of the last change, in UTC, shows whether a machine was restarted.
     fn read_state(&self, printed: &str) -> Observed {
-        let value = |key: &str| {
-            let line = printed.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
-            line.map_or("?", |value| value.trim_matches('"'))
-        };
-        let (status, changed) = (value("VMState"), value("VMStateChangeTime"));
-        let state = match status {
-            "running" => State::Running,
-            "paused" => State::Paused,
-            _ => State::Stopped,
-        };
+        let (status, changed) = (value(printed, "VMState"), value(printed, "VMStateChangeTime"));
         let since = format!("{}Z", changed.trim_end_matches('Z')).parse().ok();
-        Observed { state, proof: format!("VM is {status} since {changed}"), since }
+        observed(status, format!("VM is {status} since {changed}"), since)
     }
 
-    fn list(&self) -> Command {
-        manage(["list", "vms"])
-    }
-
-    /// A line looks like `"name" {uuid}`.
-    fn read_name<'a>(&self, line: &'a str) -> Option<&'a str> {
-        Some(line.strip_prefix('"')?.rsplit_once('"')?.0)
-    }
-
-    fn remove(&self, vm: &str) -> Command {
-        manage(["unregistervm", vm, "--delete"])
+    fn objects(&self) -> Vec<Objects> {
+        vec![Objects {
+            what: "VM",
+            list: manage(["list", "vms"]),
+            remove: |vms| vms.iter().map(|vm| manage(["unregistervm", vm, "--delete"])).collect(),
+        }]
     }
 
     fn host_interface(&self, printed: &str) -> Option<(String, Command)> {
         let name = printed.lines().find_map(|line| line.strip_prefix("hostonlyadapter2="))?.trim_matches('"');
         Some((name.to_owned(), manage(["hostonlyif", "remove", name])))
-    }
-
-    fn says_absent(&self, line: &str) -> bool {
-        line.contains("Could not find a registered machine") || line.contains("could not be found")
-    }
-
-    fn says_busy(&self, line: &str) -> bool {
-        line.contains("locked") || line.contains("The object is not ready")
     }
 }
 
@@ -123,6 +93,8 @@ fn manage<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
 
 #[cfg(test)]
 mod tests {
+    use super::super::power::State;
+    use super::super::vm::{ABSENT, BUSY, says};
     use super::*;
 
     /// The commands that Quorate uses, as documented in the manuals of VirtualBox 6.1, 7.0, 7.1 and 7.2:
@@ -143,21 +115,21 @@ mod tests {
     #[test]
     fn all_commands_are_documented() {
         let vm = VirtualBox;
+        let [vms] = &vm.objects()[..] else { panic!("their commands are not in the list") };
         let calls = [
-            vm.on("VM"),
-            vm.off("VM"),
-            vm.pause("VM"),
-            vm.resume("VM"),
+            vm.switch("VM", Switch::On),
+            vm.switch("VM", Switch::Off),
+            vm.switch("VM", Switch::Pause),
+            vm.switch("VM", Switch::Resume),
             vm.interfaces("VM"),
             vm.set_link("VM", "2", true),
             vm.set_link("VM", "2", false),
             vm.link("VM", "2"),
             vm.state("VM"),
-            vm.list(),
-            vm.remove("VM"),
+            vms.list.clone(),
+            (vms.remove)(&["VM".to_owned()]).remove(0),
             vm.host_interface("nic2=\"hostonly\"\nhostonlyadapter2=\"vboxnet0\"\n").unwrap().1,
         ];
-        assert!(vm.others().is_empty(), "their commands are not in the list");
         let calls: std::collections::BTreeSet<String> = calls.iter().map(Command::display).collect();
         let expected = GRAMMAR.map(|call| format!("VBoxManage {call}"));
         assert_eq!(calls, expected.into());
@@ -223,26 +195,36 @@ mod tests {
         }
     }
 
-    /// Recorded with 7.1.18 (list), 6.1, 7.0 and 7.2.20 (missing machine), and 6.1 (busy machine).
-    #[test]
-    fn names_and_errors_are_parsed() {
+    /// Recorded with 7.1.18.
+    #[tokio::test]
+    async fn names_are_parsed() {
         let list = "\"MacOS BigSur 115\" {7977bd0d-9c56-41ef-a9f2-5ecabb714ea1}\n\
                     \"<inaccessible>\" {d67896a0-b366-4733-947b-fbed950432b9}\n\
-                    \"quorate-1-master1\" {0b3ed0c4-3ab2-4c62-a4bf-2a1c39d0fb0f}\n";
-        let names: Vec<_> = list.lines().map(|line| VirtualBox.read_name(line)).collect();
-        assert_eq!(names, [Some("MacOS BigSur 115"), Some("<inaccessible>"), Some("quorate-1-master1")]);
+                    \"quorate-1-master1\" {0b3ed0c4-3ab2-4c62-a4bf-2a1c39d0fb0f}\n\
+                    \"quorate-12-master1\" {5d0b3ac1-0c6a-4e3c-9d0e-0f6a1f0d6c11}\n\
+                    \"other_1798119979_4711\" {9a1f3b52-7e55-4a0b-8a43-3a9f5f6f3b0e}\n";
+        let vms = Objects { what: "VM", list: Command::new("cat").stdin(list), remove: |_| Vec::new() };
+        assert_eq!(vms.names("quorate-1").await.unwrap(), ["quorate-1-master1"]);
+        assert_eq!(vms.names("quorate-").await.unwrap(), ["quorate-1-master1", "quorate-12-master1"]);
+        // VirtualBox copies each box.
+        assert_eq!(vms.names("other").await.unwrap(), ["other_1798119979_4711"]);
+    }
+
+    /// Recorded with 6.1, 7.0 and 7.2.20 (missing machine), and 6.1 (busy machine).
+    #[test]
+    fn errors_are_parsed() {
         for absent in [
             "VBoxManage: error: Could not find a registered machine named 'quorate-1-master1'",
             "Could not find a registered machine with UUID {7e261a39-d356-4eb1-a8ed-75675b149241}",
         ] {
-            assert!(VirtualBox.says_absent(absent));
+            assert!(says(absent, &ABSENT));
         }
         for other in
             ["VBoxManage: error: The object functionality is limited", "VBoxManage: error: The object is not ready"]
         {
-            assert!(!VirtualBox.says_absent(other));
+            assert!(!says(other, &ABSENT));
         }
-        assert!(VirtualBox.says_busy("VBoxManage: error: The object is not ready"));
+        assert!(says("VBoxManage: error: The object is not ready", &BUSY));
     }
 
     #[test]

@@ -5,40 +5,33 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use minijinja::Value;
+use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
+use super::MachineError;
 use super::finding::Finding;
 use super::host::Host;
 use super::network;
-use super::power::{Link, Observed, Power};
-use super::provider::{Provider, ProviderError};
+use super::power::{Link, Observed, Power, State, Switch};
+use super::provider::{Objects, Provider};
 use super::site::Site;
 use super::tools;
-use super::vagrant::{self, Rendering, Vagrant};
+use super::vagrant::{self, Vagrant};
+use crate::artifact::Form;
 use crate::artifact::tools::BOX;
-use crate::artifact::{Form, NodeImage};
 use crate::model::{Machine, Topology};
-use crate::process::{Command, Output, ProcessError, is_on_path};
+use crate::process::{Command, Output, ProcessError};
 
 /// The command lines of a hypervisor's tool, and how to parse their output.
 #[async_trait]
 pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     /// Vagrant's name for the hypervisor.
     const NAME: &'static str;
-    /// The program.
-    const TOOL: &'static str;
 
     /// See [`Provider::findings`].
-    async fn findings(&self, host: &Host, topology: Option<&Topology>, cancel: &CancellationToken) -> Vec<Finding>;
-    /// Switches a VM on.
-    fn on(&self, vm: &str) -> Command;
-    /// Cuts the power to a VM.
-    fn off(&self, vm: &str) -> Command;
-    /// Freezes a VM.
-    fn pause(&self, vm: &str) -> Command;
-    /// Lets a frozen VM continue.
-    fn resume(&self, vm: &str) -> Command;
+    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding>;
+    /// Switches a VM.
+    fn switch(&self, vm: &str, to: Switch) -> Command;
     /// Prints a VM's network interfaces.
     fn interfaces(&self, vm: &str) -> Command;
     /// Finds the interface of the private network in the output of [`Hypervisor::interfaces`].
@@ -53,70 +46,44 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     fn state(&self, vm: &str) -> Command;
     /// Parses the output of [`Hypervisor::state`].
     fn read_state(&self, printed: &str) -> Observed;
-    /// Prints all VMs.
-    fn list(&self) -> Command;
-    /// Parses a line of the output of [`Hypervisor::list`].
-    fn read_name<'a>(&self, line: &'a str) -> Option<&'a str>;
-    /// Removes a VM that is off, and its disks.
-    fn remove(&self, vm: &str) -> Command;
+    /// The VMs, and then what else Vagrant creates for them and may leave behind.
+    fn objects(&self) -> Vec<Objects>;
     /// The interface of this host that Vagrant created for the private network, with the command that removes it. Its name is in the
     /// output of [`Hypervisor::state`].
     fn host_interface(&self, _printed: &str) -> Option<(String, Command)> {
         None
     }
-    /// Whether a line of an error means that the VM, or the interface, does not exist.
-    fn says_absent(&self, line: &str) -> bool;
-    /// Whether a line of an error means that the VM is busy with an earlier command.
-    fn says_busy(&self, line: &str) -> bool {
-        line.contains("locked")
-    }
-
-    /// What else Vagrant creates for VMs and may leave behind.
-    fn others(&self) -> Vec<Other> {
-        Vec::new()
-    }
-
     /// See [`Provider::allows`].
     fn allows(&self, _host: &Host, _network: Ipv4Net) -> bool {
         true
     }
 }
 
-/// A kind of object that Vagrant creates, such as networks. The names start with the run's prefix.
-#[derive(Debug)]
-pub(super) struct Other {
-    /// The name of this kind.
-    pub(super) what: &'static str,
-    /// Prints one per line, with the name first.
-    pub(super) list: Command,
-    /// Removes one by its name. All commands run, even if one of them fails.
-    pub(super) remove: fn(&str) -> Vec<Command>,
+/// What the tools print if a VM, or an interface, does not exist.
+pub(super) const ABSENT: [&str; 4] =
+    ["Could not find a registered machine", "could not be found", "failed to get domain", "Domain not found"];
+/// What they print while a VM is busy with an earlier command.
+pub(super) const BUSY: [&str; 2] = ["locked", "The object is not ready"];
+
+/// Whether a line of an error contains one of these messages.
+pub(super) fn says(line: &str, messages: &[&str]) -> bool {
+    messages.iter().any(|message| line.contains(message))
 }
 
-impl Other {
-    async fn names(&self, prefix: &str) -> Result<Vec<String>, ProviderError> {
-        match self.list.clone().run_async(&CancellationToken::new()).await {
-            Ok(output) => {
-                let names = output.stdout.lines().filter_map(|line| line.split_whitespace().next());
-                Ok(names.filter(|name| name.starts_with(prefix)).map(str::to_owned).collect())
-            }
-            // This happens, for example, if the storage pool of the volumes does not exist.
-            Err(error) if error.tail().iter().any(|line| line.contains("not found")) => Ok(Vec::new()),
-            Err(error) => Err(error.into()),
-        }
-    }
+/// The value in a line such as `State: running` or `VMState="running"`.
+pub(super) fn value<'a>(printed: &'a str, key: &str) -> &'a str {
+    let value = printed.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix([':', '=']));
+    value.map_or("?", |value| value.trim().trim_matches('"'))
+}
 
-    async fn remove(&self, prefix: &str) -> Result<(), ProviderError> {
-        let mut last = None;
-        for command in self.names(prefix).await?.iter().flat_map(|name| (self.remove)(name)) {
-            last = command.run_async(&CancellationToken::new()).await.err().or(last);
-        }
-        match last {
-            // Some errors are harmless, for example if an inactive network cannot be stopped. Fail only if something is left.
-            Some(error) if !self.names(prefix).await?.is_empty() => Err(error.into()),
-            _ => Ok(()),
-        }
-    }
+/// A state, for which all tools have the same words.
+pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) -> Observed {
+    let state = match status {
+        "running" => State::Running,
+        "paused" => State::Paused,
+        _ => State::Stopped,
+    };
+    Observed { state, proof, since }
 }
 
 /// Virtual machines as machines.
@@ -125,54 +92,33 @@ pub(super) struct Vms<H>(pub(super) H);
 
 #[async_trait]
 impl<H: Hypervisor> Power for Vms<H> {
-    async fn kill(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        self.0.off(id).run_async(cancel).await?;
+    async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
+        self.run(&self.0.switch(id, to)).await?;
         Ok(())
     }
 
-    async fn pause(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        self.0.pause(id).run_async(cancel).await?;
+    async fn set_link(&self, id: &str, _network: Ipv4Net, up: bool) -> Result<(), MachineError> {
+        let interface = self.interface(id).await?;
+        self.0.set_link(id, &interface, up).output().await?;
         Ok(())
     }
 
-    async fn resume(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        self.0.resume(id).run_async(cancel).await?;
-        Ok(())
-    }
-
-    async fn set_link(
-        &self,
-        id: &str,
-        _network: Ipv4Net,
-        up: bool,
-        cancel: &CancellationToken,
-    ) -> Result<(), ProviderError> {
-        let interface = self.interface(id, cancel).await?;
-        self.0.set_link(id, &interface, up).run_async(cancel).await?;
-        Ok(())
-    }
-
-    async fn link(&self, id: &str, _network: Ipv4Net, cancel: &CancellationToken) -> Result<Link, ProviderError> {
-        let interface = self.interface(id, cancel).await?;
-        let output = self.0.link(id, &interface).run_async(cancel).await?;
+    async fn link(&self, id: &str, _network: Ipv4Net) -> Result<Link, MachineError> {
+        let interface = self.interface(id).await?;
+        let output = self.0.link(id, &interface).output().await?;
         let (proof, up) = self.0.read_link(&interface, &output.stdout).ok_or_else(|| no_interface(id))?;
         Ok(Link { up, proof })
     }
 
-    async fn state(&self, id: &str, cancel: &CancellationToken) -> Result<Observed, ProviderError> {
-        let output = match self.run(&self.0.state(id), cancel).await {
+    async fn state(&self, id: &str) -> Result<Observed, MachineError> {
+        let output = match self.run(&self.0.state(id)).await {
             Ok(output) => output,
-            Err(error) => match error.tail().iter().find(|line| self.0.says_absent(line)) {
+            Err(error) => match error.tail().iter().find(|line| says(line, &ABSENT)) {
                 Some(line) => return Ok(Observed::absent(line.clone())),
                 None => return Err(error.into()),
             },
         };
         Ok(self.0.read_state(&output.stdout))
-    }
-
-    async fn start(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        self.run(&self.0.on(id), cancel).await?;
-        Ok(())
     }
 }
 
@@ -182,11 +128,11 @@ impl<H: Hypervisor> Provider for Vms<H> {
         H::NAME
     }
 
-    async fn findings(&self, host: &Host, topology: Option<&Topology>, cancel: &CancellationToken) -> Vec<Finding> {
-        self.0.findings(host, topology, cancel).await
+    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
+        self.0.findings(host, topology).await
     }
 
-    async fn limits(&self, host: &Host, _cancel: &CancellationToken) -> Vec<Finding> {
+    async fn limits(&self, host: &Host) -> Vec<Finding> {
         vec![tools::build(host, BOX)]
     }
 
@@ -198,99 +144,63 @@ impl<H: Hypervisor> Provider for Vms<H> {
         if own_box { Form::Bundle } else { Form::Box(H::NAME) }
     }
 
-    fn rendering(&self, _topology: &Topology, site: &Site, _image: Option<&NodeImage>) -> Rendering {
-        let values =
-            vec![("box", Value::from(site.vm_box.name.as_str())), ("network_name", Value::from(site.prefix()))];
-        Rendering { values, create_args: Vec::new() }
-    }
-
-    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, ProviderError> {
-        network::check(site.network, cancel).await?;
+    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, MachineError> {
+        network::check(site.network).await?;
         vagrant::ensure_box(&site.vm_box, H::NAME, cancel).await?;
         Ok(None)
     }
 
-    async fn ssh_config(
-        &self,
-        vagrant: &Vagrant,
-        _site: &Site,
-        machine: &Machine,
-        cancel: &CancellationToken,
-    ) -> Result<String, ProviderError> {
-        Ok(vagrant.ssh_config(&machine.name, cancel).await?)
+    async fn ssh_config(&self, vagrant: &Vagrant, _site: &Site, machine: &Machine) -> Result<String, MachineError> {
+        Ok(vagrant::ssh_config(vagrant.folder(), Some(machine.name.as_str())).await?)
     }
 
-    async fn list(&self, prefix: &str) -> Result<Vec<String>, ProviderError> {
-        if !is_on_path(H::TOOL) {
-            return Ok(Vec::new());
-        }
-        let mut all: Vec<String> = self.names(prefix).await?.iter().map(|name| format!("VM {name}")).collect();
-        for other in self.0.others() {
-            all.extend(other.names(prefix).await?.iter().map(|name| format!("{} {name}", other.what)));
-        }
-        Ok(all)
+    async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
+        Objects::list(&self.0.objects(), prefix).await
     }
 
-    async fn remove(&self, prefix: &str) -> Result<(), ProviderError> {
-        if !is_on_path(H::TOOL) {
-            return Ok(());
-        }
-        let (names, never) = (self.names(prefix).await?, &CancellationToken::new());
+    async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
+        let objects = self.0.objects();
         let mut interfaces = BTreeMap::new();
-        for name in &names {
+        for vm in objects[0].names(prefix).await? {
             // Ignore the error: the VM may already be off.
-            let _ = self.0.off(name).run_async(never).await;
-            interfaces.extend(self.0.host_interface(&self.run(&self.0.state(name), never).await?.stdout));
+            let _ = self.0.switch(&vm, Switch::Off).output().await;
+            interfaces.extend(self.0.host_interface(&self.run(&self.0.state(&vm)).await?.stdout));
         }
         for remove in interfaces.into_values() {
-            match remove.run_async(never).await {
+            match remove.output().await {
                 // An earlier removal was interrupted.
-                Err(error) if error.tail().iter().any(|line| self.0.says_absent(line)) => {}
+                Err(error) if error.tail().iter().any(|line| says(line, &ABSENT)) => {}
                 removed => drop(removed?),
             }
         }
-        for name in &names {
-            self.0.remove(name).run_async(never).await?;
-        }
-        for other in self.0.others() {
-            other.remove(prefix).await?;
+        for kind in objects {
+            kind.remove(prefix).await?;
         }
         Ok(())
     }
 }
 
-fn no_interface(id: &str) -> ProviderError {
+fn no_interface(id: &str) -> MachineError {
     let problem = format!("{id} has no second network interface, which it needs for the private network");
-    ProviderError::new(problem, "check the Vagrantfile of the run")
+    MachineError::new(problem, "check the Vagrantfile of the run")
 }
 
 impl<H: Hypervisor> Vms<H> {
     /// Runs a command. Tries again while the VM is busy with an earlier one.
-    async fn run(&self, command: &Command, cancel: &CancellationToken) -> Result<Output, ProcessError> {
-        const TRIES: u32 = 20;
-        const PAUSE: Duration = Duration::from_millis(500);
-        for _ in 0..TRIES {
-            match command.clone().run_async(cancel).await {
-                Err(error) if error.tail().iter().any(|line| self.0.says_busy(line)) => {
-                    // If this is cancelled, the next command fails.
-                    let _ = tokio::time::timeout(PAUSE, cancel.cancelled()).await;
-                }
+    async fn run(&self, command: &Command) -> Result<Output, ProcessError> {
+        let mut tries = 20;
+        loop {
+            match command.clone().output().await {
+                Err(error) if tries > 0 && error.tail().iter().any(|line| says(line, &BUSY)) => tries -= 1,
                 ended => return ended,
             }
+            tokio::time::sleep(Duration::from_millis(500)).await;
         }
-        command.clone().run_async(cancel).await
     }
 
     /// The interface of the private network.
-    async fn interface(&self, id: &str, cancel: &CancellationToken) -> Result<String, ProviderError> {
-        let output = self.run(&self.0.interfaces(id), cancel).await?;
+    async fn interface(&self, id: &str) -> Result<String, MachineError> {
+        let output = self.run(&self.0.interfaces(id)).await?;
         self.0.read_interface(&output.stdout).ok_or_else(|| no_interface(id))
-    }
-
-    /// The VMs with this prefix.
-    async fn names(&self, prefix: &str) -> Result<Vec<String>, ProviderError> {
-        let output = self.0.list().run_async(&CancellationToken::new()).await?;
-        let names = output.stdout.lines().filter_map(|line| self.0.read_name(line));
-        Ok(names.filter(|name| name.starts_with(prefix)).map(str::to_owned).collect())
     }
 }

@@ -15,7 +15,11 @@ pub enum App {
     Tcp(String),
     /// Looks up the addresses of a name.
     Lookup(String),
-    /// Does the same from a pod on this machine.
+    /// Asks the API through the balancer, always over the same connection.
+    ReusedConnection,
+    /// Asks the API through the Service `kubernetes`, from a pod on this machine.
+    ApiFromPod(MachineName),
+    /// Uses an application from a pod on this machine.
     FromPod(Box<App>, MachineName),
 }
 
@@ -25,10 +29,11 @@ impl App {
         self.address().parse::<Uri>().ok().and_then(|uri| uri.host().map(str::to_owned)).unwrap_or_default()
     }
 
-    /// The URL, `HOST:PORT` or name.
+    /// The URL, `HOST:PORT` or name. Empty for the API.
     pub fn address(&self) -> &str {
         match self {
             Self::Http(address) | Self::Tcp(address) | Self::Lookup(address) => address,
+            Self::ReusedConnection | Self::ApiFromPod(_) => "",
             Self::FromPod(app, _) => app.address(),
         }
     }
@@ -39,6 +44,8 @@ impl fmt::Display for App {
         match self {
             Self::Http(address) | Self::Tcp(address) => f.pad(address),
             Self::Lookup(name) => write!(f, "the lookup of {name}"),
+            Self::ReusedConnection => f.write_str("the API over a reused connection"),
+            Self::ApiFromPod(machine) => write!(f, "the API from a pod on {machine}"),
             Self::FromPod(app, machine) => write!(f, "{app} from a pod on {machine}"),
         }
     }

@@ -1,10 +1,8 @@
-//! The data types of scenarios and topologies: machines, services, faults and checks. They depend on nothing else.
+//! The data types of scenarios and topologies: machines and services. [`crate::fault`] and [`crate::check`] have their own.
 #![allow(missing_docs, reason = "most names are self-explanatory")]
 
 mod app;
 mod attachment;
-mod check;
-mod fault;
 mod kubernetes;
 mod layout;
 pub(crate) mod named;
@@ -14,8 +12,6 @@ mod topology;
 
 pub use app::*;
 pub use attachment::*;
-pub use check::*;
-pub use fault::*;
 pub use kubernetes::*;
 pub use layout::*;
 pub use service::*;

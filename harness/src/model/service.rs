@@ -36,6 +36,10 @@ pub enum Keeper {
 }
 
 impl Service {
+    pub(crate) fn all() -> Vec<Self> {
+        Self::WORDS.iter().map(|(_, service)| *service).collect()
+    }
+
     /// What runs it in a cluster of kubeadm.
     pub fn keeper(self) -> Keeper {
         match self {

@@ -1,5 +1,7 @@
 //! Which machines a step acts on.
 
+use std::fmt;
+
 use super::named::named;
 use super::{MachineName, Role};
 
@@ -18,6 +20,21 @@ pub enum Target {
     },
     /// Machines that an earlier step chose: by the name of the choice, or the latest choice.
     Chosen(Option<String>),
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
+            Self::Part { part, of, name } => {
+                f.write_str(part.as_str())?;
+                of.iter().try_for_each(|of| write!(f, " {of}"))?;
+                name.iter().try_for_each(|name| write!(f, " as {name}"))
+            }
+            Self::Chosen(None) => f.write_str("the chosen machines"),
+            Self::Chosen(Some(name)) => f.write_str(name),
+        }
+    }
 }
 
 named! {

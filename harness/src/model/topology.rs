@@ -3,14 +3,17 @@
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::sync::Arc;
 
 use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
 use super::named::named;
-use super::{Attachment, Check, KubernetesVersion, Layout, Placement};
+use super::{Attachment, KubernetesVersion, Layout};
+use crate::check::DaemonSet;
+use crate::check::{Check, Placement};
+use crate::syntax::Source;
 
 /// The network of a topology that names none. If it is in use, the machines move to another one.
 pub(crate) const DEFAULT_NETWORK: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(172, 27, 11, 0), 24);
@@ -111,7 +114,12 @@ impl Topology {
 
     /// The machines with an etcd member, in the order of the file.
     pub fn members(&self) -> impl Iterator<Item = &Machine> {
-        self.of_role(if self.external_etcd() { Role::Etcd } else { Role::Master })
+        self.of_role(self.member_role())
+    }
+
+    /// The role of the machines with an etcd member.
+    pub(crate) fn member_role(&self) -> Role {
+        if self.external_etcd() { Role::Etcd } else { Role::Master }
     }
 
     /// Whether etcd has its own machines.
@@ -133,7 +141,7 @@ impl Topology {
     pub fn calico_check(&self) -> Option<Check> {
         let plugin = &self.recipe()?.kubernetes.network_plugin;
         let (name, pods) = ("kube-system/calico-node".to_owned(), Placement::OnePerNode);
-        (*plugin != NetworkPlugin::Bridge).then_some(Check::DaemonSet { name, pods })
+        (*plugin != NetworkPlugin::Bridge).then_some(Check::DaemonSet(DaemonSet { name, pods }))
     }
 
     /// The DNS domain of the machines' host names, if Quorate builds the cluster.
@@ -143,10 +151,7 @@ impl Topology {
 
     /// What Quorate installs on the machines, if it builds the cluster.
     pub fn recipe(&self) -> Option<&Recipe> {
-        match &self.origin {
-            Origin::Built(recipe) => Some(recipe),
-            Origin::Attached(_) => None,
-        }
+        if let Origin::Built(recipe) = &self.origin { Some(recipe) } else { None }
     }
 
     /// The port of the API servers.
@@ -175,10 +180,7 @@ impl Topology {
 
     /// How to reach the cluster, if somebody else built it.
     pub fn attachment(&self) -> Option<&Attachment> {
-        match &self.origin {
-            Origin::Built(_) => None,
-            Origin::Attached(attachment) => Some(attachment),
-        }
+        if let Origin::Attached(attachment) = &self.origin { Some(attachment) } else { None }
     }
 }
 
@@ -265,10 +267,7 @@ pub enum NetworkPlugin {
 impl NetworkPlugin {
     /// The release of Calico, if it is Calico.
     pub fn into_calico(self) -> Option<CalicoRelease> {
-        match self {
-            Self::Bridge => None,
-            Self::Calico(release) => Some(release),
-        }
+        if let Self::Calico(release) = self { Some(release) } else { None }
     }
 }
 
@@ -284,55 +283,10 @@ pub struct CalicoRelease {
 /// The settings of the balancer.
 #[derive(Debug, Clone)]
 pub struct LoadBalancer {
-    /// How it checks the API servers.
-    pub check: LoadBalancerCheck,
-    /// The number of failed checks in a row after which a server is down.
-    pub fall: u32,
-    /// The number of successful checks in a row after which a server is up.
-    pub rise: u32,
-    /// HAProxy's balancing algorithm.
-    pub balance: Balance,
-    /// HAProxy's `retries`.
-    pub retries: u32,
-    /// HAProxy's `timeout connect`.
-    pub connect_timeout: Duration,
-    /// HAProxy's `timeout client`.
-    pub client_timeout: Duration,
-    /// HAProxy's `timeout server`.
-    pub server_timeout: Duration,
+    /// HAProxy's settings, by the names of the template's variables.
+    pub(crate) settings: minijinja::Value,
     /// A custom template for HAProxy's configuration.
-    pub template: Option<Template>,
-}
-
-/// A template whose variables are [`LoadBalancer::variables`].
-#[derive(Debug, Clone)]
-pub struct Template {
-    pub path: PathBuf,
-    pub text: String,
-}
-
-named! {
-    /// How the balancer checks an API server.
-    pub enum LoadBalancerCheck {
-        /// It accepts a TCP connection.
-        Tcp = "tcp",
-        /// Its `/readyz` answers 200 over TLS.
-        Readyz = "readyz",
-    }
-}
-
-named! {
-    /// The balancing algorithms of HAProxy that make sense for API servers.
-    pub enum Balance {
-        /// Each server in turn.
-        RoundRobin = "roundrobin",
-        /// The server with the fewest connections.
-        LeastConn = "leastconn",
-        /// By the client's address.
-        Source = "source",
-        /// The first server with a free slot.
-        First = "first",
-    }
+    pub(crate) template: Option<Arc<Source>>,
 }
 
 /// What runs on the cluster.
@@ -347,6 +301,15 @@ pub enum Workload {
         /// The kinds and names of the objects that checks can name.
         objects: Vec<(String, String)>,
     },
+}
+
+impl fmt::Display for Workload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ShCgi => f.write_str("DaemonSet sh-cgi"),
+            Self::Manifest { path, .. } => write!(f, "{}", path.display()),
+        }
+    }
 }
 
 impl Workload {

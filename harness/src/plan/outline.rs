@@ -6,12 +6,12 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::Plan;
 use crate::fault::{self, Changes};
 use crate::haproxy::Haproxy;
-use crate::scenario::{Action, LoadBalancer, Scenario, Step, Topology, format_duration, format_size};
+use crate::model::{LoadBalancer, Topology};
+use crate::scenario::{Action, Scenario, Step, format_duration, format_size};
 
-/// A scenario and its plan.
+/// What a run of a scenario would do.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Outline {
@@ -99,8 +99,8 @@ pub struct StepOutline {
 }
 
 impl Outline {
-    /// The outline of a planned scenario.
-    pub fn of(scenario: &Scenario, plan: &Plan) -> Self {
+    /// The outline of a scenario.
+    pub fn of(scenario: &Scenario) -> Self {
         let topology = &scenario.topology;
         let machines = topology.machines.values().map(|machine| MachineOutline {
             name: machine.name.to_string(),
@@ -111,27 +111,27 @@ impl Outline {
         });
         let always =
             scenario.always.iter().map(|always| LineOutline { title: always.invariant.to_string(), line: always.line });
-        let reverted_by = |step: &Step| match &step.action {
-            Action::Fault(fault) => Some(fault::inverse(&fault.verb)?.as_str().to_owned()),
-            _ => None,
+        let line = |step: &Step| LineOutline { title: step.to_string(), line: step.line() };
+        let reverted_by = |step: &Step| {
+            let Action::Fault(fault) = &step.action else { return None };
+            Some(fault::inverse(&fault.verb)?.as_str().to_owned())
         };
         let changes = |step: &Step| {
             topology.attachment()?;
-            let Changes { how, ends_itself } = fault::changes(&step.fault()?.verb)?;
+            let Changes { how, ends_itself } = step.fault()?.verb.facts().changes?;
             let lease = format_duration(fault::LEASE);
             Some(match ends_itself {
                 true => format!("{how}. If this host fails, the machine reverts it after {lease}"),
                 false => format!("{how}. If this host fails, it stays until `quorate clean`"),
             })
         };
-        let steps = plan.steps.iter().zip(&scenario.steps).map(|(planned, step)| StepOutline {
-            title: planned.title.clone(),
-            line: planned.line,
-            deadline: planned.deadline.as_secs_f64(),
+        let steps = scenario.steps.iter().map(|step| StepOutline {
+            title: step.to_string(),
+            line: step.line(),
+            deadline: step.deadline().as_secs_f64(),
             reverted_by: reverted_by(step),
             changes: changes(step),
         });
-        let finally = scenario.finally.iter().map(|step| LineOutline { title: step.to_string(), line: step.line() });
         let recipe = topology.recipe().map(|recipe| RecipeOutline {
             kubernetes: recipe.kubernetes.version.as_ref().map(ToString::to_string),
             upgrades: scenario.upgrades(),
@@ -149,7 +149,7 @@ impl Outline {
             load: scenario.load.to_string(),
             always: always.collect(),
             steps: steps.collect(),
-            finally: finally.collect(),
+            finally: scenario.finally.iter().map(line).collect(),
         }
     }
 }
@@ -183,12 +183,7 @@ impl fmt::Display for Outline {
         if !self.load.is_empty() {
             writeln!(f, "load: {}", self.load)?;
         }
-        if !self.always.is_empty() {
-            writeln!(f, "\nalways, from the first successful expect")?;
-        }
-        for LineOutline { title, line } in &self.always {
-            writeln!(f, "  {title} (line {line})")?;
-        }
+        write_lines(f, "always, from the first successful expect", &self.always)?;
         writeln!(f, "\nsteps")?;
         for (number, StepOutline { title, line, deadline, reverted_by, changes }) in (1..).zip(&self.steps) {
             let deadline = format_duration(Duration::from_secs_f64(*deadline));
@@ -198,14 +193,15 @@ impl fmt::Display for Outline {
                 writeln!(f, "      {changes}")?;
             }
         }
-        if !self.finally.is_empty() {
-            writeln!(f, "\nfinally, whatever has happened")?;
-        }
-        for LineOutline { title, line } in &self.finally {
-            writeln!(f, "  {title} (line {line})")?;
-        }
-        Ok(())
+        write_lines(f, "finally, whatever has happened", &self.finally)
     }
+}
+
+fn write_lines(f: &mut fmt::Formatter<'_>, heading: &str, lines: &[LineOutline]) -> fmt::Result {
+    if !lines.is_empty() {
+        writeln!(f, "\n{heading}")?;
+    }
+    lines.iter().try_for_each(|LineOutline { title, line }| writeln!(f, "  {title} (line {line})"))
 }
 
 #[cfg(test)]
@@ -219,7 +215,7 @@ mod tests {
     fn the_outline_of_a_shipped_scenario_stays_the_same() {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/five-masters.yaml");
         let scenario = load(&file, &LoadOptions::default()).unwrap().scenario;
-        let outline = Outline::of(&scenario, &Plan::of(&scenario).unwrap());
+        let outline = Outline::of(&scenario);
         insta::assert_snapshot!("outline", outline.to_string());
         let json = serde_json::to_value(&outline).unwrap();
         let memory: Vec<u64> =

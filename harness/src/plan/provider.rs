@@ -2,15 +2,30 @@
 
 use tokio_util::sync::CancellationToken;
 
+use super::walk::Walk;
 use crate::attach::{Needs, lacks};
-use crate::fault;
+use crate::check::Check;
+use crate::fault::Direction;
+use crate::fault::{Fault, Verb};
 use crate::machine::attached::Attached;
 use crate::machine::capability::{Capability, Unsupported};
 use crate::machine::provider::Provider;
-use crate::model::Direction;
-use crate::scenario::{Action, Check, Fault, Invariant, MachineName, Problems, Scenario, Target, Topology, Verb};
+use crate::model::MachineName;
+use crate::scenario::{Problems, Scenario, Step};
 
 const SSH: u16 = 22;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// A step with a fault, and what it needs.
+struct Use<'a> {
+    step: &'a Step,
+    verb: &'static str,
+    /// The machines that it may act on.
+    machines: Vec<MachineName>,
+    /// What they must have if somebody else built them.
+    needed: Vec<&'static str>,
+}
 
 /// The steps that the machines do not support, with the reason and an alternative. `provider` creates the machines, unless somebody
 /// else built the cluster. In that case, this logs in to the machines, but changes nothing.
@@ -18,121 +33,80 @@ pub async fn unsupported(
     scenario: &Scenario,
     provider: Option<&dyn Provider>,
     cancel: &CancellationToken,
-) -> Result<Problems, Box<dyn std::error::Error + Send + Sync>> {
+) -> Result<Problems> {
     let attached = scenario.topology.attachment().map(Attached::new).transpose()?;
-    let mut problems = Problems::default();
-    let mut choices = Vec::new();
-    let mut reported = Vec::new();
-    let mut needs = Needs::default();
-    let mut needed_by = Vec::new();
+    let (mut problems, mut reported) = (Problems::default(), Vec::new());
+    let (mut walk, mut uses) = (Walk::new(&scenario.topology), Vec::new());
     for step in &scenario.steps {
-        let Some(Fault { verb, on }) = step.fault() else { continue };
-        let candidates = candidates(on, &choices, &scenario.topology);
-        if let Target::Part { name, .. } = on {
-            choices.push((name.as_ref(), candidates.clone()));
-        }
-        let capability = fault::requires(verb);
-        if attached.is_some() {
-            if let Verb::Block { ports, direction: Direction::Both | Direction::In } = verb
-                && ports.contains(&SSH)
-            {
-                let problem = format!("this would cut off Quorate, which logs in through port {SSH}");
-                problems.error(&step.place, problem).fix("block other ports");
+        let machines = walk.machines(step);
+        let Some(Fault { verb, .. }) = step.fault() else { continue };
+        let facts = verb.facts();
+        let mut needed = facts.programs.to_vec();
+        let (who, lacks) = match (&attached, provider, facts.requires) {
+            (_, _, None) | (None, None, _) => ("", None),
+            (None, Some(provider), Some(capability)) => (provider.name(), provider.lacks(capability).await),
+            // Only the machines know whether etcd has a disk of its own.
+            (Some(_), _, Some(Capability::SeparateDisk)) => {
+                needed.push("etcd-disk");
+                ("", None)
             }
-            let more = match (capability, &attached) {
-                (Some(Capability::SeparateDisk), _) => Some("etcd-disk"),
-                (Some(Capability::Restart), Some(attached)) => {
-                    let power = attached.lack(Capability::Power, candidates.iter().copied(), cancel).await;
-                    power.is_some().then_some("restart")
-                }
-                _ => None,
-            };
-            let here: Vec<&str> = fault::programs(verb).iter().copied().chain(more).collect();
-            if !here.is_empty() {
-                for machine in &candidates {
-                    needs.machines.entry((*machine).clone()).or_default().extend(&here);
-                }
-                needed_by.push((step, verb, candidates.clone(), here));
-            }
-        }
-        let (who, lacks) = match (&attached, provider, capability) {
-            (_, _, None) | (Some(_), _, Some(Capability::SeparateDisk)) | (None, None, _) => continue,
             (Some(attached), _, Some(capability)) => {
-                ("this cluster", attached.lack(capability, candidates, cancel).await)
+                // Without power from outside, a machine restarts itself.
+                if capability == Capability::Restart && attached.lack(Capability::Power, &machines).await.is_some() {
+                    needed.push("restart");
+                }
+                ("this cluster", attached.lack(capability, &machines).await)
             }
-            (None, Some(provider), Some(capability)) => (provider.name(), provider.lacks(capability, cancel).await),
         };
         // `start` lacks the same as `kill`.
         if let Some(Unsupported { reason, alternative }) = lacks
             && !reported.contains(&reason)
         {
-            reported.push(reason.clone());
             problems.error(&step.place, format!("{who} cannot `{}`: {reason}", verb.as_str())).fix(alternative);
+            reported.push(reason);
         }
-    }
-    // Without the machines, nothing else is worth looking for.
-    if attached.is_none() || problems.iter().next().is_some() {
-        return Ok(problems);
-    }
-    let checked = workloads(scenario);
-    needs.workloads = checked.iter().map(|(_, workload)| workload.clone()).collect();
-    let lacks = lacks(&scenario.topology, needs, cancel).await?;
-    for (step, verb, candidates, needs) in needed_by {
-        let missing = candidates.into_iter().flat_map(|machine| needs.iter().map(move |need| (machine, *need)));
-        let missing = missing.map(|(machine, need)| (machine.clone(), need.to_owned()));
-        if let Some((machine, reason)) = missing.filter_map(|it| Some((it.0.clone(), lacks.machines.get(&it)?))).next()
+        if attached.is_some()
+            && let Verb::Block { ports, direction: Direction::Both | Direction::In } = verb
+            && ports.contains(&SSH)
         {
-            problems
-                .error(&step.place, format!("this cluster cannot `{}`: on {machine}, {reason}", verb.as_str()))
-                .fix("change the machine, or remove the step");
+            let problem = format!("this would cut off Quorate, which logs in through port {SSH}");
+            problems.error(&step.place, problem).fix("block other ports");
+        }
+        uses.push(Use { step, verb: verb.as_str(), machines, needed });
+    }
+    if attached.is_some() && problems.is_empty() { missing(scenario, &uses, cancel).await } else { Ok(problems) }
+}
+
+/// Looks for what steps need in a cluster that somebody else built: programs, disks and workloads.
+async fn missing(scenario: &Scenario, uses: &[Use<'_>], cancel: &CancellationToken) -> Result<Problems> {
+    let workloads = workloads(scenario);
+    let mut needs = Needs::default();
+    needs.workloads.extend(workloads.iter().map(|(_, workload)| workload.clone()));
+    for Use { machines, needed, .. } in uses.iter().filter(|it| !it.needed.is_empty()) {
+        for machine in machines {
+            needs.machines.entry(machine.clone()).or_default().extend(needed);
         }
     }
-    for (index, (kind, name)) in checked {
+    let lacks = lacks(&scenario.topology, needs, cancel).await?;
+    let mut problems = Problems::default();
+    for Use { step, verb, machines, needed } in uses {
+        let mut each = machines.iter().flat_map(|on| needed.iter().map(|need| (on.clone(), (*need).to_owned())));
+        if let Some((on, reason)) = each.find_map(|need| lacks.machines.get_key_value(&need)) {
+            let problem = format!("this cluster cannot `{verb}`: on {}, {reason}", on.0);
+            problems.error(&step.place, problem).fix("change the machine, or remove the step");
+        }
+    }
+    for (step, (kind, name)) in workloads {
         if lacks.workloads.contains(&(kind, name.clone())) {
-            let place = index.map_or(&scenario.steps[0].place, |index| &scenario.steps[index].place);
-            problems
-                .error(place, format!("this cluster has no {kind} `{name}`"))
-                .fix("name a workload that it has, or remove the check");
+            let problem = format!("this cluster has no {kind} `{name}`");
+            problems.error(&step.place, problem).fix("name a workload that it has, or remove the check");
         }
     }
     Ok(problems)
 }
 
-/// The workloads that checks name, with the index of the step. Invariants have none.
-fn workloads(scenario: &Scenario) -> Vec<(Option<usize>, (&'static str, String))> {
-    let invariants = scenario.invariants();
-    let kept = invariants.iter().filter_map(|invariant| match invariant {
-        Invariant::Stays(check) => Some((None, check)),
-        _ => None,
-    });
-    let steps = scenario.steps.iter().enumerate().filter_map(|(index, step)| match &step.action {
-        Action::Expect { check, .. } | Action::Hold { check: Some(check), .. } => Some((Some(index), check)),
-        _ => None,
-    });
-    let workload = |check: &Check| match check.inner() {
-        Check::DaemonSet { name, .. } | Check::PodsConnected { of: name, .. } => Some(("DaemonSet", name.clone())),
-        Check::Replicas { kind, name, .. } => Some((kind.as_str(), name.clone())),
-        _ => None,
-    };
-    steps.chain(kept).filter_map(|(index, check)| Some((index, workload(check)?))).collect()
-}
-
-/// The machines that a fault may act on. `choices` has the names and candidates of earlier choices.
-fn candidates<'a>(
-    on: &'a Target,
-    choices: &[(Option<&String>, Vec<&'a MachineName>)],
-    topology: &'a Topology,
-) -> Vec<&'a MachineName> {
-    match on {
-        Target::Machines(machines) => machines.iter().collect(),
-        Target::Part { part, .. } => {
-            topology.of_role(part.role(topology.external_etcd())).map(|machine| &machine.name).collect()
-        }
-        Target::Chosen(wanted) => {
-            let is_wanted = |(name, _): &&(Option<&String>, _)| wanted.is_none() || *name == wanted.as_ref();
-            let found = choices.iter().rfind(is_wanted).map(|(_, machines)| machines.clone());
-            // A step without a fault, such as `run`, can choose machines too.
-            found.unwrap_or_else(|| topology.masters().map(|machine| &machine.name).collect())
-        }
-    }
+/// The kinds and names of the workloads that checks name, each with its step.
+fn workloads(scenario: &Scenario) -> Vec<(&Step, (&'static str, String))> {
+    let workload = |check: &Check| check.facts().workload.map(|(kind, name)| (kind, name.to_owned()));
+    scenario.checks().filter_map(|(step, check)| Some((step, workload(check)?))).collect()
 }

@@ -18,6 +18,7 @@ stop-service: { service: kubelet, on: master1 }; kill: master1; start: master1; 
 stop-service: { service: etcd, on: master1 }; fill-disk: { on: master1 }; restore: master1
 slow-disk: { on: master1, rate: 1MiB }; restart-service: { service: kubelet, on: master1 }
 fill-etcd: master1; kill-service: { service: etcd, on: master1 }; restore: master1
+eat-memory: { on: master1, leave: 1GiB }; restart-service: { service: etcd, on: master1 }; fill-etcd: master2; restore: masters
 kill: one-master; kill: one-master; kill: one-master; start: chosen
 external-etcd | kill-service: { service: etcd, on: etcd-leader }; kill: chosen
 external-etcd | kill: one-master; expect: { node: chosen, is: not-ready, within: 1m }
@@ -33,6 +34,7 @@ run: { command: sleep 1, within: 1m, on: one-master as sick }; reboot: sick
 stacked-3-workers | kill: one-worker as lost; wipe: one-master; start: lost
 stacked-3-workers | upgrade: next-master; upgrade: [master2, worker1]
 pause: one-master; hold: { not: { nodes: ready }, for: 10s }; resume: chosen
+run: { command: sleep 1, within: 1m, snapshot: saved }; run: { command: sleep 1, within: 1m, snapshot: restored }
 ";
 
 /// The same for plans that are refused, with the index of the refused step, the start of the problem and the start of the fix.
@@ -53,19 +55,23 @@ wipe: masters => 0: etcd would lose its quorum: 3 of 3 => wipe fewer
 kill: master1; wipe: master2 => 1: etcd would lose its quorum: 2 of 3 => wipe fewer
 isolate: one-master; wipe: one-master => 1: etcd would lose its quorum: 2 of 3 => wipe fewer
 pause: master1; isolate: master1 => 1: master1 has been paused since line 4 => write `- resume: master1`
-stop-service: { service: kubelet, on: master1 }; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while kubelet is stopped there, since line 4 => write `- start-service: { service: kubelet, on: master1 }`
+stop-service: { service: kubelet, on: master1 }; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `stop-service kubelet` is active there, since line 4 => write `- start-service: { service: kubelet, on: master1 }`
 stop-service: { service: kubelet, on: master1 }; restart-service: { service: kube-scheduler, on: masters } => 1: cannot `restart-service kube-scheduler on master1` => write
-stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; start-service: { service: etcd, on: master1 } => 2: cannot `start-service etcd on master1` while kubelet => write
-stop-service: { service: containerd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while containerd is stopped => write
-wipe: master1; stop-service: { service: kubelet, on: master1 }; restore: master1 => 2: `restore` cannot revert `wipe` on master1 while kubelet is stopped => write
+stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; start-service: { service: etcd, on: master1 } => 2: cannot `start-service etcd on master1` while `stop-service kubelet` => write
+stop-service: { service: containerd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while `stop-service containerd` is active => write
+wipe: master1; stop-service: { service: kubelet, on: master1 }; restore: master1 => 2: `restore` cannot revert `wipe` while `stop-service kubelet on master1` is active, since line 5 => write
 fill-etcd: master1; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `fill-etcd` is active => write
 partition: { on: master1, from: others }; wipe: master1 => 1: cannot `wipe master1` while `partition` is active => write
-stop-service: { service: etcd, on: master1 }; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while etcd is stopped there => write
-stop-service: { service: etcd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while etcd is stopped there => write
+stop-service: { service: etcd, on: master1 }; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while `stop-service etcd` is active there => write
+stop-service: { service: etcd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while `stop-service etcd` is active there => write
 wipe: master1; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while `wipe` is active there => write
 wipe: master1; kill-service: { service: etcd, on: master1 } => 1: cannot `kill-service etcd on master1` while `wipe` is active => write
 slow-disk: { on: master1, rate: 1MiB }; restart-service: { service: etcd, on: master1 } => 1: cannot `restart-service etcd on master1` while `slow-disk` is active => write
 isolate: master1; wipe: master1 => 1: cannot `wipe master1` while `isolate` is active => write
+eat-memory: { on: master1, leave: 64MiB }; kill: master1 => 1: cannot `kill master1` while `eat-memory` is active => write `- restore: master1`
+eat-memory: { on: master1, leave: 64MiB }; fill-etcd: master1 => 1: cannot `fill-etcd master1` while `eat-memory` is active => write
+eat-memory: { on: master1, leave: 64MiB }; expire: { on: master1, certificate: apiserver } => 1: cannot `expire apiserver on master1` while `eat-memory` is active => write
+slow-disk: { on: master1, rate: 1MiB }; eat-memory: { on: master1, leave: 64MiB } => 1: cannot `eat-memory master1 leaving 64MiB` while `slow-disk` is active => write
 stop-service: { service: kubelet, on: master1 }; reboot: master1; start-service: { service: kubelet, on: master1 } => 2: kubelet on master1 is not stopped => remove
 kill: masters; kill: one-master => 1: cannot choose `one-master`: 3 of 3 masters => revert
 kill: majority; kill: majority => 1: cannot choose `majority`: 2 of 3 masters => revert
@@ -86,23 +92,24 @@ kill: master2; start: master2; start: master2 => 2: master2 is not off => remove
 resume: master2 => 0: master2 is not paused => remove
 start-service: { service: kubelet, on: master1 } => 0: kubelet on master1 is not stopped => remove
 start-unit: { on: master1, unit: cron } => 0: cron on master1 is not stopped => remove
-stop-unit: { on: master1, unit: cron }; stop-unit: { on: masters, unit: cron } => 1: cannot `stop-unit cron on master1` while cron is stopped there, since line 4 => write `- start-unit: { on: master1, unit: cron }`
+stop-unit: { on: master1, unit: cron }; stop-unit: { on: masters, unit: cron } => 1: cannot `stop-unit cron on master1` while `stop-unit cron` is active there, since line 4 => write `- start-unit: { on: master1, unit: cron }`
 slow: { on: master1, rate: 1mbit }; run: { command: sleep 1, within: 1m, while: { isolate: master1 } } => 1: the end of this step would also revert `slow` on master1, from line 4 => write `- restore: master1` before
 run: { command: sleep 1, within: 1m, on: chosen } => 0: no earlier step has chosen machines => choose them
+run: { command: sleep 1, within: 1m, snapshot: restored } => 0: no earlier step saves the snapshot of etcd => add `snapshot: saved`
 partition: { on: master1, from: chosen } => 0: no earlier step has chosen machines => choose them
-expire: { on: master1, certificate: apiserver }; reboot: master1 => 1: cannot `reboot master1` while the certificate apiserver is expired there, since line 4 => write `- restore: master1`
-kill: majority; run: { command: x, within: 1m, on: one-master }; start: chosen => 2: one-master from line 5 is not off => name the choice on line 4: `majority as victim`, and write `- start: victim` instead
+expire: { on: master1, certificate: apiserver }; reboot: master1 => 1: cannot `reboot master1` while `expire apiserver` is active there, since line 4 => write `- restore: master1`
+kill: majority; run: { command: x, within: 1m, on: one-master }; start: chosen => 2: one-master from line 5 is not off => write `- start: victim` (with `majority as victim` on line 4) instead
 kill: vip-holder => 0: the cluster has no virtual address => use the topology `stacked-3-vip`
 expect: { virtual-address: held, within: 1m } => 0: the cluster has no virtual address => use the topology
 kill: worker-of sh-cgi => 0: `worker-of` selects no machine out of 0 workers => use a topology
 isolate: master1; run: { command: sleep 1, within: 1m, while: { isolate: masters } } => 1: cannot `isolate master1` while `isolate` is active => write
-stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on: masters } => 1: etcd on master1 has been stopped since line 4 => remove this step, or write `- start-service
+stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on: masters } => 1: cannot `kill-service etcd on master1` while `stop-service etcd` is active there => write `- start-service
 kill: master1; stop-service: { service: etcd, on: master1 } => 1: master1 has been off since line 4 => write
 start: chosen => 0: no earlier step has chosen machines => choose them
 expect: { node: chosen, is: ready, within: 1m } => 0: no earlier step has chosen machines => choose them
 kill: one-master; start: one-master => 1: `start` cannot choose machines => write `- start: chosen` instead
 kill: one-master; kill: chosen => 1: one-master from line 4 has been off since line 4 => write `- start: chosen`
-kill: one-master; kill: one-master; start: chosen; start: chosen => 3: one-master from line 5 is not off => name the choice on line 4
+kill: one-master; kill: one-master; start: chosen; start: chosen => 3: one-master from line 5 is not off => write `- start: victim` (with `one-master as victim` on line 4) instead
 pause: etcd-leader; start: chosen => 1: etcd-leader from line 4 is not off => write `- resume: chosen`
 start: first; kill: one-master as first => 0: no earlier step chooses machines as `first` => move this step
 kill: one-master as first; start: first; start: first => 2: one-master from line 4 is not off => remove
@@ -117,8 +124,9 @@ kill: master2; hold: 5s; hold: { node: master2, is: ready, for: 5m } => 2: this 
 isolate: master2; expect: { daemonset: sh-cgi, pods: one-per-master, within: 5m } => 1: this check will fail: `isolate master2` on line 4 is still active => write `- restore: master2`
 stop-service: { service: kubelet, on: master1 }; expect: { nodes: ready, within: 5m } => 1: this check will fail: `stop-service kubelet on master1` => write `- start-service: { service: kubelet, on: master1 }`
 isolate: etcd-leader; expect: { etcd: healthy, members: 2, within: 5m } => 1: this check will fail: `isolate etcd-leader` on line 4 => write `- restore: chosen`
-pause: one-master; kill: one-master; expect: { api: balanced, within: 5m } => 2: this check will fail: `pause one-master` on line 4 => name the choice on line 4: `one-master as victim`
+pause: one-master; kill: one-master; expect: { api: balanced, within: 5m } => 2: this check will fail: `pause one-master` on line 4 => write `- resume: victim` (with `one-master as victim` on line 4) and `- start: chosen` before this step
 stop: minority as first; expect: { api: reachable, on: first, within: 5m } => 1: this check will fail: `stop minority` => write `- start: first`
+kill: master2; expect: { certificates: valid, within: 5m } => 1: this check will fail: `kill master2` on line 4 is still active => write `- start: master2`
 wipe: master1; expect: { etcd: healthy, within: 5m } => 1: this check will fail: `wipe master1` => write `- restore: master1`
 stop-service: { service: haproxy, on: balancer }; expect: { writes: acknowledged, within: 5m } => 1: this check will fail => write `- start-service
 { extends: stacked-3, load-balancer: { balance: source } } | expect: { api: balanced, within: 5m } => 0: this check will fail: with `source`, all requests => check the masters
@@ -135,6 +143,7 @@ kill: master2; expect: { api: balanced, on: [master1, master3], within: 5m }; ho
 kill: master2; start: master2; expect: { nodes: ready, within: 5m }; expect: { api: balanced, within: 5m }
 kill: balancer; hold: { etcd: healthy, for: 5m }
 pause: one-master; expect: { node: master1, is: ready, within: 5m }
+stop-service: { service: etcd, on: one-master }; kill: master1; expect: { api: reachable, within: 5m }
 stop-service: { service: kubelet, on: master1 }; hold: { etcd: healthy, for: 5m }; reboot: master1; expect: { nodes: ready, within: 5m }
 stop-service: { service: etcd, on: master1 }; expect: { nodes: ready, within: 5m }; expect: { api: balanced, within: 5m }
 partition: { on: masters }; expect: { etcd: healthy, within: 5m }
@@ -145,27 +154,30 @@ kill: one-master; run: { command: ./remove-member.sh, within: 1m }; expect: { et
 ";
 
 /// Plans steps that are separated by semicolons. The first is on line 4.
-fn plan(steps: &str) -> Result<Plan, Problems> {
-    plan_with("", steps)
-}
-
-fn plan_with(always: &str, steps: &str) -> Result<Plan, Problems> {
+fn scenario(always: &str, steps: &str) -> Scenario {
     let (topology, steps) = steps.split_once(" | ").unwrap_or(("stacked-3", steps));
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("scenario.yaml");
     let steps: String = steps.split("; ").map(|step| format!("  - {step}\n")).collect();
     std::fs::write(&file, format!("name: planned\ntopology: {topology}\nsteps:\n{steps}{always}")).unwrap();
-    Plan::of(&load(&file, &LoadOptions::default()).unwrap().scenario)
+    load(&file, &LoadOptions::default()).unwrap().scenario
+}
+
+fn plan(steps: &str) -> Problems {
+    check(&scenario("", steps))
 }
 
 fn titles(steps: &str) -> Vec<String> {
-    plan(steps).unwrap().steps.into_iter().map(|step| step.title).collect()
+    let scenario = scenario("", steps);
+    assert!(!check(&scenario).has_errors(), "{steps}");
+    scenario.steps.iter().map(ToString::to_string).collect()
 }
 
 #[test]
 fn steps_that_work_together_are_planned() {
     for steps in GOOD.trim().lines() {
-        plan(steps).unwrap_or_else(|problems| panic!("{steps}: {problems:?}"));
+        let problems = plan(steps);
+        assert!(!problems.has_errors(), "{steps}: {problems:?}");
     }
 }
 
@@ -173,7 +185,9 @@ fn steps_that_work_together_are_planned() {
 fn steps_that_cannot_work_are_refused_with_their_line_and_a_fix() {
     for case in BAD.trim().lines() {
         let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else { panic!("{case}") };
-        assert_only(&plan(steps).unwrap_err(), problem, fix, case);
+        let problems = plan(steps);
+        assert!(problems.has_errors(), "{case}");
+        assert_only(&problems, problem, fix, case);
     }
 }
 
@@ -189,20 +203,22 @@ fn assert_only(problems: &Problems, expected: &str, fix: &str, case: &str) {
 fn checks_that_will_fail_are_reported_with_their_line_and_a_fix() {
     for case in IMPOSSIBLE.trim().lines() {
         let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else { panic!("{case}") };
-        assert_only(&plan(steps).unwrap().warnings, problem, fix, case);
+        let warnings = plan(steps);
+        assert!(!warnings.has_errors(), "{case}");
+        assert_only(&warnings, problem, fix, case);
     }
 }
 
 #[test]
 fn checks_that_may_succeed_are_not_reported() {
     for steps in POSSIBLE.trim().lines() {
-        let warnings = plan(steps).unwrap().warnings;
+        let warnings = plan(steps);
         assert!(warnings.is_empty(), "{steps}: {warnings:?}");
     }
     for entry in Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").read_dir().unwrap() {
         let path = entry.unwrap().path();
         if path.is_file() {
-            let warnings = Plan::of(&load(&path, &LoadOptions::default()).unwrap().scenario).unwrap().warnings;
+            let warnings = check(&load(&path, &LoadOptions::default()).unwrap().scenario);
             assert!(warnings.is_empty(), "{}: {warnings:?}", path.display());
         }
     }
@@ -213,27 +229,28 @@ fn a_step_that_breaks_an_invariant_is_reported_once() {
     let always = "always:\n  - etcd: healthy\n  - api: reachable\n";
     let steps =
         "expect: { nodes: ready, within: 5m }; kill: master2; hold: 2m; kill: balancer; start: [balancer, master2]";
-    let warnings = plan_with(always, steps).unwrap().warnings;
+    let warnings = check(&scenario(always, steps));
     let lines: Vec<_> = warnings.iter().map(|warning| warning.position().unwrap().0).collect();
     assert_eq!(lines, [5, 7], "{warnings:?}");
 }
 
 #[test]
 fn all_steps_that_cannot_work_are_reported_at_once() {
-    let problems = plan("start: master1; kill: master2; start: master3").unwrap_err();
+    let problems = plan("start: master1; kill: master2; start: master3");
+    assert!(problems.has_errors());
     assert_eq!(problems.iter().map(|problem| problem.position().unwrap().0).collect::<Vec<_>>(), [4, 6]);
 }
 
 #[test]
 fn steps_keep_their_order_lines_and_deadlines() {
-    let plan = plan("expect: { nodes: ready, within: 90s }; kill: [master1, master2]; hold: 30s").unwrap();
-    let steps: Vec<_> = plan.steps.iter().map(|step| (step.title.as_str(), step.line, step.deadline)).collect();
+    let scenario = scenario("", "expect: { nodes: ready, within: 90s }; kill: [master1, master2]; hold: 30s");
+    let steps: Vec<_> = scenario.steps.iter().map(|step| (step.to_string(), step.line(), step.deadline())).collect();
     let expected = [
         ("expect all nodes Ready within 1m30s", 4, Duration::from_secs(90)),
         ("kill master1, master2", 5, fault::LIMIT),
         ("hold for 30s", 6, Duration::from_secs(30)),
     ];
-    assert_eq!(steps, expected);
+    assert_eq!(steps, expected.map(|(title, line, limit)| (title.to_owned(), line, limit)));
 }
 
 #[test]
@@ -250,6 +267,7 @@ fn titles_include_the_parameters_of_a_fault() {
         ("slow: { on: master1, rate: 500kbit, loss: 5% }", "slow master1 to 500kbit/s dropping 5%"),
         ("fill-disk: { on: master1, leave: 1MiB }", "fill-disk master1 leaving 1MiB"),
         ("slow-disk: { on: master1, rate: 64KiB }", "slow-disk master1 to 64KiB/s"),
+        ("eat-memory: { on: balancer, leave: 100MiB }", "eat-memory balancer leaving 100MiB"),
         ("skew-clock: { on: balancer, by: -5m }", "skew-clock balancer by -5m"),
     ] {
         assert_eq!(titles(step), [title]);

@@ -1,63 +1,55 @@
 //! Walks through the steps of a scenario and tracks the active faults, to find steps that cannot work and checks that must fail.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
+use crate::check::{Always, Check};
+use crate::check::{ApiIs, Facts, LeaseMoved, Node};
 use crate::fault;
+use crate::fault::active::ActiveFaults;
+use crate::fault::{Fault, Peers, Verb};
 use crate::haproxy::Haproxy;
-use crate::scenario::{
-    Action, Always, Check, Fault, Invariant, Machine, MachineName, NodeState, Part, Peers, Problems, Role, Service,
-    Step, Target, Topology, Verb,
-};
+use crate::model::{Machine, MachineName, Part, Role, Service, Target, Topology};
+use crate::scenario::{Action, Problems, Procedure, Snapshot, Step};
 
 /// Why a step cannot work, and what to write instead.
-pub(super) struct Invalid {
-    pub(super) problem: String,
-    pub(super) fix: String,
-}
+type Invalid = (String, String);
 
 fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, Invalid> {
-    Err(Invalid { problem: problem.into(), fix: fix.into() })
+    Err((problem.into(), fix.into()))
 }
 
 /// What a fault acts on, as far as this is known before the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Subject {
     Machine(MachineName),
-    /// The machines that the step in this line chooses.
-    Chosen(Part, u32),
+    /// The machines that the step in this line chooses, and their name for later steps.
+    Chosen(Part, u32, Option<String>),
 }
 
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Machine(name) => write!(f, "{name}"),
-            Self::Chosen(part, line) => write!(f, "{} from line {line}", part.as_str()),
+            Self::Chosen(part, line, _) => write!(f, "{part} from line {line}"),
         }
     }
 }
 
-#[derive(Debug)]
-struct Active {
-    subject: Subject,
-    verb: Verb,
-    /// What reverts it.
-    inverse: Verb,
-    line: u32,
-}
+type ActiveFault = (Subject, Verb);
 
 /// The state of the cluster between two steps.
 #[derive(Debug)]
 pub(super) struct Walk<'a> {
     topology: &'a Topology,
-    active: Vec<Active>,
-    /// The latest choice.
-    chosen: Option<Subject>,
-    /// The named choices.
-    named: Vec<(String, Subject)>,
-    any_fault: bool,
+    active: ActiveFaults<Subject>,
+    /// All faults so far, each with the line of its step.
+    injected: Vec<(ActiveFault, u32)>,
+    /// The choices so far.
+    choices: Vec<Subject>,
     /// Whether a procedure of the user's has run. It can revert faults, and change what the cluster consists of.
     any_procedure: bool,
+    /// Whether a procedure has saved a snapshot of etcd.
+    any_snapshot: bool,
     /// What the refused steps act on. What later steps find there is unknown.
     refused: Vec<Target>,
     /// The lines of the invariants that a step breaks.
@@ -68,17 +60,16 @@ pub(super) struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     pub(super) fn new(topology: &'a Topology) -> Self {
-        let warnings = Problems::default();
         Self {
             topology,
-            active: Vec::new(),
-            chosen: None,
-            named: Vec::new(),
-            any_fault: false,
+            active: ActiveFaults::default(),
+            injected: Vec::new(),
+            choices: Vec::new(),
             any_procedure: false,
+            any_snapshot: false,
             refused: Vec::new(),
             broken: Vec::new(),
-            warnings,
+            warnings: Problems::default(),
         }
     }
 
@@ -86,32 +77,10 @@ impl<'a> Walk<'a> {
     pub(super) fn step(&mut self, step: &Step) -> Result<(), Invalid> {
         match &step.action {
             Action::Hold { check: None, .. } => Ok(()),
-            Action::Run(procedure) => {
-                if procedure.is_upgrade() {
-                    self.can_upgrade(procedure.on.as_ref())?;
-                }
-                if let Some(Fault { verb, on }) = &procedure.during {
-                    self.act(verb, on, step.line())?;
-                    let (own, others) =
-                        std::mem::take(&mut self.active).into_iter().partition(|it| it.line == step.line());
-                    self.active = others;
-                    self.reverts_nothing_else(&own)?;
-                }
-                if let Some(on) = &procedure.on {
-                    self.choose(on, step.line())?;
-                }
-                self.any_procedure = true;
-                if let Some(on) = &procedure.repairs {
-                    let repaired = self.subjects(&Verb::Restore, on, step.line())?;
-                    self.active.retain(|active| !repaired.contains(&active.subject));
-                }
-                Ok(())
-            }
+            Action::Run(procedure) => self.run(procedure, step.line()),
             Action::Expect { check, .. } | Action::Hold { check: Some(check), .. } => {
                 // Only a warning, because such a scenario can show how a check fails.
-                if !self.any_procedure
-                    && let Err(Invalid { problem, fix }) = self.can_succeed(check)
-                {
+                if let Err((problem, fix)) = self.can_succeed(check) {
                     self.warnings.warning(&step.place, problem).fix(fix);
                 }
                 if self.refused.is_empty() { self.check(check) } else { Ok(()) }
@@ -122,7 +91,7 @@ impl<'a> Walk<'a> {
                     _ => true,
                 };
                 let is_known = !self.refused.iter().any(may_share);
-                let result = self.act(verb, on, step.line());
+                let result = self.act(verb, on, step.line()).map(drop);
                 if result.is_err() {
                     self.refused.push(on.clone());
                 }
@@ -131,115 +100,135 @@ impl<'a> Walk<'a> {
         }
     }
 
+    fn run(&mut self, procedure: &Procedure, line: u32) -> Result<(), Invalid> {
+        if procedure.is_upgrade() {
+            self.can_upgrade(procedure.on.as_ref())?;
+        }
+        match procedure.snapshot {
+            Some(Snapshot::Saved) => self.any_snapshot = true,
+            Some(Snapshot::Restored) if !self.any_snapshot => {
+                let fix = "add `snapshot: saved` to the step that saves it, which must come before this one";
+                return invalid("no earlier step saves the snapshot of etcd that this one restores", fix);
+            }
+            _ => {}
+        }
+        if let Some(Fault { verb, on }) = &procedure.during {
+            let subjects = self.act(verb, on, line)?;
+            self.active.0.retain(|(on, fault)| fault != verb || !subjects.contains(on));
+            let inverse = fault::inverse(verb);
+            let ends_too = |(on, other): &&ActiveFault| subjects.contains(on) && fault::inverse(other) == inverse;
+            if let Some(other) = self.active.0.iter().find(ends_too) {
+                let (name, on, line) = (other.1.as_str(), &other.0, self.line(other));
+                let problem = format!("the end of this step would also revert `{name}` on {on}, from line {line}");
+                return invalid(problem, self.revert_first(&[other]));
+            }
+        }
+        if let Some(on) = &procedure.on {
+            self.choose(on, line)?;
+        }
+        self.any_procedure = true;
+        if let Some(on) = &procedure.repairs {
+            let repaired = self.subjects(&Verb::Restore, on, line)?;
+            self.active.0.retain(|(subject, _)| !repaired.contains(subject));
+        }
+        Ok(())
+    }
+
     /// Fails if Quorate cannot upgrade Kubernetes on these machines.
     fn can_upgrade(&self, on: Option<&Target>) -> Result<(), Invalid> {
         if self.topology.attachment().is_some() {
-            return invalid(
-                "Quorate upgrades only clusters that it built",
-                "upgrade yours as you always do, in a `run` step",
-            );
+            let fix = "upgrade yours the usual way, in a `run` step";
+            return invalid("Quorate upgrades only clusters that it built", fix);
         }
-        let is_node = |name: &MachineName| self.topology.nodes().any(|node| node.name == *name);
-        match on {
-            Some(Target::Machines(machines)) => match machines.iter().find(|name| !is_node(name)) {
-                Some(other) => invalid(
-                    format!("{other} does not run Kubernetes, so it cannot be upgraded"),
-                    "name masters and workers",
-                ),
-                None => Ok(()),
-            },
-            _ => Ok(()),
+        let Some(Target::Machines(machines)) = on else { return Ok(()) };
+        match machines.iter().find(|name| !self.topology.nodes().any(|node| node.name == **name)) {
+            Some(other) => {
+                let problem = format!("{other} does not run Kubernetes, so it cannot be upgraded");
+                invalid(problem, "name masters and workers")
+            }
+            None => Ok(()),
         }
     }
 
-    /// Fails if the check needs a service that an active fault disables. Succeeds if that depends on choices of the run.
+    /// Fails if the check needs a service that an active fault disables. Succeeds if that depends on choices of the run, or on what the
+    /// user's procedures did.
     fn can_succeed(&self, check: &Check) -> Result<(), Invalid> {
-        let named = |machine: &Machine| Subject::Machine(machine.name.clone());
-        let targeted = |target: &Target| match target {
-            Target::Machines(machines) => machines.iter().cloned().map(Subject::Machine).collect(),
-            Target::Chosen(name) => self.chosen(name.as_deref()).into_iter().cloned().collect(),
-            Target::Part { .. } => Vec::new(),
-        };
-        let (service, on): (_, Vec<Subject>) = match check {
-            Check::NodesReady => (Service::Kubelet, self.topology.nodes().map(named).collect()),
-            Check::Node { node, is: NodeState::Ready } => (Service::Kubelet, targeted(node)),
-            Check::DaemonSet { pods, .. } => (Service::Kubelet, self.topology.placed(*pods).map(named).collect()),
-            Check::EtcdHealthy { .. } => (Service::Etcd, self.topology.members().map(named).collect()),
-            Check::ApiBalanced { on } | Check::ServerReady { on, ready: true } => {
-                (Service::KubeApiserver, targeted(on))
+        if self.any_procedure || matches!(check, Check::Not(_)) {
+            return Ok(());
+        }
+        let topology = self.topology;
+        let Facts { on, roles, needs: Some(service), .. } = check.facts() else { return Ok(()) };
+        let roles = if roles.is_empty() { service.roles(topology.external_etcd()) } else { roles };
+        let mut on: Vec<Subject> = match on {
+            Some(Target::Machines(machines)) => machines.iter().cloned().map(Subject::Machine).collect(),
+            Some(Target::Chosen(name)) => self.chosen(name.as_ref()).into_iter().cloned().collect(),
+            Some(Target::Part { .. }) => Vec::new(),
+            None => {
+                let machines = topology.machines.values().filter(|machine| roles.contains(&machine.role));
+                machines.map(|machine| Subject::Machine(machine.name.clone())).collect()
             }
-            Check::ApiReachable | Check::WritesAcknowledged => {
-                let balancers: Vec<Subject> = self.topology.of_role(Role::Balancer).map(named).collect();
-                // Another balancer may take over.
-                (Service::Haproxy, if balancers.len() == 1 { balancers } else { Vec::new() })
-            }
-            _ => return Ok(()),
         };
-        let prevents = |active: &&Active| fault::disables(&active.verb, service) && self.includes(&on, &active.subject);
-        let faults: Vec<&Active> = self.active.iter().filter(prevents).collect();
-        let names = faults.iter().map(|Active { verb, subject, line, .. }| match subject {
-            Subject::Machine(name) => format!("`{}` on line {line}", fault::describe(verb, name)),
-            Subject::Chosen(part, _) => format!("`{}` on line {line}", fault::describe(verb, &part.as_str())),
-        });
-        let names: Vec<String> = names.collect();
+        if service == Service::Haproxy && on.len() > 1 {
+            // Another balancer may take over.
+            on.clear();
+        }
+        let disabling =
+            |service| self.active.0.iter().filter(move |(_, verb)| verb.facts().disables.contains(&service));
+        let faults: Vec<_> = disabling(service).filter(|(subject, _)| self.includes(&on, subject)).collect();
         if !faults.is_empty() {
-            let are = if names.len() == 1 { "is" } else { "are" };
-            let others = if *check == Check::NodesReady { ", or check the other nodes with `node`" } else { "" };
-            return invalid(
-                format!("this check will fail: {} {are} still active", names.join(" and ")),
-                self.revert_first(&faults) + others,
-            );
+            let name = |fault: &&ActiveFault| {
+                let on: &dyn fmt::Display = match &fault.0 {
+                    Subject::Machine(name) => name,
+                    Subject::Chosen(part, ..) => part,
+                };
+                format!("`{}` on line {}", fault::describe(&fault.1, &on), self.line(fault))
+            };
+            let names = faults.iter().map(name).collect::<Vec<_>>().join(" and ");
+            let are = if faults.len() == 1 { "is" } else { "are" };
+            let others =
+                if *check == Check::Node(Node::ALL_READY) { ", or check the other nodes with `node`" } else { "" };
+            let problem = format!("this check will fail: {names} {are} still active");
+            return invalid(problem, self.revert_first(&faults) + others);
         }
-        if let (Check::ApiBalanced { on: Target::Machines(on) }, Some(recipe)) = (check, self.topology.recipe())
+        if let (Check::Api(ApiIs::Balanced { on: Target::Machines(on) }), Some(recipe)) = (check, topology.recipe())
             && on.len() > 1
-            && let Ok(Haproxy { behavior, .. }) = Haproxy::of(self.topology, &recipe.load_balancer)
-            && matches!(behavior.balance.as_str(), "source" | "stick on src")
+            && let Ok(Haproxy { behavior, .. }) = Haproxy::of(topology, &recipe.load_balancer)
+            && let balance @ ("source" | "stick on src") = behavior.balance.as_str()
         {
-            return invalid(
-                format!(
-                    "this check will fail: with `{}`, all requests from this host go to one master",
-                    behavior.balance
-                ),
-                "check the masters with `api: reachable` and `on`",
-            );
+            let problem =
+                format!("this check will fail: with `{balance}`, all requests from this host go to one master");
+            return invalid(problem, "check the masters with `api: reachable` and `on`");
         }
-        let needs_quorum = matches!(check, Check::ApiReachable | Check::WritesAcknowledged | Check::ControllersWorking);
-        let members_on = if self.topology.external_etcd() { Role::Etcd } else { Role::Master };
-        let lost = self.faulty(members_on, |verb| fault::disables(verb, Service::Etcd));
-        let members = self.topology.members().count();
-        if needs_quorum && 2 * lost >= members {
-            let takes_member = |active: &&Active| fault::disables(&active.verb, Service::Etcd);
-            let down: Vec<&Active> = self.active.iter().filter(takes_member).collect();
-            return invalid(
-                format!("this check will fail: {lost} of {members} etcd members are down, so the API does not work"),
-                self.revert_first(&down) + ", or expect `api: unreachable`",
-            );
+        let down: Vec<_> = disabling(Service::Etcd).collect();
+        let (lost, members) = (self.at_least(topology.member_role(), &down), topology.members().count());
+        if service == Service::Haproxy && 2 * lost >= members {
+            let problem =
+                format!("this check will fail: {lost} of {members} etcd members are down, so the API does not work");
+            return invalid(problem, self.revert_first(&down) + ", or expect `api: unreachable`");
         }
         Ok(())
     }
 
     /// Whether the machines of `subject` are certain to be among these.
     fn includes(&self, subjects: &[Subject], subject: &Subject) -> bool {
-        let Subject::Chosen(part, _) = subject else { return subjects.contains(subject) };
-        let mut candidates = self.topology.of_role(part.role(self.topology.external_etcd()));
-        subjects.contains(subject)
-            || candidates.all(|machine| subjects.contains(&Subject::Machine(machine.name.clone())))
+        let all = |part: &Part| {
+            let mut candidates = self.topology.of_role(part.role(self.topology.external_etcd()));
+            candidates.all(|machine| subjects.contains(&Subject::Machine(machine.name.clone())))
+        };
+        subjects.contains(subject) || matches!(subject, Subject::Chosen(part, ..) if all(part))
     }
 
     fn check(&self, check: &Check) -> Result<(), Invalid> {
-        match check {
-            Check::Node { node: Target::Chosen(name), .. } | Check::Replicas { on: Some(Target::Chosen(name)), .. } => {
-                self.has(self.chosen(name.as_deref())?, &[Role::Master, Role::Worker], "node of the cluster")
-            }
-            Check::ServerReady { on: Target::Chosen(name), .. } | Check::ApiBalanced { on: Target::Chosen(name) } => {
-                self.has(self.chosen(name.as_deref())?, &[Role::Master], "API server")
-            }
-            Check::LeaseMoved { component } if !self.any_fault => invalid(
-                format!("the lease of {} cannot have moved: there is no fault before this step", component.as_str()),
+        if let Facts { on: Some(Target::Chosen(name)), roles, .. } = check.facts() {
+            let what = if roles.contains(&Role::Worker) { "node of the cluster" } else { "API server" };
+            self.has(self.chosen(name.as_ref())?, roles, what)?;
+        }
+        match check.inner() {
+            Check::LeaseMoved(LeaseMoved { component }) if self.injected.is_empty() => invalid(
+                format!("the lease of {component} cannot have moved: there is no fault before this step"),
                 "add a fault before this step, for example `stop-service`",
             ),
             Check::VirtualAddressHeld => self.has_virtual_address(),
-            Check::Not(check) => self.check(check),
             _ => Ok(()),
         }
     }
@@ -251,42 +240,11 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn act(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<(), Invalid> {
-        let subjects = self.subjects(verb, on, line)?;
-        self.any_fault |= !verb.reverts();
-        if *verb == Verb::Restore {
-            return self.restore(&subjects);
-        }
-        if *verb == Verb::Wipe {
-            self.keeps_quorum(&subjects)?;
-        }
-        subjects.iter().try_for_each(|subject| self.allows(verb, subject))?;
-        for subject in subjects {
-            self.active.retain(|active| active.subject != subject || !fault::reverts(verb, &active.verb));
-            let inverse = fault::inverse(verb).filter(|_| !verb.reverts());
-            self.active.extend(inverse.map(|inverse| Active { subject, verb: verb.clone(), inverse, line }));
-        }
-        Ok(())
-    }
-
-    /// Fails if the revert of these faults would revert others as well.
-    fn reverts_nothing_else(&self, own: &[Active]) -> Result<(), Invalid> {
-        let is_reverted =
-            |other: &&Active| own.iter().any(|own| own.subject == other.subject && own.inverse == other.inverse);
-        let Some(other) = self.active.iter().find(is_reverted) else { return Ok(()) };
-        let (verb, subject, line) = (other.verb.as_str(), &other.subject, other.line);
-        invalid(
-            format!("the end of this step would also revert `{verb}` on {subject}, from line {line}"),
-            self.revert_first(&[other]),
-        )
-    }
-
     /// Warns about invariants that cannot hold from this step on.
     pub(super) fn check_invariants(&mut self, always: &[Always], step: &Step) {
         for Always { invariant, line } in always {
-            if let Invariant::Stays(check) = invariant
+            if let Some(check) = invariant.check()
                 && !self.broken.contains(line)
-                && !self.any_procedure
                 && self.can_succeed(check).is_err()
             {
                 self.broken.push(*line);
@@ -298,27 +256,56 @@ impl<'a> Walk<'a> {
         }
     }
 
+    /// All machines on which a step may inject or revert a fault.
+    pub(super) fn machines(&mut self, step: &Step) -> Vec<MachineName> {
+        let fault = step.fault().map(|Fault { verb, on }| self.subjects(verb, on, step.line()));
+        if let Action::Run(Procedure { on: Some(on), .. }) = &step.action {
+            // Later steps may act on the same machines.
+            _ = self.choose(on, step.line());
+        }
+        let subjects = fault.and_then(Result::ok).unwrap_or_default();
+        let machines = self.topology.machines.values();
+        let may_be_one = |machine: &&Machine| {
+            subjects.iter().any(|subject| match subject {
+                Subject::Machine(name) => *name == machine.name,
+                Subject::Chosen(part, ..) => part.role(self.topology.external_etcd()) == machine.role,
+            })
+        };
+        machines.filter(may_be_one).map(|machine| machine.name.clone()).collect()
+    }
+
+    /// Injects a fault or reverts one, and returns what it acts on.
+    fn act(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Invalid> {
+        let subjects = self.subjects(verb, on, line)?;
+        if *verb == Verb::Restore {
+            self.restore(&subjects)?;
+            return Ok(subjects);
+        }
+        if *verb == Verb::Wipe {
+            self.keeps_quorum(&subjects)?;
+        }
+        subjects.iter().try_for_each(|subject| self.allows(verb, subject))?;
+        for subject in &subjects {
+            self.active.revert(subject, verb);
+            self.active.add(subject.clone(), verb);
+            if !verb.reverts() {
+                self.injected.push(((subject.clone(), verb.clone()), line));
+            }
+        }
+        Ok(subjects)
+    }
+
     /// What a fault or its revert acts on.
     fn subjects(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Invalid> {
         if matches!(on, Target::Part { .. }) && verb.reverts() {
-            let fault = self.active.iter().rfind(|active| active.inverse == *verb);
-            return invalid(
-                format!("`{}` cannot choose machines: it reverts an earlier fault", verb.as_str()),
-                match fault.and_then(|active| self.undo(active)) {
-                    Some(step) => format!("write `- {step}` instead"),
-                    None => "name the machines".to_owned(),
-                },
-            );
+            let problem = format!("`{}` cannot choose machines: it reverts an earlier fault", verb.as_str());
+            return invalid(problem, self.instead(verb, &[]));
         }
         if let Verb::Partition { from: Peers::Choice(from), .. } = verb {
             self.choose(from, line)?;
         }
         let subjects = self.choose(on, line)?;
-        let service = match verb {
-            Verb::FillDisk { .. } | Verb::SlowDisk { .. } | Verb::FillEtcd | Verb::Wipe => Some(Service::Etcd),
-            other => other.service(),
-        };
-        if let (Target::Chosen(_), Some(service)) = (on, service) {
+        if let (Target::Chosen(_), Some(service)) = (on, verb.facts().acts_on) {
             self.has(&subjects[0], service.roles(self.topology.external_etcd()), service.as_str())?;
         }
         Ok(subjects)
@@ -326,40 +313,36 @@ impl<'a> Walk<'a> {
 
     /// What a target means. Remembers a new choice.
     fn choose(&mut self, target: &Target, line: u32) -> Result<Vec<Subject>, Invalid> {
-        match target {
-            Target::Machines(machines) => Ok(machines.iter().cloned().map(Subject::Machine).collect()),
-            Target::Chosen(name) => Ok(vec![self.chosen(name.as_deref())?.clone()]),
-            Target::Part { part, name, .. } => {
-                let role = part.role(self.topology.external_etcd());
-                let of = self.topology.of_role(role).count();
-                let what = role.plural();
-                if *part == Part::VipHolder {
-                    self.has_virtual_address()?;
-                }
-                if part.size(of) == 0 {
-                    return invalid(
-                        format!("`{}` selects no machine out of {of} {what}", part.as_str()),
-                        format!("use a topology with more {what}, or another target"),
-                    );
-                }
-                let faulty = self.faulty(role, |_| true);
-                if of.saturating_sub(faulty) < part.size(of) {
-                    return invalid(
-                        format!("cannot choose `{}`: {faulty} of {of} {what} have an active fault", part.as_str()),
-                        "revert some of these faults before this step",
-                    );
-                }
-                let subject = Subject::Chosen(*part, line);
-                self.chosen = Some(subject.clone());
-                self.named.extend(name.iter().map(|name| (name.clone(), subject.clone())));
-                Ok(vec![subject])
-            }
+        let (part, name) = match target {
+            Target::Machines(machines) => return Ok(machines.iter().cloned().map(Subject::Machine).collect()),
+            Target::Chosen(name) => return Ok(vec![self.chosen(name.as_ref())?.clone()]),
+            Target::Part { part, name, .. } => (*part, name.clone()),
+        };
+        if part == Part::VipHolder {
+            self.has_virtual_address()?;
         }
+        let role = part.role(self.topology.external_etcd());
+        let (what, of) = (role.plural(), self.topology.of_role(role).count());
+        if part.size(of) == 0 {
+            let fix = format!("use a topology with more {what}, or another target");
+            return invalid(format!("`{part}` selects no machine out of {of} {what}"), fix);
+        }
+        let faulty = self.at_least(role, &self.active.0.iter().collect::<Vec<_>>());
+        if of.saturating_sub(faulty) < part.size(of) {
+            let problem = format!("cannot choose `{part}`: {faulty} of {of} {what} have an active fault");
+            return invalid(problem, "revert some of these faults before this step");
+        }
+        let subject = Subject::Chosen(part, line, name);
+        self.choices.push(subject.clone());
+        Ok(vec![subject])
     }
 
-    fn chosen(&self, name: Option<&str>) -> Result<&Subject, Invalid> {
-        let named = |name| self.named.iter().find(|(known, _)| known == name).map(|(_, subject)| subject);
-        match (name.map_or(self.chosen.as_ref(), named), name) {
+    /// The latest choice, or the one with this name.
+    fn chosen(&self, name: Option<&String>) -> Result<&Subject, Invalid> {
+        let is_meant = |choice: &&Subject| {
+            name.is_none() || matches!(choice, Subject::Chosen(.., known) if known.as_ref() == name)
+        };
+        match (self.choices.iter().rfind(is_meant), name) {
             (Some(subject), _) => Ok(subject),
             (None, Some(name)) => invalid(
                 format!("no earlier step chooses machines as `{name}`"),
@@ -372,39 +355,51 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The minimum number of machines of a role with such a fault. A chosen machine had no fault when it was chosen, but a machine that
-    /// a later step names may be the same one.
-    fn faulty(&self, role: Role, is_meant: impl Fn(&Verb) -> bool) -> usize {
-        let external = self.topology.external_etcd();
-        let of = self.topology.of_role(role).count();
-        let mut subjects: Vec<&Subject> = Vec::new();
-        for Active { subject, .. } in self.active.iter().filter(|active| is_meant(&active.verb)) {
-            if !subjects.contains(&subject) {
-                subjects.push(subject);
-            }
-        }
-        let (mut named, mut chosen) = (0, 0);
-        for subject in subjects {
-            match subject {
-                Subject::Machine(name) => named += usize::from(self.topology.machines[name].role == role),
-                Subject::Chosen(part, _) if part.role(external) == role => chosen += part.size(of),
-                Subject::Chosen(..) => {}
-            }
-        }
-        named.max(chosen)
-    }
-
     /// Fails if the chosen machines have none of these roles. `what` is the missing part, for the message.
     fn has(&self, subject: &Subject, roles: &[Role], what: &str) -> Result<(), Invalid> {
-        let Subject::Chosen(part, line) = subject else { return Ok(()) };
+        let Subject::Chosen(part, line, _) = subject else { return Ok(()) };
         let role = part.role(self.topology.external_etcd());
         if roles.contains(&role) {
             return Ok(());
         }
         let of = role.plural();
+        let problem = format!("`chosen` is one of the {of}, chosen by `{part}` on line {line}, and has no {what}");
+        invalid(problem, "name the machines")
+    }
+
+    /// How many machines of a role these are: those that steps name, and those that steps choose. They may be the same ones.
+    fn count<'s>(&self, role: Role, subjects: impl Iterator<Item = &'s Subject>) -> (usize, usize) {
+        let (of, external) = (self.topology.of_role(role).count(), self.topology.external_etcd());
+        let (mut named, mut chosen, mut seen) = (0, 0, Vec::new());
+        for subject in subjects {
+            match subject {
+                _ if seen.contains(&subject) => {}
+                Subject::Machine(name) => named += usize::from(self.topology.machines[name].role == role),
+                Subject::Chosen(part, ..) if part.role(external) == role => chosen += part.size(of),
+                Subject::Chosen(..) => {}
+            }
+            seen.push(subject);
+        }
+        (named, chosen)
+    }
+
+    /// The minimum number of machines of a role with these faults.
+    fn at_least(&self, role: Role, faults: &[&ActiveFault]) -> usize {
+        let (named, chosen) = self.count(role, faults.iter().map(|(subject, _)| subject));
+        named.max(chosen)
+    }
+
+    /// Fails if etcd may lose its quorum when these members are wiped: without quorum, no member can join again.
+    fn keeps_quorum(&self, wiped: &[Subject]) -> Result<(), Invalid> {
+        let lost = self.active.0.iter().filter(|(_, verb)| verb.facts().takes_etcd()).map(|(subject, _)| subject);
+        let (named, chosen) = self.count(self.topology.member_role(), wiped.iter().chain(lost));
+        let (count, members) = (named + chosen, self.topology.members().count());
+        if count <= members.saturating_sub(1) / 2 {
+            return Ok(());
+        }
         invalid(
-            format!("`chosen` is one of the {of}, chosen by `{}` on line {line}, and has no {what}", part.as_str()),
-            "name the machines",
+            format!("etcd would lose its quorum: {count} of {members} members would be wiped or unreachable"),
+            "wipe fewer members at a time, or revert other faults first: without quorum, no member can join again",
         )
     }
 
@@ -413,187 +408,105 @@ impl<'a> Walk<'a> {
         if !matches!(verb, Verb::Start | Verb::Resume) {
             self.is_running(subject)?;
         }
-        self.has_no_conflict(verb, subject)?;
-        if verb.reverts() {
-            return self.has_fault_for(verb, subject);
+        let mut active = self.active.0.iter().filter(|(on, _)| on == subject);
+        if let Some(other) = active.clone().find(|(_, active)| fault::conflict(active, verb)) {
+            let what = other.1.facts().subject.map(|what| format!(" {what}")).unwrap_or_default();
+            let (step, name, line) = (fault::describe(verb, subject), other.1.as_str(), self.line(other));
+            let problem = format!("cannot `{step}` while `{name}{what}` is active there, since line {line}");
+            return invalid(problem, self.revert_first(&[other]));
         }
-        let stops = |active: &&Active| {
-            let stopped = matches!(active.verb, Verb::StopService { service } if verb.service() == Some(service));
-            stopped && active.subject == *subject
-        };
-        if let Some(active) = self.active.iter().find(stops) {
-            let service = verb.service().map_or("", Service::as_str);
-            return invalid(
-                format!("{service} on {subject} has been stopped since line {}", active.line),
-                format!("remove this step, or {}", self.revert_first(&[active])),
-            );
+        if verb.reverts() && !active.any(|(_, active)| fault::inverse(active).as_ref() == Some(verb)) {
+            let problem = match (verb.facts().subject, verb) {
+                (Some(name), _) => format!("{name} on {subject} is not stopped"),
+                (None, Verb::Resume) => format!("{subject} is not paused"),
+                (None, _) => format!("{subject} is not off"),
+            };
+            return invalid(problem, self.instead(verb, std::slice::from_ref(subject)));
         }
         Ok(())
     }
 
-    /// Fails if the step has nothing to revert on the machine.
-    fn has_fault_for(&self, verb: &Verb, subject: &Subject) -> Result<(), Invalid> {
-        if self.active.iter().any(|active| active.subject == *subject && active.inverse == *verb) {
-            return Ok(());
-        }
-        let problem = match (verb.subject(), verb) {
-            (Some(name), _) => format!("{name} on {subject} is not stopped"),
-            (None, Verb::Resume) => format!("{subject} is not paused"),
-            (None, _) => format!("{subject} is not off"),
+    /// Fails if a fault has switched off or paused the machine.
+    fn is_running(&self, subject: &Subject) -> Result<(), Invalid> {
+        let Some(fault) = self.active.0.iter().find(|(on, verb)| on == subject && verb.halts()) else { return Ok(()) };
+        let state = if fault.1 == Verb::Pause { "paused" } else { "off" };
+        let problem = format!("{subject} has been {state} since line {}", self.line(fault));
+        invalid(problem, self.revert_first(&[fault]))
+    }
+
+    /// Reverts all faults on these machines that `restore` can revert. Some of the machines may have no fault.
+    fn restore(&mut self, subjects: &[Subject]) -> Result<(), Invalid> {
+        let ends = |(subject, verb): &ActiveFault| {
+            fault::inverse(verb) == Some(Verb::Restore) && self.includes(subjects, subject)
         };
-        invalid(problem, self.instead(verb, std::slice::from_ref(subject)))
+        let (restored, rest): (Vec<_>, Vec<_>) = self.active.0.iter().cloned().partition(ends);
+        self.active.0 = rest;
+        if restored.is_empty() {
+            let names = subjects.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            let problem = format!("there is no fault on {names} that `restore` can revert");
+            return invalid(problem, self.instead(&Verb::Restore, subjects));
+        }
+        subjects.iter().try_for_each(|subject| self.is_running(subject))?;
+        for (subject, verb) in &restored {
+            let needed = verb.facts().needs_to_restore;
+            let is_stopped = |(on, other): &&ActiveFault| {
+                on == subject && matches!(other, Verb::StopService { service } if needed.contains(service))
+            };
+            if let Some(other) = self.active.0.iter().find(is_stopped) {
+                let (fault, stop, line) = (verb.as_str(), fault::describe(&other.1, subject), self.line(other));
+                let problem = format!("`restore` cannot revert `{fault}` while `{stop}` is active, since line {line}");
+                return invalid(problem, self.revert_first(&[other]));
+            }
+        }
+        Ok(())
+    }
+
+    /// The line of the step that injected an active fault.
+    fn line(&self, active: &ActiveFault) -> u32 {
+        self.injected.iter().rfind(|(fault, _)| fault == active).map_or(0, |(_, line)| *line)
     }
 
     /// The advice for a step that has nothing to revert on these machines: the step that reverts their fault, or the same step on the
     /// machines that have such a fault.
     fn instead(&self, verb: &Verb, subjects: &[Subject]) -> String {
-        let latest = || self.active.iter().rfind(|active| subjects.contains(&active.subject));
-        let fault = subjects.iter().find_map(|subject| self.power_fault(subject)).or_else(latest);
-        let elsewhere = self.active.iter().filter(|active| active.inverse == *verb);
-        let machines: BTreeSet<String> = elsewhere
-            .clone()
-            .filter_map(
-                |active| if let Subject::Machine(name) = &active.subject { Some(name.to_string()) } else { None },
-            )
-            .collect();
-        let all = || {
-            let list = machines.iter().cloned().collect::<Vec<_>>().join(", ");
-            (machines.len() > 1).then(|| as_written(verb, &format!("[{list}]")))
-        };
-        let last = || elsewhere.clone().next_back().and_then(|active| self.undo(active));
-        match fault.and_then(|active| self.undo(active)).or_else(all).or_else(last) {
-            Some(step) => format!("write `- {step}` instead"),
-            None => {
-                let advice = elsewhere.clone().next_back().and_then(|active| self.name_choice(active));
-                advice.map_or_else(|| "remove this step".to_owned(), |advice| advice + " instead")
-            }
+        let here: Vec<_> = self.active.0.iter().filter(|(subject, _)| subjects.contains(subject)).collect();
+        let fault = here.iter().find(|(_, verb)| verb.halts()).or(here.last());
+        let elsewhere = self.active.0.iter().filter(|(_, fault)| fault::inverse(fault).as_ref() == Some(verb));
+        match fault.map_or_else(|| elsewhere.collect(), |fault| vec![*fault]).as_slice() {
+            [] => "remove this step".to_owned(),
+            faults => format!("write {} instead", self.undo(faults)),
         }
-    }
-
-    /// Fails if an active fault conflicts with the step.
-    fn has_no_conflict(&self, verb: &Verb, subject: &Subject) -> Result<(), Invalid> {
-        let conflict = |active: &&Active| active.subject == *subject && fault::conflict(&active.verb, verb);
-        let Some(active) = self.active.iter().find(conflict) else { return Ok(()) };
-        let (other, line) = (&active.verb, active.line);
-        let what = match (other, other.subject()) {
-            (Verb::Expire { .. }, Some(name)) => format!("the certificate {name} is expired"),
-            (_, Some(name)) => format!("{name} is stopped"),
-            (_, None) => format!("`{}` is active", other.as_str()),
-        };
-        invalid(
-            format!("cannot `{}` while {what} there, since line {line}", fault::describe(verb, subject)),
-            self.revert_first(&[active]),
-        )
-    }
-
-    /// Reverts all faults on these machines that `restore` can revert. Some of the machines may have no fault.
-    fn restore(&mut self, subjects: &[Subject]) -> Result<(), Invalid> {
-        let active = std::mem::take(&mut self.active);
-        let is_restored = |active: &Active| active.inverse == Verb::Restore && self.includes(subjects, &active.subject);
-        let (restored, rest): (Vec<_>, Vec<_>) = active.into_iter().partition(is_restored);
-        self.active = rest;
-        if restored.is_empty() {
-            let names = subjects.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-            return invalid(
-                format!("there is no fault on {names} that `restore` can revert"),
-                self.instead(&Verb::Restore, subjects),
-            );
-        }
-        subjects.iter().try_for_each(|subject| self.is_running(subject))?;
-        restored.iter().try_for_each(|active| self.can_restore(active))
-    }
-
-    /// Fails if a service that is needed to revert a fault is stopped.
-    fn can_restore(&self, active: &Active) -> Result<(), Invalid> {
-        let needed = fault::needs_to_restore(&active.verb);
-        let blocks = |other: &&Active| {
-            let is_needed = matches!(other.verb, Verb::StopService { service } if needed.contains(&service));
-            is_needed && other.subject == active.subject
-        };
-        let Some(other) = self.active.iter().find(blocks) else { return Ok(()) };
-        let (fault, name) = (active.verb.as_str(), other.verb.service().map_or("", Service::as_str));
-        let (subject, line) = (&active.subject, other.line);
-        invalid(
-            format!("`restore` cannot revert `{fault}` on {subject} while {name} is stopped there, since line {line}"),
-            self.revert_first(&[other]),
-        )
-    }
-
-    /// The name that the next step can use for the subject, if there is one.
-    fn name(&self, subject: &Subject) -> Option<String> {
-        if let Subject::Machine(name) = subject {
-            return Some(name.to_string());
-        }
-        let named = self.named.iter().find(|(_, known)| known == subject).map(|(name, _)| name.clone());
-        named.or_else(|| (self.chosen.as_ref() == Some(subject)).then(|| "chosen".to_owned()))
-    }
-
-    /// The step that reverts a fault, if it can name the machines.
-    fn undo(&self, active: &Active) -> Option<String> {
-        Some(as_written(&active.inverse, &self.name(&active.subject)?))
-    }
-
-    /// The advice to name the chosen machines, if the step that reverts their fault cannot name them otherwise.
-    fn name_choice(&self, active: &Active) -> Option<String> {
-        let (None, Subject::Chosen(part, line)) = (self.undo(active), &active.subject) else { return None };
-        let part = if *part == Part::WorkerOf { "worker-of NAME" } else { part.as_str() };
-        let step = as_written(&active.inverse, "victim");
-        Some(format!("name the choice on line {line}: `{part} as victim`, and write `- {step}`"))
     }
 
     /// The advice to revert faults before this step.
-    fn revert_first(&self, faults: &[&Active]) -> String {
-        if let Some(advice) = faults.iter().find_map(|active| self.name_choice(active)) {
-            return advice + " before this step";
-        }
-        let steps = faults.iter().filter_map(|active| self.undo(active)).map(|step| format!("`- {step}`"));
-        format!("write {} before this step", steps.collect::<Vec<_>>().join(" and "))
+    fn revert_first(&self, faults: &[&ActiveFault]) -> String {
+        format!("write {} before this step", self.undo(faults))
     }
 
-    /// Fails if etcd loses its quorum when these members are wiped: without quorum, no member can join again.
-    fn keeps_quorum(&self, wiped: &[Subject]) -> Result<(), Invalid> {
-        let mut lost: Vec<&Subject> = wiped.iter().collect();
-        for active in self.active.iter().filter(|active| fault::takes_etcd(&active.verb)) {
-            if !lost.contains(&&active.subject) {
-                lost.push(&active.subject);
-            }
-        }
-        let members: Vec<&MachineName> = self.topology.members().map(|machine| &machine.name).collect();
-        let external = self.topology.external_etcd();
-        let members_on = if external { Role::Etcd } else { Role::Master };
-        let size = |subject: &&Subject| match subject {
-            Subject::Machine(machine) => usize::from(members.contains(&machine)),
-            Subject::Chosen(part, _) if part.role(external) != members_on => 0,
-            Subject::Chosen(part, _) => part.size(members.len()),
+    /// The steps that revert faults. If nothing names the machines of a choice, this includes how to name them.
+    fn undo(&self, faults: &[&ActiveFault]) -> String {
+        let undo = |(subject, verb): &&ActiveFault| {
+            let mut naming = String::new();
+            let on: &str = match subject {
+                Subject::Machine(name) => name.as_str(),
+                Subject::Chosen(_, _, Some(name)) => name,
+                _ if self.choices.last() == Some(subject) => "chosen",
+                Subject::Chosen(part, line, None) => {
+                    let part = if *part == Part::WorkerOf { "worker-of NAME" } else { part.as_str() };
+                    naming = format!(" (with `{part} as victim` on line {line})");
+                    "victim"
+                }
+            };
+            let inverse = fault::inverse(verb).unwrap_or(Verb::Restore);
+            let value = match (&inverse, inverse.service()) {
+                (Verb::StartUnit { unit }, _) => format!("{{ on: {on}, unit: {unit} }}"),
+                (_, Some(service)) => format!("{{ service: {service}, on: {on} }}"),
+                _ => on.to_owned(),
+            };
+            format!("`- {}: {value}`{naming}", inverse.as_str())
         };
-        let count: usize = lost.iter().map(size).sum();
-        if count <= members.len().saturating_sub(1) / 2 {
-            return Ok(());
-        }
-        invalid(
-            format!("etcd would lose its quorum: {count} of {} members would be wiped or unreachable", members.len()),
-            "wipe fewer members at a time, or revert other faults first: without quorum, no member can join again",
-        )
-    }
-
-    fn is_running(&self, subject: &Subject) -> Result<(), Invalid> {
-        let Some(active) = self.power_fault(subject) else { return Ok(()) };
-        let state = if active.verb == Verb::Pause { "paused" } else { "off" };
-        invalid(format!("{subject} has been {state} since line {}", active.line), self.revert_first(&[active]))
-    }
-
-    /// The active fault that has switched off or paused the machine.
-    fn power_fault(&self, subject: &Subject) -> Option<&Active> {
-        let is_off = |verb: &Verb| matches!(verb, Verb::Kill | Verb::Stop | Verb::Pause);
-        self.active.iter().find(|active| active.subject == *subject && is_off(&active.verb))
-    }
-}
-
-/// A step as it is written in a scenario file.
-fn as_written(verb: &Verb, on: &str) -> String {
-    match (verb, verb.service()) {
-        (Verb::StartUnit { unit }, _) => format!("{}: {{ on: {on}, unit: {unit} }}", verb.as_str()),
-        (_, Some(service)) => format!("{}: {{ service: {}, on: {on} }}", verb.as_str(), service.as_str()),
-        _ => format!("{}: {on}", verb.as_str()),
+        let mut steps: Vec<String> = faults.iter().map(undo).collect();
+        steps.dedup();
+        steps.join(" and ")
     }
 }

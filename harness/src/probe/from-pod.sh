@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Uses an application four times a second, as a pod on this machine would: from-pod.sh URL|HOST:PORT|NAME [ATTEMPTS]
+# Uses an application four times a second, as a pod on this machine would: from-pod.sh URL|HOST:PORT|NAME|kubernetes:ADDRESS [ATTEMPTS]
 # Prints a line for each attempt: how many milliseconds it took, and the error if there was one.
 set -euo pipefail
 for pid in $(lsns --type net --noheadings --output PID); do
@@ -30,9 +30,16 @@ if [ -e "$files/etc/resolv.conf" ]; then
   cp "$files/etc/resolv.conf" /mnt/
   mount --bind /mnt/resolv.conf /etc/resolv.conf
 fi
+# Some API servers tell only known clients whether they are ready, so use the certificate of this machine's kubelet.
+credentials=()
+for certificate in /var/lib/kubelet/pki/kubelet-client-current.pem /var/lib/rancher/{k3s,rke2}/agent/client-kubelet.crt; do
+  if [ -e "$certificate" ]; then credentials=(--cert "$certificate" --key "${certificate/%crt/key}"); fi
+done
+get() { curl --silent --show-error --fail --noproxy '*' --max-time 4 --output /dev/null "$@"; }
 try() {
   case $1 in
-  http://* | https://*) curl --silent --show-error --fail --noproxy '*' --max-time 4 --output /dev/null "$1" ;;
+  http://* | https://*) get "$1" ;;
+  kubernetes:*) get --insecure "${credentials[@]}" "https://${1#*:}/readyz" ;;
   *:*) timeout 4 bash -c ': > "/dev/tcp/$1/$2"' bash "${1%:*}" "${1##*:}" ;;
   *) timeout 4 getent --service dns ahosts "$1" > /dev/null || { [ $? = 124 ] || echo "no address found"; false; } ;;
   esac

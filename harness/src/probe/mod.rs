@@ -1,27 +1,26 @@
 //! The observers: they watch the cluster in the background and record its changes as events.
 
-mod api;
 mod audit;
 mod certificates;
-mod controllers;
 mod etcd;
 mod grpc;
 mod hash;
 mod load;
-mod pod;
+pub(crate) mod pod;
 mod poll;
-mod reach;
 mod readyz;
+mod requests;
 mod stream;
 mod virtual_address;
 mod watch;
 mod writer;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kube::Client;
+use quorate_connector::ReusedConnection;
 use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Interval, MissedTickBehavior};
@@ -29,17 +28,17 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::cluster::{Access, AccessError};
+use crate::event::{What, WritesAudit};
 use crate::machine::Fleet;
+use crate::model::{App, MachineName, Topology};
 use crate::process::slowness;
 use crate::record::Recorder;
-use crate::scenario::{App, Scenario, Topology};
-use api::Endpoint;
+use crate::scenario::Scenario;
 use certificates::ServerCertificates;
-use controllers::Trial;
 use etcd::Member;
-pub(crate) use pod::look_up_in_pods;
-pub(crate) use reach::{PodAddress, reach};
+pub(crate) use poll::chain;
 use readyz::ApiServer;
+use requests::Endpoint;
 use stream::Stream;
 pub(crate) use watch::{machine, workload};
 pub(crate) use writer::NAMESPACE;
@@ -49,6 +48,9 @@ use writer::{Writer, Writes};
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause before the next attempt if no API server answered.
 const AUDIT_PAUSE: Duration = Duration::from_millis(500);
+
+/// The pause before a failed request is repeated, or a script on a machine starts again. It ends with its machine.
+const RESTART: Duration = Duration::from_secs(1);
 
 /// What every observer needs.
 #[derive(Clone)]
@@ -66,6 +68,26 @@ impl Context {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         ticks
     }
+
+    /// Keeps a script running on a machine until cancelled, but not while the machine is off. `on_line` gets all that it prints.
+    async fn keep_running(
+        &self,
+        script: &str,
+        arg: &str,
+        machine: &MachineName,
+        fleet: &Fleet,
+        on_line: impl Fn(&str) + Clone + Send + Sync + 'static,
+    ) {
+        while !self.cancel.is_cancelled() {
+            if let Ok(session) = fleet.ssh(machine) {
+                let script = session.script(script, &[arg]).deadline(Duration::MAX).on_line(on_line.clone());
+                if let Err(error) = script.run_async(&self.cancel).await {
+                    tracing::debug!(%error, "a script of an observer ended");
+                }
+            }
+            self.cancel.run_until_cancelled(tokio::time::sleep(RESTART)).await;
+        }
+    }
 }
 
 /// The observers of a cluster. They end when this value is stopped or dropped.
@@ -80,8 +102,6 @@ pub struct Observers {
     balancer: Client,
     /// Each master with a client of its API server.
     servers: Vec<(String, Client)>,
-    /// How many Services have been created to test the controllers.
-    trials: AtomicUsize,
     refresh: tokio::sync::watch::Sender<u64>,
     context: Context,
 }
@@ -108,15 +128,28 @@ impl Observers {
         watch::start(&mut tasks, &balancer, scenario.needs_all_namespaces(), &context);
         let certificates = ServerCertificates::default();
         let connector = access.balancer_connector().await?;
-        let api = Endpoint::Api { connector, certificates: certificates.clone() };
-        tasks.spawn(api::sample(api, context.clone()));
-        for app in scenario.apps() {
-            let address = address(app, topology);
-            if let App::FromPod(_, machine) = app {
-                tasks.spawn(pod::sample(app.to_string(), address, machine.clone(), Arc::clone(fleet), context.clone()));
-            } else {
-                tasks.spawn(api::sample(Endpoint::app(app, address)?, context.clone()));
-            }
+        let api = Endpoint::Api { connector: connector.clone(), certificates: certificates.clone() };
+        tasks.spawn(requests::sample(None, api, context.clone()));
+        let mut apps = scenario.apps();
+        apps.insert(&App::ReusedConnection);
+        for app in apps {
+            let (name, address) = (app.to_string(), address(app, topology));
+            let (fleet, context) = (Arc::clone(fleet), context.clone());
+            let endpoint = match app {
+                App::FromPod(_, machine) => {
+                    tasks.spawn(pod::sample(name, address, machine.clone(), fleet, context));
+                    continue;
+                }
+                App::ApiFromPod(machine) => {
+                    tasks.spawn(pod::sample_api(name, balancer.clone(), machine.clone(), fleet, context));
+                    continue;
+                }
+                App::ReusedConnection => Endpoint::Reused(ReusedConnection::new(connector.clone())),
+                App::Http(_) => Endpoint::http(&address)?,
+                App::Tcp(_) => Endpoint::Tcp(address),
+                App::Lookup(_) => Endpoint::Lookup(address),
+            };
+            tasks.spawn(requests::sample(Some(name), endpoint, context));
         }
         if let Some(address) = topology.virtual_address() {
             for machine in topology.holders() {
@@ -145,8 +178,7 @@ impl Observers {
         });
         let writes = Writes::default();
         let writing = Writing::start(access, &writes, &context).await?;
-        let (writing, trials) = (Mutex::new(Some(writing)), AtomicUsize::default());
-        Ok(Self { tasks, writing, writes, load, balancer, servers, trials, refresh, context })
+        Ok(Self { tasks, writing: Mutex::new(Some(writing)), writes, load, balancer, servers, refresh, context })
     }
 
     /// Makes every observer report the current state again, even if nothing has changed.
@@ -161,25 +193,34 @@ impl Observers {
         writing.task.await
     }
 
+    /// How many writes have been acknowledged.
+    pub fn acknowledged(&self) -> usize {
+        self.writes.lock().len()
+    }
+
+    /// Expects only the writes from before a snapshot of etcd, which was restored. Each pair says how many writes had been acknowledged
+    /// before and after a command: the one that saved the snapshot, and the one that restored it. Returns whether an audit can tell that
+    /// it was restored, because objects that were created in between must be gone.
+    pub fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
+        self.writes.restored(saved, restored)
+    }
+
     /// Lists all writes at the first API server that answers. Reports why the others did not.
-    pub async fn audit(&self, mut report: impl FnMut(String)) {
+    pub async fn audit(&self, mut report: impl FnMut(String)) -> WritesAudit {
         loop {
             for (name, client) in &self.servers {
                 let writes = self.writes.lock().clone();
                 match tokio::time::timeout(AUDIT_TIMEOUT, audit::read(client.clone(), name, writes)).await {
-                    Ok(Ok(audit)) => return self.context.recorder.record(audit),
-                    Ok(Err(error)) => report(format!("{name}: {}", poll::chain(&error))),
+                    Ok(Ok(audit)) => {
+                        self.context.recorder.record(What::WritesAudit(audit.clone()));
+                        return audit;
+                    }
+                    Ok(Err(error)) => report(format!("{name}: {}", chain(&error))),
                     Err(_) => report(format!("{name}: no answer within {AUDIT_TIMEOUT:?}")),
                 }
             }
             tokio::time::sleep(AUDIT_PAUSE).await;
         }
-    }
-
-    /// Creates a Service and waits until the controllers have reacted to it.
-    pub async fn try_controllers(&self) {
-        let service = format!("controllers-{}", self.trials.fetch_add(1, Ordering::Relaxed));
-        Trial { service, balancer: &self.balancer, servers: &self.servers, context: &self.context }.run().await;
     }
 
     /// A client that goes through the balancer.

@@ -1,117 +1,53 @@
 //! Uses applications as pods do. A script on the pod's machine sends the requests.
 
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures::future::join_all;
-use tokio_util::sync::CancellationToken;
+use k8s_openapi::api::core::v1::Service;
+use kube::{Api, Client};
 
-use crate::event::{Dns, What};
+use crate::event::What;
 use crate::machine::Fleet;
-use crate::process::ProcessError;
-use crate::scenario::MachineName;
+use crate::model::MachineName;
 
-use super::Context;
+use super::{Context, RESTART};
 
-/// The pause before the script starts again. It ends with its pod and with its machine.
-const PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const SCRIPT: &str = include_str!("from-pod.sh");
+/// The script's error starts with this if the machine has no suitable pod.
+pub(crate) const NO_POD: &str = "no pod";
 
-/// A Service that every cluster has.
-const SERVICE: &str = "kubernetes.default.svc";
-/// The number of lookups in a test of the DNS. Each goes to a random server, and one that is dead must not remain unnoticed.
-const LOOKUPS: usize = 8;
-/// The time limit for such a test, which waits up to four seconds for each answer.
-const TIMEOUT: Duration = Duration::from_secs(12);
-
-/// Uses the application at `address` until cancelled, but not while the machine is off.
+/// Uses the application at `address` until cancelled.
 pub(super) async fn sample(app: String, address: String, machine: MachineName, fleet: Arc<Fleet>, context: Context) {
-    let Context { recorder, cancel, .. } = context;
-    let record = {
-        let recorder = recorder.clone();
-        move |latency_ms: f64, error: &str| {
-            let (ok, error) = (error.is_empty(), Some(error.to_owned()).filter(|error| !error.is_empty()));
-            recorder.record(What::AppSample { app: app.clone(), ok, latency_ms, error });
-        }
+    let recorder = context.recorder.clone();
+    let record = move |line: &str| {
+        let without_pod = line.starts_with(NO_POD).then_some((0.0, line));
+        let Some((latency_ms, error)) = attempt(line).or(without_pod) else { return };
+        let error = Some(error.to_owned()).filter(|error| !error.is_empty());
+        recorder.record(What::AppSample { app: app.clone(), ok: error.is_none(), latency_ms, error });
     };
-    let record = Arc::new(record);
-    while !cancel.is_cancelled() {
-        if let Ok(session) = fleet.ssh(&machine) {
-            let record_line = Arc::clone(&record);
-            let script = session.script(include_str!("from-pod.sh"), &[&address]).deadline(Duration::MAX);
-            let script = script.on_line(move |line| {
-                if let Some((latency_ms, error)) = attempt(line) {
-                    record_line(latency_ms, error);
-                }
-            });
-            if let Err(error) = script.run_async(&cancel).await
-                && let Some(reason) = without_pod(&error)
-            {
-                record(0.0, reason);
+    context.keep_running(SCRIPT, &address, &machine, &fleet, record).await;
+}
+
+/// Uses the API through the Service `kubernetes` until cancelled. Like the clients in pods, it does not need DNS for that.
+pub(super) async fn sample_api(app: String, client: Client, machine: MachineName, fleet: Arc<Fleet>, context: Context) {
+    let services: Api<Service> = Api::namespaced(client, "default");
+    let find = async {
+        loop {
+            let service = services.get("kubernetes").await.ok();
+            let ip = service.and_then(|service| service.spec?.cluster_ip?.parse::<IpAddr>().ok());
+            match ip {
+                Some(ip) => return SocketAddr::new(ip, 443),
+                None => tokio::time::sleep(RESTART).await,
             }
         }
-        tokio::select! {
-            () = cancel.cancelled() => {}
-            () = tokio::time::sleep(PAUSE) => {}
-        }
+    };
+    if let Some(address) = context.cancel.run_until_cancelled(find).await {
+        sample(app, format!("kubernetes:{address}"), machine, fleet, context).await;
     }
 }
 
 /// The latency and the error in a line of the script.
-fn attempt(line: &str) -> Option<(f64, &str)> {
+pub(crate) fn attempt(line: &str) -> Option<(f64, &str)> {
     let (latency, error) = line.split_once(' ').unwrap_or((line, ""));
     Some((latency.parse().ok()?, error))
-}
-
-/// The reason if the script found no suitable pod.
-fn without_pod(error: &ProcessError) -> Option<&String> {
-    error.tail().last().filter(|line| line.starts_with("no pod"))
-}
-
-/// Looks up a Service in one pod on each of these machines. Machines without such a pod do not count, unless `on_all` is true.
-pub(crate) async fn look_up_in_pods(
-    fleet: &Fleet,
-    machines: impl Iterator<Item = &MachineName>,
-    on_all: bool,
-    cancel: &CancellationToken,
-) -> Dns {
-    let each = machines.map(|machine| async move {
-        let output = async {
-            let session = fleet.ssh(machine).map_err(|error| Some(error.to_string()))?;
-            let script = session.script(include_str!("from-pod.sh"), &[SERVICE, &LOOKUPS.to_string()]);
-            let ran = script.label("from-pod.sh").deadline(TIMEOUT).run_async(cancel).await;
-            ran.map_err(|error| match without_pod(&error) {
-                Some(reason) => on_all.then(|| reason.clone()),
-                None => error.to_string().lines().next().map(str::to_owned),
-            })
-        };
-        let error = match output.await {
-            Ok(output) => failure(&output.stdout),
-            Err(None) => return None,
-            Err(error) => error,
-        };
-        Some((machine.to_string(), error.map(|error| format!("a pod on {machine} cannot look up {SERVICE}: {error}"))))
-    });
-    let (machines, errors): (_, Vec<_>) = join_all(each).await.into_iter().flatten().unzip();
-    Dns { machines, failed: errors.into_iter().flatten().collect() }
-}
-
-/// Why not all lookups succeeded, from the output of the script.
-fn failure(output: &str) -> Option<String> {
-    let attempts: Vec<_> = output.lines().filter_map(attempt).collect();
-    let failed = attempts.iter().find(|(_, error)| !error.is_empty()).map(|(_, error)| (*error).to_owned());
-    failed.or_else(|| (attempts.len() < LOOKUPS).then(|| "the pod ended".to_owned()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_lookup_must_succeed() {
-        let lookups = |good, last: &str| failure(&("\n3 \n".repeat(good) + last));
-        assert_eq!(lookups(LOOKUPS, ""), None);
-        assert_eq!(lookups(LOOKUPS - 1, "4001 no answer within 4 s\n").unwrap(), "no answer within 4 s");
-        assert_eq!(lookups(LOOKUPS - 1, "").unwrap(), "the pod ended");
-        assert!(lookups(0, "").is_some());
-    }
 }

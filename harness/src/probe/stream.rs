@@ -252,7 +252,7 @@ mod tests {
 
     fn writes(revisions: &[u64]) -> Vec<Write> {
         let at = Instant::now();
-        (1..).zip(revisions).map(|(seq, revision)| Write { seq, revision: *revision, at }).collect()
+        (1..).zip(revisions).map(|(seq, revision)| Write { seq, revision: *revision, at, kept: Some(true) }).collect()
     }
 
     /// A watch that began at revision 10. Each change comes with the number of writes acknowledged by then.

@@ -15,9 +15,9 @@ use tokio::task::JoinSet;
 
 use super::Context;
 use super::poll::chain;
+use crate::check::Replicated;
 use crate::check::names::{COMPONENT_LEASES, DAEMON_SETS, LEASES, NODES, PODS};
 use crate::event::{self, Ready, What};
-use crate::model::Replicated;
 use crate::record::Recorder;
 
 /// The pause before a disconnected watch starts again.

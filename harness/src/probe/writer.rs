@@ -36,6 +36,9 @@ pub(super) struct Write {
     pub(super) revision: u64,
     /// When it was acknowledged.
     pub(super) at: Instant,
+    /// Whether it must still exist. `None` if it was under way while a snapshot of etcd was saved, or acknowledged while one was
+    /// restored.
+    pub(super) kept: Option<bool>,
 }
 
 /// All acknowledged writes, oldest first.
@@ -45,6 +48,19 @@ pub(super) struct Writes(Arc<Mutex<Vec<Write>>>);
 impl Writes {
     pub(super) fn lock(&self) -> MutexGuard<'_, Vec<Write>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// See [`super::Observers::restored`].
+    pub(super) fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
+        // The first write that was acknowledged after the snapshot was saved may have been sent before.
+        let dropped = saved.1 + 1..restored.0;
+        let mut is_provable = false;
+        for (index, write) in self.lock().iter_mut().enumerate().take(restored.1).skip(saved.0) {
+            write.kept = if dropped.contains(&index) { Some(false) } else { None };
+            // Later writes to the register hide earlier ones.
+            is_provable |= write.kept == Some(false) && object(write.seq) != REGISTER;
+        }
+        is_provable
     }
 }
 
@@ -95,7 +111,7 @@ impl Writer {
             Err(_) => (None, Some(format!("no acknowledgement within {timeout:?}"))),
         };
         match revision {
-            Some(revision) => self.writes.lock().push(Write { seq, revision, at: Instant::now() }),
+            Some(revision) => self.writes.lock().push(Write { seq, revision, at: Instant::now(), kept: Some(true) }),
             None => self.register = None,
         }
         let (acknowledged, object) = (revision.is_some(), object(seq));

@@ -71,16 +71,8 @@ impl ProcessError {
 }
 
 fn tail_of(tail: &[String], log: &Option<PathBuf>) -> String {
-    let mut text = String::new();
-    if !tail.is_empty() {
-        text.push_str("; its last output:");
-        for line in tail {
-            text.push_str("\n    ");
-            text.push_str(line);
-        }
-    }
-    if let Some(log) = log {
-        text.push_str(&format!("\n    (full output: {})", log.display()));
-    }
-    text
+    let colon = if tail.is_empty() { "" } else { ":" };
+    let lines: String = tail.iter().map(|line| format!("\n    {line}")).collect();
+    let log = log.as_ref().map(|log| format!("\n    (full output: {})", log.display()));
+    format!("{colon}{lines}{}", log.unwrap_or_default())
 }

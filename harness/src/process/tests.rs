@@ -57,7 +57,7 @@ fn a_failure_shows_the_status_the_last_lines_and_the_log() {
     assert_eq!(status.code(), Some(7));
     assert_eq!((tail.len(), tail[0].as_str(), tail[TAIL - 1].as_str()), (TAIL, "20", "reason"));
     let text = error.to_string();
-    assert!(text.starts_with("`counting` failed (exit status: 7); its last output:\n    20\n"), "{text}");
+    assert!(text.starts_with("`counting` failed (exit status: 7):\n    20\n"), "{text}");
     assert!(text.ends_with(&format!("(full output: {})", log.display())), "{text}");
     assert_eq!(std::fs::read_to_string(log).unwrap().lines().count(), 32);
 }

@@ -1,20 +1,25 @@
 //! Runs the steps of provisioning with a time limit, records them, and keeps their scripts and files as evidence.
 
+use std::fs::File;
+use std::io::Write;
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::artifact::{Calico, Kubernetes, Programs};
-use crate::cluster::{Access, AccessError};
+use crate::artifact::NodeImage;
+use crate::cluster::Access;
 use crate::event::{FileRole, Phase, Verdict};
 use crate::haproxy::Haproxy;
-use crate::machine::{Fleet, MachineError};
-use crate::process::{Command, Output, ProcessError};
+use crate::machine::Fleet;
+use crate::model::Release;
+use crate::model::{Machine, Recipe, Role, Topology};
+use crate::paths::disk_full_fix;
+use crate::process::Command;
 use crate::record::{Recorder, Span};
-use crate::scenario::{Machine, Recipe, Role, Topology};
 
 /// Everything that the steps need.
 #[derive(Debug)]
@@ -25,23 +30,14 @@ pub(crate) struct Provisioner {
     /// The configuration of the balancer.
     pub(crate) haproxy: Haproxy,
     pub(crate) fleet: Arc<Fleet>,
-    /// The Kubernetes on the machines.
-    pub(crate) kubernetes: Kubernetes,
-    pub(crate) etcd: Programs,
-    /// The CoreDNS on the machines, unless the cluster has no DNS.
-    pub(crate) coredns: Option<Programs>,
+    /// The software for the machines.
+    pub(crate) image: NodeImage,
     /// The folder for the credentials of the cluster.
     pub(crate) access: Access,
     pub(crate) secrets: Secrets,
     pub(crate) recorder: Recorder,
     /// Whether etcd's data gets its own small file system, which a scenario can fill.
     pub(crate) etcd_disk: bool,
-    /// The archive with the software, if the machines do not contain it yet.
-    pub(crate) bundle: Option<PathBuf>,
-    /// The bundle with the Kubernetes that steps upgrade to.
-    pub(crate) next: Option<PathBuf>,
-    /// The release of Calico, if it connects the pods.
-    pub(crate) calico: Option<Calico>,
     pub(crate) cancel: CancellationToken,
     /// The run's folder.
     pub(crate) folder: PathBuf,
@@ -64,35 +60,8 @@ impl Secrets {
     }
 }
 
-/// A step that failed.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot {title}{}: {source}", .machine.as_ref().map(|machine| format!(" on {machine}")).unwrap_or_default())]
-pub(crate) struct ProvisionError {
-    pub(crate) title: String,
-    pub(crate) machine: Option<String>,
-    pub(crate) source: Box<StepError>,
-}
-
-/// Why a step failed.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum StepError {
-    #[error(transparent)]
-    Process(#[from] ProcessError),
-    #[error(transparent)]
-    Machine(#[from] MachineError),
-    #[error(transparent)]
-    Access(#[from] AccessError),
-    #[error("the API request failed: {0}")]
-    Kube(#[from] kube::Error),
-    #[error("cannot render a template: {0}")]
-    Template(#[from] minijinja::Error),
-    #[error("{path}: {source}{}", crate::paths::disk_full_fix(.source), path = path.display())]
-    File { path: PathBuf, source: std::io::Error },
-    #[error("{0}")]
-    Overdue(String),
-    #[error("interrupted")]
-    Cancelled,
-}
+/// The result of a step, or of a part of it.
+pub(super) type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 impl Provisioner {
     /// The master that initializes the cluster.
@@ -111,114 +80,89 @@ impl Provisioner {
         self.fleet.as_built().is_ok_and(|built| built.provider.name() == "docker")
     }
 
+    /// What the release of Kubernetes needs.
+    pub(super) fn release(&self) -> &'static Release {
+        self.image.software.kubernetes.release()
+    }
+
     /// Runs a step, and records its start and its end.
-    pub(super) async fn step<T, F>(
+    pub(super) async fn step<T, F: Future<Output = Result<T>>>(
         &self,
         title: &str,
         machine: Option<&Machine>,
         deadline: Duration,
         work: impl FnOnce(Arc<Span>) -> F,
-    ) -> Result<T, ProvisionError>
-    where
-        F: Future<Output = Result<T, StepError>>,
-    {
+    ) -> Result<T> {
         let machine = machine.map(|machine| machine.name.to_string());
         let deadline = self.fleet.timeout(deadline);
-        let span = Arc::new(self.recorder.span_about(Phase::BringUp, title, machine.clone(), None));
+        let span = Arc::new(self.recorder.span_about(Phase::BringUp, title.to_owned(), machine.clone(), None));
         let bounded = tokio::time::timeout(deadline, work(Arc::clone(&span)));
-        let ended = tokio::select! {
-            ended = bounded => ended.unwrap_or(Err(StepError::Overdue(span.overdue(deadline)))),
-            () = self.cancel.cancelled() => Err(StepError::Cancelled),
+        let ended = match self.cancel.run_until_cancelled(bounded).await {
+            Some(ended) => ended.unwrap_or_else(|_| Err(span.overdue(deadline).into())),
+            None => Err("interrupted".into()),
         };
-        match ended {
-            Ok(value) => {
-                span.end(Verdict::Passed, None);
-                Ok(value)
-            }
-            Err(source) => {
-                let verdict =
-                    if matches!(source, StepError::Cancelled) { Verdict::Interrupted } else { Verdict::Broken };
-                span.end(verdict, Some(source.to_string()));
-                Err(ProvisionError { title: title.to_owned(), machine, source: Box::new(source) })
-            }
-        }
+        let verdict = match &ended {
+            Ok(_) => Verdict::Passed,
+            Err(_) if self.cancel.is_cancelled() => Verdict::Interrupted,
+            Err(_) => Verdict::Broken,
+        };
+        span.end(verdict, ended.as_ref().err().map(ToString::to_string));
+        let place = machine.map(|machine| format!(" on {machine}")).unwrap_or_default();
+        ended.map_err(|error| format!("cannot {title}{place}: {error}").into())
     }
 
-    /// Runs a script on a machine. Its output goes to `logs/MACHINE/NAME.log` in the run's folder.
-    pub(super) async fn script(
-        &self,
-        machine: &Machine,
-        name: &str,
-        script: &str,
-        args: &[&str],
-        deadline: Duration,
-    ) -> Result<Output, StepError> {
+    /// Runs a script on a machine, and returns its output, which also goes to `logs/MACHINE/NAME.log` in the run's folder.
+    pub(super) async fn script(&self, machine: &Machine, name: &str, script: &str, args: &[&str]) -> Result<String> {
         self.keep(machine, &format!("{name}.sh"), script)?;
-        let command = self.fleet.ssh(&machine.name)?.script(script, args);
-        self.logged(machine, name, command, deadline).await
+        self.logged(machine, name, self.fleet.ssh(&machine.name)?.script(script, args)).await
     }
 
-    /// Runs a command on a machine and returns its output.
-    pub(super) async fn output(&self, machine: &Machine, words: &[&str]) -> Result<String, StepError> {
-        let command =
-            self.fleet.ssh(&machine.name)?.command(words).label(format!("{} on {}", words.join(" "), machine.name));
-        Ok(command.run_async(&self.cancel).await?.stdout)
+    /// Reads a file on a machine.
+    pub(super) async fn read(&self, machine: &Machine, path: &str) -> Result<String> {
+        let read = self.fleet.ssh(&machine.name)?.command(["cat", path]);
+        Ok(read.label(format!("reading {path} on {}", machine.name)).output().await?.stdout)
     }
 
     /// Writes a file on a machine, and keeps a copy as evidence.
-    pub(super) async fn upload(
-        &self,
-        machine: &Machine,
-        path: &str,
-        mode: &str,
-        content: &str,
-    ) -> Result<(), StepError> {
+    pub(super) async fn upload(&self, machine: &Machine, path: &str, mode: &str, content: &str) -> Result {
         let name = path.rsplit('/').next().unwrap_or(path);
         self.keep(machine, name, content)?;
         self.write(machine, path, mode, content).await
     }
 
     /// Writes a file on a machine without keeping a copy as evidence, for example a key.
-    pub(super) async fn write(
-        &self,
-        machine: &Machine,
-        path: &str,
-        mode: &str,
-        content: &str,
-    ) -> Result<(), StepError> {
+    pub(super) async fn write(&self, machine: &Machine, path: &str, mode: &str, content: &str) -> Result {
         let install = self.fleet.ssh(&machine.name)?.command(["install", "-D", "-m", mode, "/dev/stdin", path]);
-        install.stdin(content).label(format!("writing {path} on {}", machine.name)).run_async(&self.cancel).await?;
+        install.stdin(content).label(format!("writing {path} on {}", machine.name)).output().await?;
         Ok(())
     }
 
-    pub(super) async fn logged(
-        &self,
-        machine: &Machine,
-        name: &str,
-        command: Command,
-        deadline: Duration,
-    ) -> Result<Output, StepError> {
+    /// Runs a command of a step, whose deadline also ends the command.
+    pub(super) async fn logged(&self, machine: &Machine, name: &str, command: Command) -> Result<String> {
         let log = format!("logs/{}/{name}.log", machine.name);
         self.recorder.log_file(&log, FileRole::Log, Some(machine.name.as_str()));
-        let log = self.folder.join(log);
-        let deadline = self.fleet.timeout(deadline);
-        let command = command.label(format!("{name}.sh on {}", machine.name)).deadline(deadline).log(log);
-        Ok(command.run_async(&self.cancel).await?)
+        let command = command.label(format!("{name}.sh on {}", machine.name)).deadline(Duration::MAX);
+        Ok(command.log(self.folder.join(log)).output().await?.stdout)
     }
 
     /// Keeps a copy of a file without the secrets: people share evidence, perhaps while the cluster is still running.
-    fn keep(&self, machine: &Machine, name: &str, content: &str) -> Result<(), StepError> {
+    fn keep(&self, machine: &Machine, name: &str, content: &str) -> Result {
         let relative = format!("rendered/{}/{name}", machine.name);
         let Secrets { token, certificate_key } = &self.secrets;
         let content = content.replace(token, "(secret)").replace(certificate_key, "(secret)");
         self.recorder.config_file(&relative, Some(machine.name.as_str()), &content);
-        let path = self.folder.join(relative);
-        let write = || {
-            std::fs::create_dir_all(path.parent().unwrap_or(&self.folder))?;
-            std::fs::write(&path, content)
-        };
-        write().map_err(|source| StepError::File { path: path.clone(), source })
+        save(&self.folder.join(relative), &content)
     }
+}
+
+/// Writes a file on this host that only its owner can read.
+pub(super) fn save(path: &Path, content: &str) -> Result {
+    let write = || {
+        std::fs::create_dir_all(path.parent().unwrap_or(path))?;
+        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+        file.write_all(content.as_bytes())
+    };
+    write().map_err(|error| format!("cannot write {}: {error}{}", path.display(), disk_full_fix(&error)).into())
 }
 
 fn random(alphabet: &[u8], length: usize) -> String {
@@ -230,12 +174,12 @@ fn random(alphabet: &[u8], length: usize) -> String {
 #[cfg(test)]
 mod tests {
     use crate::event::What;
-    use crate::provision::{kubeadm, support};
+    use crate::provision::{kubeadm, testing};
 
     #[test]
     fn evidence_contains_configuration_files_without_secrets() {
         let folder = tempfile::tempdir().unwrap();
-        let mut provisioner = support::provisioner("stacked-3", "1.31.0");
+        let mut provisioner = testing::provisioner("stacked-3", "1.31.0");
         provisioner.folder = folder.path().to_owned();
         let mut recorded = provisioner.recorder.follow();
         let machine = provisioner.topology.masters().next().unwrap();

@@ -5,21 +5,20 @@
 
 use std::time::Duration;
 
-use super::context::{ProvisionError, Provisioner};
+use super::context::{Provisioner, Result};
 
 const DEADLINE: Duration = Duration::from_secs(90);
 const COREFILE: &str = "/etc/kubernetes/Corefile";
 
 /// Starts the DNS. The gate waits until it answers.
-pub(super) async fn start(provisioner: &Provisioner) -> Result<(), ProvisionError> {
-    if provisioner.coredns.is_none() {
+pub(super) async fn start(provisioner: &Provisioner) -> Result {
+    if provisioner.image.software.coredns.is_none() {
         return Ok(());
     }
     let first = provisioner.first_master();
     let work = |_| async {
         provisioner.upload(first, COREFILE, "644", include_str!("Corefile")).await?;
-        provisioner.script(first, "dns", include_str!("dns.sh"), &[COREFILE], DEADLINE).await?;
-        Ok(())
+        provisioner.script(first, "dns", include_str!("dns.sh"), &[COREFILE]).await
     };
-    provisioner.step("start the DNS", Some(first), DEADLINE, work).await
+    provisioner.step("start the DNS", Some(first), DEADLINE, work).await.map(drop)
 }

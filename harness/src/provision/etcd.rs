@@ -8,10 +8,10 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use minijinja::context;
 
-use super::context::{ProvisionError, Provisioner, StepError};
+use super::context::{Provisioner, Result};
 use super::init::fetch_etcd_credentials;
 use super::kubeadm;
-use crate::scenario::{Machine, Role};
+use crate::model::{Machine, Role};
 use crate::template::render;
 
 const DEADLINE: Duration = Duration::from_secs(120);
@@ -21,66 +21,50 @@ const AUTHORITY: [&str; 2] = ["etcd/ca.crt", "etcd/ca.key"];
 /// What an API server needs to use etcd. kubeadm copies it to the other masters.
 const CLIENT: [&str; 3] = ["etcd/ca.crt", "apiserver-etcd-client.crt", "apiserver-etcd-client.key"];
 
-/// Files by their paths in [`PKI`].
-type Files = Vec<(&'static str, String)>;
-
 /// Starts all members at once and waits until they are healthy. Does nothing if the members run on masters.
-pub(super) async fn start(provisioner: &Provisioner, driver: &str) -> Result<(), ProvisionError> {
+pub(super) async fn start(provisioner: &Provisioner, driver: &str) -> Result {
     let machines: Vec<&Machine> = provisioner.topology.of_role(Role::Etcd).collect();
-    let Some(first) = machines.first() else { return Ok(()) };
-    let work = |_| create_authority(provisioner, first);
-    let authority = provisioner.step("create the etcd certificates", Some(first), DEADLINE, work).await?;
-    let members = machines.iter().map(|machine| start_member(provisioner, machine, driver, &authority));
+    let Some((first, others)) = machines.split_first() else { return Ok(()) };
+    let work = |_| create_authority(provisioner, first, others);
+    provisioner.step("create the etcd certificates", Some(first), DEADLINE, work).await?;
+    let members = machines.iter().map(|machine| start_member(provisioner, machine, driver));
     try_join_all(members).await.map(drop)
 }
 
-/// Creates the certificate authority, and the client certificates for this host and the first master.
-async fn create_authority(provisioner: &Provisioner, machine: &Machine) -> Result<Files, StepError> {
+/// Creates the certificate authority, which the other members need too, and the client certificates for this host and the first master.
+async fn create_authority(provisioner: &Provisioner, machine: &Machine, others: &[&Machine]) -> Result {
     configure(provisioner, machine).await?;
-    provisioner.script(machine, "etcd-ca", include_str!("etcd-ca.sh"), &[], DEADLINE).await?;
+    provisioner.script(machine, "etcd-ca", include_str!("etcd-ca.sh"), &[]).await?;
     fetch_etcd_credentials(provisioner, machine).await?;
-    let client = read(provisioner, machine, &CLIENT).await?;
-    write(provisioner, provisioner.first_master(), &client).await?;
-    read(provisioner, machine, &AUTHORITY).await
+    copy(provisioner, machine, provisioner.first_master(), &CLIENT).await?;
+    try_join_all(others.iter().map(|other| copy(provisioner, machine, other, &AUTHORITY))).await.map(drop)
 }
 
-async fn start_member(
-    provisioner: &Provisioner,
-    machine: &Machine,
-    driver: &str,
-    authority: &Files,
-) -> Result<(), ProvisionError> {
+async fn start_member(provisioner: &Provisioner, machine: &Machine, driver: &str) -> Result {
     let work = |_| async {
         configure(provisioner, machine).await?;
-        write(provisioner, machine, authority).await?;
         let kubelet = kubeadm::etcd_kubelet(provisioner, driver)?;
         provisioner.upload(machine, "/var/lib/kubelet/etcd.yaml", "644", &kubelet).await?;
         let unit =
             render(include_str!("etcd-kubelet.conf"), context! { flags => kubeadm::runtime_flags(provisioner) })?;
         provisioner.upload(machine, "/etc/systemd/system/kubelet.service.d/20-etcd.conf", "644", &unit).await?;
         let address = machine.ip.to_string();
-        provisioner.script(machine, "etcd", include_str!("etcd.sh"), &[&address], DEADLINE).await?;
-        Ok(())
+        provisioner.script(machine, "etcd", include_str!("etcd.sh"), &[&address]).await
     };
-    provisioner.step("start the etcd member", Some(machine), DEADLINE, work).await
+    provisioner.step("start the etcd member", Some(machine), DEADLINE, work).await.map(drop)
 }
 
-async fn configure(provisioner: &Provisioner, machine: &Machine) -> Result<(), StepError> {
+async fn configure(provisioner: &Provisioner, machine: &Machine) -> Result {
     let config = kubeadm::etcd(provisioner, machine)?;
     provisioner.upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config).await
 }
 
-async fn read(provisioner: &Provisioner, machine: &Machine, paths: &[&'static str]) -> Result<Files, StepError> {
-    let contents = paths.iter().map(|path| async move {
-        let content = provisioner.output(machine, &["cat", &format!("{PKI}/{path}")]).await?;
-        Ok((*path, content))
-    });
-    try_join_all(contents).await
-}
-
-async fn write(provisioner: &Provisioner, machine: &Machine, files: &Files) -> Result<(), StepError> {
-    for (path, content) in files {
-        provisioner.write(machine, &format!("{PKI}/{path}"), "600", content).await?;
+/// Copies files in [`PKI`] from one machine to another.
+async fn copy(provisioner: &Provisioner, from: &Machine, to: &Machine, files: &[&str]) -> Result {
+    for file in files {
+        let path = format!("{PKI}/{file}");
+        let content = provisioner.read(from, &path).await?;
+        provisioner.write(to, &path, "600", &content).await?;
     }
     Ok(())
 }

@@ -6,25 +6,25 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 
-use super::context::{ProvisionError, Provisioner};
-use crate::scenario::{ETCD_DISK, Machine};
+use super::context::{Provisioner, Result};
+use crate::fault::ETCD_DISK;
+use crate::model::Machine;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Creates and mounts the file system on all machines with an etcd member. kubeadm must run afterwards.
-pub(super) async fn create(provisioner: &Provisioner) -> Result<(), ProvisionError> {
+pub(super) async fn create(provisioner: &Provisioner) -> Result {
     let members = provisioner.topology.members().filter(|_| provisioner.etcd_disk);
     try_join_all(members.map(|machine| create_on(provisioner, machine))).await.map(drop)
 }
 
-async fn create_on(provisioner: &Provisioner, machine: &Machine) -> Result<(), ProvisionError> {
+async fn create_on(provisioner: &Provisioner, machine: &Machine) -> Result {
     let work = |_| async {
         let (unit, script) = (include_str!("etcd-disk.service"), include_str!("etcd-disk-mount.sh"));
         provisioner.upload(machine, "/etc/systemd/system/quorate-etcd-disk.service", "644", unit).await?;
         provisioner.upload(machine, "/usr/local/sbin/quorate-etcd-disk", "755", script).await?;
         let size = ETCD_DISK.to_string();
-        provisioner.script(machine, "etcd-disk", include_str!("etcd-disk.sh"), &[&size], DEADLINE).await?;
-        Ok(())
+        provisioner.script(machine, "etcd-disk", include_str!("etcd-disk.sh"), &[&size]).await
     };
-    provisioner.step("create the etcd disk", Some(machine), DEADLINE, work).await
+    provisioner.step("create the etcd disk", Some(machine), DEADLINE, work).await.map(drop)
 }

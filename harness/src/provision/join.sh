@@ -24,10 +24,24 @@ prepare)
   ;;
 enter)
   finished=preflight,control-plane-prepare/download-certs,control-plane-prepare/certs,control-plane-prepare/kubeconfig,kubelet-start
-  kubeadm join --config "$config" --skip-phases="$finished"
-  install -D -m 600 /etc/kubernetes/admin.conf ~root/.kube/config
-  # Since 1.33, kubelet uses the API server of its own master. After failed attempts, it would start pods only up to 40 s later.
+  kubeadm join --config "$config" --skip-phases="$finished,control-plane-join/mark-control-plane" &
+  join=$!
+  # Since 1.33, kubelet uses the API server of its own master, and kubeadm waits for kubelet. After its failed attempts, kubelet would try
+  # again only up to 40 s later.
+  api=https://127.0.0.1:6443/readyz
+  until curl --insecure --silent --fail --output /dev/null "$api" || ! kill -0 "$join" 2> /dev/null; do sleep 0.2; done
   systemctl restart kubelet
+  wait "$join"
+  # With a busy etcd, this request can take so long that the balancer closes it. kubeadm does not repeat it.
+  mark() {
+    for _ in $(seq 10); do
+      phase control-plane-join mark-control-plane && return
+      sleep 1
+    done
+    return 1
+  }
+  mark
+  install -D -m 600 /etc/kubernetes/admin.conf ~root/.kube/config
   ;;
 esac
 touch "$done"

@@ -30,6 +30,10 @@ apiVersion: kubeadm.k8s.io/{{ api }}
 kind: ClusterConfiguration
 kubernetesVersion: v{{ version }}
 controlPlaneEndpoint: {{ balancer }}
+{%- if api == "v1beta4" %}
+# Each new connection takes less processor time than with RSA.
+encryptionAlgorithm: ECDSA-P256
+{%- endif %}
 etcd:
 {%- if etcd %}
   external:

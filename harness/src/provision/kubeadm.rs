@@ -5,7 +5,7 @@ use std::time::Duration;
 use minijinja::{Value, context};
 
 use super::context::Provisioner;
-use crate::scenario::{Machine, Role};
+use crate::model::{Machine, Role};
 use crate::template::render;
 
 /// The preflight errors to ignore. Images are already on the machines, and there is no registry. New releases reject cgroup v1, which
@@ -28,7 +28,7 @@ pub(super) const SKIPPED: &str = "addon/coredns";
 
 /// The socket of containerd as kubeadm and kubelet expect it.
 fn cri_socket(provisioner: &Provisioner) -> String {
-    format!("{}/run/containerd/containerd.sock", provisioner.kubernetes.release().socket_scheme)
+    format!("{}/run/containerd/containerd.sock", provisioner.release().socket_scheme)
 }
 
 /// The configuration of `kubeadm init`.
@@ -56,7 +56,7 @@ pub(super) fn etcd_kubelet(provisioner: &Provisioner, driver: &str) -> Result<St
 
 /// The runtime flags of a kubelet that kubeadm does not configure.
 pub(super) fn runtime_flags(provisioner: &Provisioner) -> String {
-    let flags = provisioner.kubernetes.release().runtime_flags;
+    let flags = provisioner.release().runtime_flags;
     format!("{flags}--container-runtime-endpoint={}", cri_socket(provisioner))
 }
 
@@ -71,7 +71,7 @@ fn timeout(patience: Duration) -> Option<u64> {
 fn kubelet(provisioner: &Provisioner, driver: &str) -> Value {
     context! {
         cgroup_driver => driver,
-        tolerate_cgroup_v1 => is_cgroup_v1(driver) && provisioner.kubernetes.release().refuses_cgroup_v1,
+        tolerate_cgroup_v1 => is_cgroup_v1(driver) && provisioner.release().refuses_cgroup_v1,
         container => provisioner.in_containers(),
         kubelet_in_container => include_str!("kubelet-in-container.yaml").trim_end(),
     }
@@ -85,10 +85,10 @@ pub(super) fn join(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) 
 
 fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
     context! {
-        api => provisioner.kubernetes.release().kubeadm_api,
-        version => provisioner.kubernetes.version.to_string(),
-        etcd_tag => provisioner.etcd.version.to_string(),
-        coredns_tag => provisioner.coredns.as_ref().map(|coredns| coredns.version.to_string()),
+        api => provisioner.release().kubeadm_api,
+        version => provisioner.image.software.kubernetes.programs.version.to_string(),
+        etcd_tag => provisioner.image.software.etcd.version.to_string(),
+        coredns_tag => provisioner.image.software.coredns.as_ref().map(|coredns| coredns.version.to_string()),
         cri_socket => cri_socket(provisioner),
         node => machine.name.as_str(),
         address => machine.ip.to_string(),
@@ -107,7 +107,7 @@ mod tests {
         for (version, driver, tolerated) in
             [("1.30.9", "cgroupfs", false), ("1.31.0", "cgroupfs", true), ("1.36.2", "systemd", false)]
         {
-            let provisioner = super::super::support::provisioner("stacked-3", version);
+            let provisioner = super::super::testing::provisioner("stacked-3", version);
             let master = provisioner.topology.masters().next().unwrap();
             let config = init(&provisioner, master, driver).unwrap();
             assert_eq!(config.contains("failCgroupV1: false"), tolerated, "{version} {driver}");
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn the_files_for_external_etcd_stay_the_same() {
         for version in ["1.20.2", "1.30.0", "1.36.2"] {
-            let provisioner = super::super::support::provisioner("external-etcd", version);
+            let provisioner = super::super::testing::provisioner("external-etcd", version);
             let master = provisioner.topology.masters().next().unwrap();
             let member = provisioner.topology.members().next().unwrap();
             let parts = [
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn the_files_for_kubeadm_stay_the_same() {
         for version in ["1.20.2", "1.30.0", "1.36.2"] {
-            let provisioner = super::super::support::provisioner("stacked-3", version);
+            let provisioner = super::super::testing::provisioner("stacked-3", version);
             let masters: Vec<_> = provisioner.topology.masters().collect();
             insta::assert_snapshot!(format!("init-{version}"), init(&provisioner, masters[0], "cgroupfs").unwrap());
             let hash = "sha256:0123456789abcdef";

@@ -14,22 +14,22 @@ mod network;
 mod node;
 mod software;
 #[cfg(test)]
-mod support;
+mod testing;
 mod workload;
 
 use futures::future::{try_join, try_join3};
 
-use context::ProvisionError;
+use context::Result;
 pub(crate) use context::{Provisioner, Secrets};
 
 impl Provisioner {
     /// Forms the cluster.
-    pub(crate) async fn run(&self) -> Result<(), ProvisionError> {
+    pub(crate) async fn run(&self) -> Result {
         software::install(self).await?;
         let (driver, ..) = try_join3(node::prepare(self), balancer::start(self), etcd_disk::create(self)).await?;
         etcd::start(self, &driver).await?;
-        let cluster = init::init(self, driver).await?;
-        try_join(network::connect(self), join::join(self, &cluster)).await?;
+        let ca_hash = init::init(self, &driver).await?;
+        try_join(network::connect(self), join::join(self, &driver, &ca_hash)).await?;
         try_join(dns::start(self), workload::apply(self)).await?;
         software::stage(self).await
     }

@@ -13,9 +13,9 @@ use kube::{Api, ResourceExt};
 use minijinja::{Value, context};
 
 use super::calico;
-use super::context::{ProvisionError, Provisioner, StepError};
+use super::context::{Provisioner, Result};
+use crate::model::Machine;
 use crate::record::Span;
-use crate::scenario::Machine;
 use crate::template::render;
 
 const DEADLINE: Duration = Duration::from_secs(420);
@@ -23,8 +23,8 @@ const DEADLINE: Duration = Duration::from_secs(420);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Connects the pods of all nodes.
-pub(super) async fn connect(provisioner: &Provisioner) -> Result<(), ProvisionError> {
-    if let Some(calico) = &provisioner.calico {
+pub(super) async fn connect(provisioner: &Provisioner) -> Result {
+    if let Some(calico) = &provisioner.image.software.calico {
         return calico::install(provisioner, calico).await;
     }
     let work = |span| connect_all(provisioner, span);
@@ -32,7 +32,7 @@ pub(super) async fn connect(provisioner: &Provisioner) -> Result<(), ProvisionEr
 }
 
 /// Connects each node as soon as it has joined.
-async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result<(), StepError> {
+async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
     let nodes: Vec<&Machine> = provisioner.topology.nodes().collect();
     let api: Api<Node> = Api::all(provisioner.access.through_balancer().await?);
     let mut events = watcher(api, watcher::Config::default()).boxed();
@@ -58,11 +58,7 @@ async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result<(), S
 }
 
 /// Configures the bridge and the routes of every machine whose subnet is known.
-async fn configure(
-    provisioner: &Provisioner,
-    nodes: &[&Machine],
-    subnets: &BTreeMap<String, String>,
-) -> Result<(), StepError> {
+async fn configure(provisioner: &Provisioner, nodes: &[&Machine], subnets: &BTreeMap<String, String>) -> Result {
     let known: Vec<(&Machine, &String)> =
         nodes.iter().filter_map(|machine| Some((*machine, subnets.get(machine.name.as_str())?))).collect();
     let configured = known.iter().map(|(machine, subnet)| async {
@@ -72,7 +68,7 @@ async fn configure(
         let unit = render(include_str!("pod-routes.service"), context! { routes })?;
         let bridge = render(include_str!("bridge.conflist"), context! { pod_cidr => subnet.as_str() })?;
         provisioner.upload(machine, "/etc/systemd/system/pod-routes.service", "644", &unit).await?;
-        provisioner.script(machine, "network", include_str!("network.sh"), &[], DEADLINE).await?;
+        provisioner.script(machine, "network", include_str!("network.sh"), &[]).await?;
         provisioner.upload(machine, "/etc/cni/net.d/10-quorate.conflist", "644", &bridge).await
     });
     futures::future::try_join_all(configured).await.map(drop)

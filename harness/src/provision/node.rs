@@ -6,27 +6,28 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use minijinja::context;
 
-use super::context::{ProvisionError, Provisioner};
-use crate::scenario::{Machine, Role};
+use super::context::{Provisioner, Result};
+use crate::model::{Machine, Role};
+use crate::process::slowness;
 use crate::template::render;
 
 const DEADLINE: Duration = Duration::from_secs(90);
 
 /// Prepares all nodes and etcd machines. Returns the cgroup driver, which is the same on all machines.
-pub(super) async fn prepare(provisioner: &Provisioner) -> Result<String, ProvisionError> {
+pub(super) async fn prepare(provisioner: &Provisioner) -> Result<String> {
     let machines = provisioner.topology.nodes().chain(provisioner.topology.of_role(Role::Etcd));
     let drivers = try_join_all(machines.map(|machine| prepare_one(provisioner, machine))).await?;
     Ok(drivers.into_iter().next().unwrap_or_default())
 }
 
-async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<String, ProvisionError> {
+async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
     let work = |_| async {
         let pod_subnet = provisioner.recipe.kubernetes.pod_subnet.to_string();
         let unit = render(include_str!("pod-traffic.service"), context! { pod_subnet })?;
         provisioner.upload(machine, "/etc/systemd/system/pod-traffic.service", "644", &unit).await?;
-        let address = machine.ip.to_string();
-        let output = provisioner.script(machine, "node", include_str!("node.sh"), &[&address], DEADLINE).await?;
-        Ok(output.stdout.lines().last().unwrap_or_default().to_owned())
+        let (address, slowness) = (machine.ip.to_string(), slowness().to_string());
+        let output = provisioner.script(machine, "node", include_str!("node.sh"), &[&address, &slowness]).await?;
+        Ok(output.lines().last().unwrap_or_default().to_owned())
     };
     provisioner.step("prepare the machine", Some(machine), DEADLINE, work).await
 }

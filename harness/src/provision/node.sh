@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Prepares a machine for kubeadm, and prints its cgroup driver: node.sh ADDRESS
+# Prepares a machine for kubeadm, and prints its cgroup driver: node.sh ADDRESS SLOWNESS
 set -euo pipefail
-address=$1
+address=$1 slowness=$2
 
 # Old versions of kube-proxy duplicate their rules if other tools use nft.
 for tool in iptables ip6tables arptables ebtables; do
@@ -34,6 +34,14 @@ ln -sfn /usr/lib/cni /opt/cni/bin
 
 # Without this, kubelet would use the address of the provider's interface.
 echo "KUBELET_EXTRA_ARGS=--node-ip=$address" >/etc/default/kubelet
+
+# On an emulated host, the timers of idle Go programs take half of the processor, and kubelet takes the API server's share while that starts.
+if [ "$slowness" -gt 1 ]; then
+  mkdir -p /etc/systemd/system.conf.d
+  printf '[Manager]\nTimerSlackNSec=%sus\n' "$((slowness * 100))" >/etc/systemd/system.conf.d/slowness.conf
+  systemctl daemon-reexec
+  systemctl set-property system.slice CPUWeight=5
+fi
 
 systemctl daemon-reload
 systemctl enable --quiet pod-traffic

@@ -25,15 +25,23 @@ skip_dns() {
   if [[ $(kubeadm upgrade "$1" --help) == *' /coredns '* ]]; then options+=(--skip-phases=addon/coredns); fi
 }
 
+# kubeadm gives up after a single failed request or a slow answer. Its documentation says to run it again then.
+kubeadm_upgrade() {
+  kubeadm upgrade "$@" "${options[@]}" && return
+  say 'kubeadm failed: running it again'
+  sleep 5
+  kubeadm upgrade "$@" "${options[@]}"
+}
+
 say "upgrading $node to $version"
 configuration=$(ask --namespace kube-system get configmap kubeadm-config --output 'jsonpath={.data.ClusterConfiguration}')
 install -m 755 "$programs/kubeadm" /usr/bin/
 if grep -q "^kubernetesVersion: $version\$" <<< "$configuration"; then
   skip_dns node
-  kubeadm upgrade node "${options[@]}"
+  kubeadm_upgrade node
 elif [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then
   skip_dns apply
-  kubeadm upgrade apply "$version" --yes --allow-release-candidate-upgrades "${options[@]}"
+  kubeadm_upgrade apply "$version" --yes --allow-release-candidate-upgrades
 else
   echo 'upgrade the masters first: a kubelet must not be newer than the API server' >&2
   exit 1

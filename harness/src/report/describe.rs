@@ -1,17 +1,15 @@
 //! What happened in a run, in one line for each event, such as `node master2 is NotReady (NodeStatusUnknown)`.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};
 
 use serde::Serialize;
 
-use super::span::title;
+use super::span::{Outcome, title};
 use super::summary::Summary;
-use super::words::{label, reason, time};
-use crate::event::{
-    Controllers, Dns, Etcd, EtcdHash, Event, Reach, Ready, Readyz, SpanId, StreamState, USE_CLUSTER, Verdict, What,
-    WritesAudit,
-};
+use super::words::{label, time};
+use crate::check::Judgement;
+use crate::event::{Etcd, EtcdHash, Event, Provider, Ready, Readyz, StreamState, Test, What, WritesAudit};
 use crate::history::History;
 use crate::output::without_number;
 
@@ -25,9 +23,6 @@ pub(super) struct Describer {
     members: BTreeMap<String, String>,
     /// What was last reported, by the kind of event and its subject.
     reported: HashMap<(Discriminant<What>, String), Option<String>>,
-    /// The names of all work, and the steps that have started.
-    work: HashMap<SpanId, String>,
-    steps: BTreeSet<usize>,
 }
 
 /// An event as a line of text.
@@ -44,12 +39,20 @@ pub(super) struct Line {
 /// All events that are worth a line, in order of time.
 pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<Line> {
     let mut describer = Describer { members: History::of(events).members, ..Describer::default() };
-    // The command for `kubectl` is only useful while the machines exist.
-    let is_outdated = |what: &What| matches!(what, What::Notice { message } if message.starts_with(USE_CLUSTER));
-    let current = events.iter().filter(|event| !is_outdated(&event.what));
-    let described = current
-        .filter_map(|event| Some(Line { at: event.began(), class: class(&event.what), text: describer.news(event)? }));
-    let mut lines: Vec<Line> = described.collect();
+    // The kubeconfig is only useful while the machines exist.
+    let lasting = events.iter().filter(|event| !matches!(event.what, What::Kubeconfig { .. }));
+    let line =
+        |event: &Event| Some(Line { at: event.began(), class: class(&event.what), text: describer.news(event)? });
+    let mut lines: Vec<Line> = lasting.filter_map(line).collect();
+    lines.extend(summary.steps.iter().filter_map(|step| {
+        let text = format!("{} starts", label(Some(step.step), None, &step.title));
+        Some(Line { at: step.start?, class: "step", text })
+    }));
+    lines.extend(summary.spans.iter().filter(|span| span.outcome != Outcome::Passed).filter_map(|span| {
+        let name = label(span.step, span.machine.as_deref(), &span.title);
+        let message = span.message.as_ref().map_or(String::new(), |message| format!(": {message}"));
+        Some(Line { at: span.end?, class: "step failed", text: format!("{name}: {}{message}", span.outcome) })
+    }));
     let outages = summary.api.iter().flat_map(|api| &api.outages).filter(|outage| outage.failed > 1);
     lines.extend(outages.map(|outage| {
         let text = format!("the API did not answer for {}", time(outage.seconds()));
@@ -75,8 +78,6 @@ fn class(what: &What) -> &'static str {
         What::Fault { verb, .. } if verb.reverts() => "revert",
         What::Fault { .. } => "fault",
         What::Violation { .. } | What::Unexplained { .. } | What::Crash { .. } => "failed",
-        What::SpanStarted { .. } => "step",
-        What::SpanEnded { .. } => "step failed",
         What::Choice { .. } | What::Notice { .. } => "note",
         _ => "",
     }
@@ -94,21 +95,9 @@ impl Describer {
             What::Etcd(Etcd { machine, .. })
             | What::Readyz(Readyz { machine, .. })
             | What::VirtualAddress { machine, .. } => (machine.as_str(), text.clone()),
-            What::Reach(Reach { of, .. }) => (of.as_str(), text.clone()),
-            What::Dns(_) | What::Controllers(_) => ("", text.clone()),
+            What::Test(test) => (test.check.as_str(), text.clone()),
             // An error that cuts one watch usually cuts all of them, and repeats with every attempt to reconnect.
             What::Watch { connected, error, .. } => ("", (!connected).then(|| error.clone().unwrap_or_default())),
-            What::SpanStarted { span, step, machine, title, .. } => {
-                let name = label(*step, machine.as_deref(), title);
-                self.work.insert(*span, name.clone());
-                // Later work of the same step is a part of it.
-                return step.filter(|step| self.steps.insert(*step)).map(|_| format!("{name} starts"));
-            }
-            What::SpanEnded { span, verdict, message, .. } if *verdict != Verdict::Passed => {
-                let name = self.work.get(span)?;
-                let message = message.as_ref().map_or(String::new(), |it| format!(": {}", reason(name, it)));
-                return Some(format!("{name}: {verdict}{message}"));
-            }
             _ => return text,
         };
         let before = self.reported.insert((discriminant(what), subject.to_owned()), state.clone());
@@ -120,8 +109,9 @@ impl Describer {
         let because = |error: &Option<String>| error.as_ref().map_or(String::new(), |it| format!(": {}", shorten(it)));
         let member = |id: &str| self.members.get(id).cloned();
         Some(match what {
-            What::Provider { name, reason } => format!("using {name}: {reason}"),
-            What::Artifact { name, version, source, .. } => format!("using {name} {version} from {source}"),
+            What::Provider(Provider { name, reason }) => format!("using {name}: {reason}"),
+            What::Artifact(it) => format!("using {} {} from {}", it.name, it.version, it.source),
+            What::Kubeconfig { path } => format!("to use the cluster, run: kubectl --kubeconfig {path} get nodes"),
             What::Machine { machine, state, .. } => format!("machine {machine} is {state}"),
             What::VirtualAddress { machine, held } => {
                 format!("{machine} {} the virtual address", if *held { "has" } else { "does not have" })
@@ -175,21 +165,17 @@ impl Describer {
             What::Stream { state: StreamState::Cut, error, .. } => {
                 format!("the watch on writes was interrupted{}", because(error))
             }
-            What::WritesAudit(WritesAudit { server, acknowledged, lost, disordered, .. }) => {
+            What::WritesAudit(WritesAudit { server, acknowledged, lost, disordered, leftover, .. }) => {
+                let leftover = match leftover {
+                    0 => String::new(),
+                    leftover => format!(", {leftover} left over from after the snapshot"),
+                };
                 format!(
-                    "{acknowledged} acknowledged writes read back from {server}: {lost} lost, {disordered} out of order"
+                    "{acknowledged} acknowledged writes read back from {server}: {lost} lost, {disordered} out of order{leftover}"
                 )
             }
-            What::Reach(Reach { of, failed, .. }) if !failed.is_empty() => {
-                format!("pods of {of} cannot reach each other: {}", failed.join("; "))
-            }
-            What::Dns(Dns { failed, .. }) if !failed.is_empty() => format!("DNS fails: {}", failed.join("; ")),
-            What::Controllers(Controllers { working: Some(true), .. }) => {
-                "controllers react to a new Service".to_owned()
-            }
-            What::Controllers(Controllers { working: Some(false), .. }) => {
-                "controllers ignore a new Service".to_owned()
-            }
+            What::Test(Test { check, judgement: Judgement::Holds, .. }) => check.clone(),
+            What::Test(Test { check, judgement: Judgement::NotYet(reason), .. }) => format!("not {check}: {reason}"),
             What::Violation { invariant, .. } => format!("violated: {invariant}"),
             What::Notice { message } => format!("note: {message}"),
             What::Unexplained { message, .. } => format!("unexplained: {message}"),
@@ -218,7 +204,8 @@ pub(super) fn shorten(error: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::support::{self, LogBuilder};
+    use crate::event::Verdict;
+    use crate::report::testing::{self, LogBuilder};
 
     fn texts(lines: Vec<Line>) -> Vec<String> {
         lines.into_iter().map(|line| format!("{:.1} {}", line.at, line.text)).collect()
@@ -232,8 +219,8 @@ mod tests {
     #[test]
     fn highlights_are_all_faults_and_the_last_events_before_a_failure() {
         let of = |events: &[Event]| texts(highlights(events, &Summary::of(events)));
-        assert_eq!(of(&support::passed()), ["817.3 fault: kill master2", "915.4 revert: start master2"]);
-        let failed = of(&support::failed());
+        assert_eq!(of(&testing::passed()), ["817.3 fault: kill master2", "915.4 revert: start master2"]);
+        let failed = of(&testing::failed());
         for event in
             ["103.1 fault: stop-service etcd on master2", "103.3 etcd on master2 is not healthy: cannot connect"]
         {

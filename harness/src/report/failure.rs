@@ -1,39 +1,33 @@
 //! Why a run did not pass, and what to do next. All reports say this in the same words.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
 use super::describe::shorten;
 use super::regression;
-use super::span::{Fault, Outcome, Span};
+use super::span::{Fault, Outcome, Span, Step};
 use super::summary::{Always, Failure, Summary};
 use super::words::{command, first_line, label};
 use crate::event::{Event, FileRole, Phase, Verdict, What};
 use crate::history::History;
-use crate::{pack, paths};
+use crate::paths;
 
 /// How many problems that Kubernetes reported are shown.
 const WARNINGS: usize = 3;
-/// What Docker says about a container that got the signal KILL.
-const KILLED: &str = "exit code 137";
 
 impl Failure {
     /// Why the run did not pass, if it did not.
     pub(super) fn of(events: &[Event], summary: &Summary) -> Option<Self> {
+        let failed = summary.verdict == Verdict::Failed;
         if summary.verdict == Verdict::Passed {
             return None;
         }
-        let violated = summary.always.iter().find_map(|always| Some((always, always.violation.as_ref()?)));
-        let violated = violated.filter(|(_, violation)| summary.reason.contains(&violation.message));
-        let (span, at) = match violated {
-            Some((_, violation)) => (under_way(summary, violation.at), violation.at),
-            None => {
-                let span = unsuccessful(summary).or_else(|| under_way(summary, summary.run.seconds));
-                (span, span.and_then(|span| span.end).unwrap_or(summary.run.seconds))
-            }
-        };
+        let span = decisive(summary);
+        let ended = span.and_then(|span| span.end).unwrap_or(summary.run.seconds);
+        // A step can fail for another reason although an invariant is violated.
+        let mut violated = summary.always.iter().filter_map(|always| Some((always, always.violation.as_ref()?)));
+        let violated = violated.find(|(_, violation)| failed && summary.reason.contains(&violation.message));
+        let at = violated.map_or(ended, |(_, violation)| violation.at);
         let (expected, instead) = match violated {
             Some((Always { invariant, line, .. }, it)) => (format!("{invariant} (line {line})"), it.message.as_str()),
             None => unmet(summary, span),
@@ -42,35 +36,37 @@ impl Failure {
         let is_active = |fault: &&Fault| !fault.reverts && fault.over.is_none_or(|over| over > at);
         let active: Vec<&Fault> = faults.iter().copied().filter(is_active).collect();
         // An outage begins before it exceeds its limit. The reason for a failed check is probably the last fault or revert.
-        let changed = faults.last().filter(|_| summary.verdict == Verdict::Failed).map(|last| last.begun);
+        let changed = faults.last().filter(|_| failed).map(|last| last.begun);
         let crash = crash(events, span).filter(|_| summary.verdict == Verdict::Broken);
         let since = violated.map(|(_, violation)| violation.begun).or(changed).or(crash.map(|(since, ..)| since));
-        let logs_from = since.unwrap_or(at);
-        let cause = match summary.verdict {
-            Verdict::Failed if active.is_empty() => {
+        let cause = match crash {
+            Some((_, machine, message)) => Some(format!("{machine}: {message}")),
+            None if !failed => None,
+            None if active.is_empty() => {
                 faults.iter().rfind(|fault| !fault.reverts).map(|last| describe(summary, &[last], at))
             }
-            Verdict::Failed => {
+            None => {
                 let steps = active.chunk_by(|one, other| one.step == other.step);
                 let steps: Vec<String> = steps.map(|faults| describe(summary, faults, at)).collect();
                 Some(steps.join("; ") + &quorum(events, at))
             }
-            Verdict::Broken if instead.contains(KILLED) => Some(format!(
-                "something killed the container ({KILLED}), for example the kernel because memory ran out"
-            )),
-            _ => crash.map(|(_, machine, message)| format!("{machine}: {message}")),
         };
-        let machine =
-            crash.map_or_else(|| machine(events, instead, &active), |(_, machine, _)| Some(machine.to_owned()));
-        let step = span.and_then(|span| span.step);
-        let warnings = match summary.verdict {
-            Verdict::Failed => {
-                let from = since.or(span.map(|span| span.start)).unwrap_or(at);
-                warnings(events, &format!("{expected} {instead}"), from..=at)
-            }
-            _ => Vec::new(),
+        let from = since.or(span.map(|span| span.start)).unwrap_or(at);
+        let is_violated_step = |it: &&Span| {
+            violated.is_some() && it.step.is_some() && it.start <= at && it.end.is_none_or(|end| end >= at)
         };
-        Some(Self { at, step, expected, instead: shorten(instead), cause, warnings, machine, logs_from })
+        let step = summary.spans.iter().find(is_violated_step).or(span).and_then(|span| span.step);
+        let warnings = if failed { warnings(events, &format!("{expected} {instead}"), from..=at) } else { Vec::new() };
+        Some(Self {
+            at,
+            step,
+            cause,
+            warnings,
+            machine: crash.map_or_else(|| machine(events, instead, &active), |(_, it, _)| Some(it.to_owned())),
+            logs_from: since.unwrap_or(at),
+            instead: shorten(instead),
+            expected,
+        })
     }
 }
 
@@ -97,9 +93,9 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
 /// What to do next: commands and files, with a label for each. `evidence` is the folder of the run.
 pub(super) fn next_steps(summary: &Summary, evidence: Option<&Path>) -> Vec<(&'static str, String)> {
     let mut steps = summary.failure.as_ref().map_or_else(Vec::new, |failure| commands(summary, failure, evidence));
-    steps.extend(evidence.map(|folder| match pack::find(&folder.join("report.html")) {
-        Some(page) => ("report", page.display().to_string()),
-        None => ("evidence", folder.display().to_string()),
+    steps.extend(evidence.map(|folder| match folder.join("report.html") {
+        page if page.is_file() => ("report", page.display().to_string()),
+        _ => ("evidence", folder.display().to_string()),
     }));
     steps
 }
@@ -107,9 +103,6 @@ pub(super) fn next_steps(summary: &Summary, evidence: Option<&Path>) -> Vec<(&'s
 fn commands(summary: &Summary, failure: &Failure, evidence: Option<&Path>) -> Vec<(&'static str, String)> {
     let run = &summary.run;
     let first = match (summary.verdict, &failure.machine) {
-        (Verdict::Broken, _) if failure.instead.contains(KILLED) => {
-            Some(("check memory", command(&["journalctl", "--dmesg", "--grep", "out of memory"])))
-        }
         (verdict, Some(machine)) if verdict == Verdict::Failed || failure.cause.is_some() => {
             // Only runs in the state folder can be named by their id.
             let elsewhere = evidence.filter(|folder| folder.parent() != Some(&paths::state().join("runs")));
@@ -128,33 +121,28 @@ fn commands(summary: &Summary, failure: &Failure, evidence: Option<&Path>) -> Ve
     first.into_iter().chain([("run again", command(&again))]).collect()
 }
 
-/// The last task that had the same outcome as the run. Other work is interrupted if the run breaks, for example because somebody
-/// else stopped a machine. The cleanup only counts if nothing went wrong before.
-fn unsuccessful(summary: &Summary) -> Option<&Span> {
-    let ended = |outcome: Outcome, cleanup: bool| {
-        let here = |span: &&Span| span.end.is_some() && (span.phase == Phase::CleanUp) == cleanup;
-        summary.spans.iter().filter(here).rfind(|span| span.outcome == outcome)
+/// The work that decided the verdict: the last that ended like the run. Other work is interrupted if the run breaks, for example because
+/// somebody else stopped a machine. The cleanup only counts if nothing went wrong before. If the run was killed, the work was under way.
+fn decisive(summary: &Summary) -> Option<&Span> {
+    let rank = |span: &&Span| match (span.outcome, span.phase == Phase::CleanUp) {
+        (outcome, false) if outcome == summary.verdict.into() => 4,
+        (Outcome::Interrupted, false) => 3,
+        (outcome, true) if outcome == summary.verdict.into() => 2,
+        (Outcome::Unfinished, _) => 1,
+        _ => 0,
     };
-    let outcome = summary.verdict.into();
-    ended(outcome, false).or_else(|| ended(Outcome::Interrupted, false)).or_else(|| ended(outcome, true))
-}
-
-/// The step that was under way, or else the work that started last.
-fn under_way(summary: &Summary, at: f64) -> Option<&Span> {
-    let mut spans = summary.spans.iter().filter(|span| span.start <= at && span.end.is_none_or(|end| end >= at));
-    spans.clone().find(|span| span.step.is_some()).or_else(|| spans.next_back())
+    summary.spans.iter().filter(|span| rank(span) > 0).max_by_key(|span| (rank(span), span.step.is_some()))
 }
 
 /// What was expected of the work that ended without success, and what happened instead.
 fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) {
-    let outcome = summary.verdict.into();
-    let message = span.filter(|span| span.outcome == outcome).and_then(|span| span.message.as_ref());
+    let message = span.filter(|span| span.outcome == summary.verdict.into()).and_then(|span| span.message.as_ref());
     let step = summary.steps.iter().find(|step| span.is_some_and(|span| span.step == Some(step.step)));
     let expected = match (step, span) {
-        (Some(step), _) => {
-            let held = step.title.strip_prefix("hold ").filter(|_| outcome == Outcome::Failed);
-            let expected = step.title.strip_prefix("expect ").or(held).unwrap_or(&step.title);
-            format!("{expected} (step {}, line {})", step.step + 1, step.line)
+        (Some(Step { step, title, line, .. }), _) => {
+            let check = ["expect ", "hold "].iter().find_map(|verb| title.strip_prefix(verb));
+            let expected = check.filter(|_| summary.verdict == Verdict::Failed).unwrap_or(title);
+            format!("{expected} (step {}, line {line})", step + 1)
         }
         (None, Some(span)) => label(None, span.machine.as_deref(), &span.title),
         (None, None) => "a run from start to end".to_owned(),
@@ -218,25 +206,21 @@ fn warnings(events: &[Event], text: &str, time: RangeInclusive<f64>) -> Vec<Stri
     found.into_iter().take(WARNINGS).map(|(_, warning)| warning).collect()
 }
 
-/// The machine with logs that is most involved: named in the message, and with an active fault.
+/// The machine whose logs probably explain the failure: one with an active fault, or else one that the message names.
 fn machine(events: &[Event], message: &str, active: &[&Fault]) -> Option<String> {
-    // Almost every message about the API mentions the balancer.
-    let text = message.replace("through the balancer", "");
-    let is_named = |machine: &str| text.split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == machine);
+    let names: Vec<&str> = message.split(|c: char| !c.is_alphanumeric() && c != '-').collect();
     let logged = events.iter().filter_map(|event| match &event.what {
         What::File { machine, role: FileRole::Journal | FileRole::PodLogs, .. } => machine.as_ref(),
         _ => None,
     });
-    let logged: BTreeSet<&String> = logged.collect();
-    let involved =
-        |machine: &&String| Reverse((is_named(machine), active.iter().any(|fault| fault.machine == **machine)));
-    logged.into_iter().min_by_key(involved).cloned()
+    let has_fault = |machine: &str| active.iter().any(|fault| fault.machine == machine);
+    logged.min_by_key(|it| (!has_fault(it), !names.contains(&it.as_str()), *it)).cloned()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::support::{self, LogBuilder, Work, work};
+    use crate::report::testing::{self, LogBuilder, Work, work};
 
     fn failure(events: &[Event]) -> Failure {
         Summary::of(events).failure.unwrap()
@@ -270,23 +254,23 @@ mod tests {
 
     #[test]
     fn every_verdict_except_passed_is_explained() {
-        let killed: Vec<_> = support::failed().into_iter().filter(|event| event.at < 110.0).collect();
+        let killed: Vec<_> = testing::failed().into_iter().filter(|event| event.at < 110.0).collect();
         // Two of three masters are off.
-        let mut no_quorum: Vec<_> = support::recorded("quorum-lost").into_iter().filter(|it| it.at < 50.0).collect();
+        let mut no_quorum: Vec<_> = testing::recorded("quorum-lost").into_iter().filter(|it| it.at < 50.0).collect();
         let (last, verdict, reason) =
             (no_quorum.last().unwrap().clone(), Verdict::Failed, "the API does not answer".to_owned());
         no_quorum.push(Event { what: What::RunEnded { verdict, reason }, ..last });
         for (name, events) in [
-            ("failed", support::failed()),
-            ("violated", support::violated()),
+            ("failed", testing::failed()),
+            ("violated", testing::violated()),
             ("no-quorum", no_quorum),
-            ("broken", support::broken()),
-            ("interrupted", support::interrupted()),
+            ("broken", testing::broken()),
+            ("interrupted", testing::interrupted()),
             ("killed", killed),
         ] {
             insta::assert_snapshot!(name, text(&events));
         }
-        assert_eq!(Summary::of(&support::passed()).failure, None);
+        assert_eq!(Summary::of(&testing::passed()).failure, None);
     }
 
     #[test]
@@ -321,7 +305,7 @@ mod tests {
     #[test]
     fn the_logs_of_the_machine_that_is_most_involved_come_first() {
         let machine = |machines: &[&str]| {
-            let mut events = support::failed();
+            let mut events = testing::failed();
             events.retain(|event| !matches!(event.what, What::File { .. }));
             let mut log = LogBuilder::new("files");
             for machine in machines {
@@ -338,7 +322,7 @@ mod tests {
 
     #[test]
     fn a_run_outside_of_the_state_folder_is_named_by_its_path() {
-        let summary = Summary::of(&support::failed());
+        let summary = Summary::of(&testing::failed());
         let at_home = paths::state().join("runs").join(&summary.run.id);
         for (evidence, expected) in [
             (None, summary.run.id.as_str()),

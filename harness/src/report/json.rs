@@ -29,11 +29,11 @@ pub fn write(summary: &Summary, mut to: impl Write) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::support;
+    use crate::report::testing;
 
     #[test]
     fn a_report_can_be_read_back() {
-        for events in [support::passed(), support::failed(), support::broken(), support::interrupted(), Vec::new()] {
+        for events in [testing::passed(), testing::failed(), testing::broken(), testing::interrupted(), Vec::new()] {
             let summary = Summary::of(&events);
             let mut text = Vec::new();
             write(&summary, &mut text).unwrap();
@@ -45,7 +45,7 @@ mod tests {
     #[test]
     fn the_report_of_a_failed_run_stays_as_it_is() {
         let mut text = Vec::new();
-        write(&Summary::of(&support::failed()), &mut text).unwrap();
+        write(&Summary::of(&testing::failed()), &mut text).unwrap();
         insta::assert_snapshot!(String::from_utf8(text).unwrap());
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
 use super::span::{Outcome, Step};
-use super::text::{Style, verdict};
+use super::text::verdict;
 use super::words::label;
 use super::{Summary, regression};
 use crate::event::Verdict;
@@ -36,8 +36,8 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
         case.time = seconds.map(|seconds| Duration::from_secs_f64(seconds.max(0.0)));
         suite.add_test_case(case);
     };
-    // Some CI systems only show this text, so it contains everything.
-    let text = verdict(summary, Some(evidence), Style::default()).join("\n");
+    // Some CI systems only show this text, so it contains everything. Colors are removed.
+    let text = verdict(summary, Some(evidence), None).join("\n");
     let failure = || {
         let kind = if summary.verdict == Verdict::Failed { NonSuccessKind::Failure } else { NonSuccessKind::Error };
         let message = summary.failure.as_ref().map_or(summary.reason.as_str(), |failure| failure.instead.as_str());
@@ -73,12 +73,12 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::support;
+    use crate::report::testing;
 
     #[test]
     fn the_junit_of_every_verdict_stays_as_it_is() {
         let logs =
-            [support::passed(), support::failed(), support::broken(), support::interrupted(), support::regressed()];
+            [testing::passed(), testing::failed(), testing::broken(), testing::interrupted(), testing::regressed()];
         let summaries: Vec<Summary> = logs.iter().map(|events| Summary::of(events)).collect();
         let runs: Vec<(&Summary, &Path)> = summaries.iter().map(|summary| (summary, Path::new("runs/x"))).collect();
         let mut text = Vec::new();

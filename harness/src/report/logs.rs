@@ -2,15 +2,16 @@
 //!
 //! Times come from the clocks of the machines. If a clock is wrong, its lines are shifted against the events.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use flate2::read::GzDecoder;
 use jiff::Timestamp;
 
 use super::describe::story;
 use crate::history::Log;
-use crate::pack;
 
 /// A line of a log.
 #[derive(Debug, Clone, PartialEq)]
@@ -21,25 +22,6 @@ pub struct Line {
     pub source: String,
     /// The text.
     pub text: String,
-}
-
-/// Why logs cannot be shown.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// There are no logs at all.
-    #[error(
-        "this run has no logs: it ended before its machines ran, or they were deleted\n  fix: choose another run with `--run`"
-    )]
-    None,
-    /// There are no logs of the machine, only of others.
-    #[error("there are no logs of `{0}`\n  fix: choose a machine with logs: {1}")]
-    Machine(String, String),
-    /// The scenario has no such step, or the run ended before it.
-    #[error("step {0} did not run; the scenario has {1} steps")]
-    Step(usize, usize),
-    /// A file cannot be read.
-    #[error("cannot read {path}: {1}", path = .0.display())]
-    File(PathBuf, std::io::Error),
 }
 
 /// The moment to show.
@@ -65,13 +47,15 @@ impl std::str::FromStr for Around {
 }
 
 /// The time to show, in seconds since the start of the run.
-pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<f64>, Error> {
+pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<f64>, String> {
     let (from, to) = match around {
         Around::At(at) => (at, at),
         Around::Step(step) => {
             let summary = log.summary();
             let ran = summary.steps.get(step - 1).and_then(|step| step.start.zip(step.seconds));
-            let (start, seconds) = ran.ok_or(Error::Step(step, summary.steps.len()))?;
+            let all = summary.steps.len();
+            let (start, seconds) =
+                ran.ok_or_else(|| format!("step {step} did not run; the scenario has {all} steps"))?;
             (start, start + seconds)
         }
     };
@@ -79,17 +63,17 @@ pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<f
 }
 
 /// Reads the logs of a machine from the folder of a run.
-pub fn read(log: &Log, folder: &Path, machine: &str, window: &RangeInclusive<f64>) -> Result<Vec<Line>, Error> {
+pub fn read(log: &Log, folder: &Path, machine: &str, window: &RangeInclusive<f64>) -> Result<Vec<Line>, String> {
     let machines = folder.join("machines");
     let files = machines.join(machine);
     if machine.is_empty() || !files.is_dir() {
         let entries = std::fs::read_dir(&machines).into_iter().flatten().flatten();
         let mut known: Vec<String> = entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
         known.sort();
-        if known.is_empty() {
-            return Err(Error::None);
-        }
-        return Err(Error::Machine(machine.to_owned(), known.join(", ")));
+        return Err(match known.as_slice() {
+            [] => "this run has no logs: it ended before its machines ran, or they were deleted\n  fix: choose another run with `--run`".to_owned(),
+            _ => format!("there are no logs of `{machine}`\n  fix: choose a machine with logs: {}", known.join(", ")),
+        });
     }
     let events = story(&log.events, &log.summary()).into_iter().filter(|line| window.contains(&line.at));
     let mut lines: Vec<Line> =
@@ -101,21 +85,22 @@ pub fn read(log: &Log, folder: &Path, machine: &str, window: &RangeInclusive<f64
             lines.push(Line { at, source: source.to_owned(), text: text.to_owned() });
         }
     };
-    for name in ["journal.txt", "pod-logs.tar"] {
-        let Some(path) = pack::find(&files.join(name)) else { continue };
-        let read = pack::open(&path).and_then(|file| match name {
-            "journal.txt" => stream(file, None, &mut add),
-            _ => pods(file, &mut add),
+    for path in ["journal.txt", "pod-logs.tar.gz"].map(|name| files.join(name)).iter().filter(|path| path.is_file()) {
+        let read = File::open(path).and_then(|file| match path.extension() {
+            Some(end) if end == "gz" => pods(file, &mut add),
+            _ => stream(file, None, &mut add),
         });
-        read.map_err(|error| Error::File(path, error))?;
+        read.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     }
     lines.sort_by(|one, other| one.at.total_cmp(&other.at));
     Ok(lines)
 }
 
 /// Reads the logs of all pods in an archive.
-fn pods(archive: impl Read, add: &mut impl FnMut(Timestamp, &str, &str)) -> std::io::Result<()> {
-    for entry in tar::Archive::new(archive).entries()? {
+fn pods(archive: File, add: &mut impl FnMut(Timestamp, &str, &str)) -> std::io::Result<()> {
+    // Somebody else's evidence must not fill the memory. Logs are at most 30 times smaller in an archive.
+    let most = archive.metadata()?.len().saturating_mul(100).max(1 << 20);
+    for entry in tar::Archive::new(GzDecoder::new(archive).take(most)).entries()? {
         let entry = entry?;
         let pod = pod(&entry.path()?.to_string_lossy());
         if let Some(pod) = pod {

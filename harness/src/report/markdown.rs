@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::failure::{explanation, next_steps};
 use super::table::block;
-use super::text::{Style, details};
+use super::text::details;
 use crate::event::Verdict;
 use crate::history::Log;
 
@@ -22,7 +22,7 @@ pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
     let next = next_steps(&summary, evidence).into_iter();
     let next = next.map(|(label, text)| (label, format!("`{}`", text.replace('`', "'"))));
     text.extend(explained.chain(next).map(|(label, text)| format!("- **{label}:** {text}\n")));
-    let details = block(&details(&log.events, &summary, Style::default()));
+    let details = block(&details(&log.events, &summary));
     format!("{text}\n<details><summary>Events, steps and numbers</summary>\n\n{details}\n</details>\n\n")
 }
 
@@ -44,18 +44,18 @@ fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::support;
+    use crate::report::testing;
 
     #[test]
     fn markdown_of_every_verdict() {
         for (name, events) in [
-            ("markdown-passed", support::passed()),
-            ("markdown-failed", support::failed()),
-            ("markdown-broken", support::broken()),
-            ("markdown-interrupted", support::interrupted()),
-            ("markdown-regressed", support::regressed()),
+            ("markdown-passed", testing::passed()),
+            ("markdown-failed", testing::failed()),
+            ("markdown-broken", testing::broken()),
+            ("markdown-interrupted", testing::interrupted()),
+            ("markdown-regressed", testing::regressed()),
         ] {
-            insta::assert_snapshot!(name, markdown(&Log { events, cut: None }, Some(Path::new("runs/x"))));
+            insta::assert_snapshot!(name, markdown(&Log { events }, Some(Path::new("runs/x"))));
         }
     }
 

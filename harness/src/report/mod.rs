@@ -1,11 +1,9 @@
 //! Reports: everything that people and CI systems read about a run, computed from its event log.
 //!
-//! [`summary`] turns the events into a [`Summary`]. The other modules write it as text, Markdown, HTML, JSON or JUnit XML.
+//! `summarize` turns the events into a [`Summary`]. The other modules write it as text, Markdown, HTML, JSON or JUnit XML.
 
-pub mod api;
 mod describe;
 mod failure;
-mod fold;
 pub mod html;
 pub mod json;
 pub mod junit;
@@ -15,8 +13,10 @@ pub mod numbers;
 pub mod observed;
 mod paint;
 pub mod regression;
+pub mod requests;
 mod rows;
 pub mod span;
+mod summarize;
 pub mod summary;
 pub(crate) mod table;
 pub mod terminal;
@@ -24,6 +24,6 @@ pub mod text;
 mod words;
 
 #[cfg(test)]
-pub(crate) mod support;
+pub(crate) mod testing;
 
 pub use summary::Summary;

@@ -1,14 +1,12 @@
 //! Durations that are worth comparing between runs.
 
-use std::collections::BTreeMap;
-
-use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Summary;
 use super::span::{Fault, Outcome, Span};
-use crate::event::{CHECK_INVARIANTS, Event, Phase, Ready, What, rounded};
-use crate::history::{Election, History, percentile};
+use crate::event::{CHECK_INVARIANTS, Phase, Ready, rounded};
+use crate::history::{History, percentile};
 use crate::model::named::named;
 
 /// A duration.
@@ -76,44 +74,35 @@ impl std::fmt::Display for Number {
     }
 }
 
-/// All durations that can be computed. `ended` is the time of the end, if the run has ended.
-pub(super) fn numbers(
-    events: &[Event],
-    history: &History,
-    spans: &[Span],
-    faults: &[Fault],
-    ended: Option<f64>,
-) -> Vec<Number> {
-    let whole = |name, seconds: f64| Number { name, machine: None, step: None, seconds: rounded(seconds) };
+/// All durations that can be computed.
+pub(super) fn numbers(Summary { run, spans, faults, .. }: &Summary, history: &History) -> Vec<Number> {
     let mut numbers = Vec::new();
-    if let Some(fault) = faults.iter().find(|fault| !fault.reverts) {
-        numbers.push(whole(Name::CommandToFirstFault, fault.begun));
-    }
-    if let Some((start, end)) = brought_up(spans) {
-        numbers.push(whole(Name::BringUp, end - start));
-    }
+    let mut add = |name, seconds: Option<f64>, fault: Option<&Fault>| {
+        let (machine, step) = (fault.map(|fault| fault.machine.clone()), fault.and_then(|fault| fault.step));
+        numbers.extend(seconds.map(|seconds| Number { name, machine, step, seconds: rounded(seconds) }));
+    };
+    add(Name::CommandToFirstFault, faults.iter().find(|fault| !fault.reverts).map(|fault| fault.begun), None);
+    add(Name::BringUp, brought_up(spans).map(|(start, end)| end - start), None);
     for (index, fault) in faults.iter().enumerate() {
         let next = faults[index + 1..].iter().find(|next| next.machine == fault.machine);
         let until = next.map_or(f64::INFINITY, |next| next.begun);
-        let mut add = |name, seconds: Option<f64>| {
-            let (machine, step) = (Some(fault.machine.clone()), fault.step);
-            numbers.extend(seconds.map(|seconds| Number { machine, step, ..whole(name, seconds) }));
-        };
         let ready = time_to_status(history, &fault.machine, fault.begun, until, fault.reverts);
         if fault.reverts {
-            add(Name::HealToReady, ready);
+            add(Name::HealToReady, ready, Some(fault));
         } else {
-            add(Name::FaultToNotReady, ready);
-            add(Name::FaultToNewLeader, time_to_leader(history, &fault.machine, fault.begun, until));
-            add(Name::FaultToNewHolder, time_to_holder(history, &fault.machine, fault.begun, until));
+            add(Name::FaultToNotReady, ready, Some(fault));
+            let leader = time_to_another(&leaders(history), &fault.machine, fault.begun, until);
+            add(Name::FaultToNewLeader, leader, Some(fault));
+            let holder = time_to_another(&history.moves, &fault.machine, fault.begun, until);
+            add(Name::FaultToNewHolder, holder, Some(fault));
         }
     }
-    numbers.extend(lease_renewal(events).map(|seconds| whole(Name::LeaseRenewal, seconds)));
-    numbers.extend(recovery(spans).map(|seconds| whole(Name::AllWellAgain, seconds)));
+    add(Name::LeaseRenewal, lease_renewal(history), None);
+    add(Name::AllWellAgain, recovery(spans), None);
     let steps = spans.iter().filter(|span| span.phase == Phase::Scenario);
     let ends: Option<Vec<f64>> = steps.map(|span| span.end).collect();
     let last = ends.and_then(|ends| ends.into_iter().reduce(f64::max));
-    numbers.extend(last.zip(ended).map(|(last, ended)| whole(Name::LastCheckToExit, ended - last)));
+    add(Name::LastCheckToExit, last.filter(|_| run.ended).map(|last| run.seconds - last), None);
     numbers
 }
 
@@ -151,44 +140,32 @@ fn time_to_status(history: &History, node: &str, from: f64, until: f64, ready: b
     Some(turned[1].0 - from)
 }
 
-/// Seconds from `from` until etcd had a new leader, if the old one was on this machine and it happened before `until`.
-fn time_to_leader(history: &History, machine: &str, from: f64, until: f64) -> Option<f64> {
-    let is_here = |election: &&Election| history.members.get(&election.leader).is_some_and(|on| on == machine);
-    let (before, after) = history.elections.split_at(history.elections.partition_point(|it| it.at < from));
-    before.last().filter(is_here)?;
-    let new = after.iter().find(|election| !is_here(election))?;
-    (new.at <= until).then_some(new.at - from)
-}
-
-/// Seconds from `from` until another machine had the virtual address, if it was on this machine and it happened before `until`.
-fn time_to_holder(history: &History, machine: &str, from: f64, until: f64) -> Option<f64> {
-    let (before, after) = history.moves.split_at(history.moves.partition_point(|(at, _)| *at < from));
-    before.last().filter(|(_, holder)| holder == machine)?;
-    let (at, _) = after.iter().find(|(_, holder)| holder != machine)?;
+/// Seconds from `from` until another machine had a role, if this machine had it and that happened before `until`. `holders` says since
+/// when which machine had it.
+fn time_to_another(holders: &[(f64, String)], machine: &str, from: f64, until: f64) -> Option<f64> {
+    let (before, after) = holders.split_at(holders.partition_point(|(at, _)| *at < from));
+    before.last().filter(|(_, holder)| *holder == machine)?;
+    let (at, _) = after.iter().find(|(_, holder)| *holder != machine)?;
     (*at <= until).then_some(at - from)
 }
 
+/// Since when which machine had the leader of etcd.
+fn leaders(history: &History) -> Vec<(f64, String)> {
+    let machine = |id: &String| history.members.get(id).cloned().unwrap_or_default();
+    history.elections.iter().map(|election| (election.at, machine(&election.leader))).collect()
+}
+
 /// The median time between two renewals of a node's lease.
-fn lease_renewal(events: &[Event]) -> Option<f64> {
-    let mut last: BTreeMap<&str, Timestamp> = BTreeMap::new();
-    let mut times = Vec::new();
-    for event in events {
-        let What::NodeLease { node, renewed } = &event.what else { continue };
-        if let Some(before) = last.insert(node, *renewed) {
-            times.push(renewed.duration_since(before).as_secs_f64());
-        }
-    }
-    // The same renewal can be reported twice.
-    times.retain(|time| *time > 0.0);
-    percentile(times, 0.5)
+fn lease_renewal(history: &History) -> Option<f64> {
+    let pairs = history.nodes.values().flat_map(|node| node.renewals.windows(2));
+    percentile(pairs.map(|pair| pair[1].1.duration_since(pair[0].1).as_secs_f64()).collect(), 0.5)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::Verdict;
-    use crate::report::Summary;
-    use crate::report::support::{LogBuilder, Work, work};
+    use crate::event::{Verdict, What};
+    use crate::report::testing::{LogBuilder, Work, work};
 
     #[test]
     fn a_failed_bring_up_does_not_count_if_a_new_cluster_replaced_it() {
@@ -271,8 +248,8 @@ mod tests {
                 log.etcd(*at, machine, if *machine == "master1" { "a" } else { "b" }, leader);
             }
             let history = History::of(&log.finish());
-            assert_eq!(time_to_leader(&history, "master1", 10.0, 60.0), expected, "{name}");
-            assert_eq!(time_to_leader(&history, "master2", 10.0, 60.0), None, "{name}, on a follower");
+            assert_eq!(time_to_another(&leaders(&history), "master1", 10.0, 60.0), expected, "{name}");
+            assert_eq!(time_to_another(&leaders(&history), "master2", 10.0, 60.0), None, "{name}, on a follower");
         }
     }
 
@@ -283,9 +260,9 @@ mod tests {
             log.add(at, What::VirtualAddress { machine: machine.to_owned(), held });
         }
         let history = History::of(&log.finish());
-        assert_eq!(time_to_holder(&history, "lb1", 10.0, 60.0), Some(3.5));
-        assert_eq!(time_to_holder(&history, "lb1", 10.0, 12.0), None, "too late");
-        assert_eq!(time_to_holder(&history, "lb2", 10.0, 60.0), None, "on the other one");
+        assert_eq!(time_to_another(&history.moves, "lb1", 10.0, 60.0), Some(3.5));
+        assert_eq!(time_to_another(&history.moves, "lb1", 10.0, 12.0), None, "too late");
+        assert_eq!(time_to_another(&history.moves, "lb2", 10.0, 60.0), None, "on the other one");
     }
 
     #[test]
@@ -295,7 +272,7 @@ mod tests {
             for (node, renewed) in renewals {
                 log.lease(renewed + 3.0, node, *renewed);
             }
-            lease_renewal(&log.finish())
+            lease_renewal(&History::of(&log.finish()))
         };
         assert_eq!(of(&[]), None);
         assert_eq!(of(&[("a", 1.0), ("b", 5.0)]), None);

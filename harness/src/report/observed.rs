@@ -3,8 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::event::{Event, StreamState, What, WritesAudit, rounded};
-use crate::history::History;
+use crate::event::rounded;
+use crate::history::{History, Stream, between};
 
 /// What Quorate observed during the steps of the scenario, besides requests to the API.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -33,6 +33,9 @@ pub struct Writes {
     pub lost: Option<usize>,
     /// How many of them were out of order.
     pub disordered: Option<usize>,
+    /// How many writes still existed, although they were newer than the snapshot of etcd that was restored.
+    #[serde(default)]
+    pub leftover: usize,
 }
 
 /// The long watch of these writes.
@@ -52,48 +55,53 @@ pub struct Watch {
 }
 
 /// What was observed between `from` and `to`.
-pub(super) fn observed(events: &[Event], history: &History, from: f64, to: f64) -> Observed {
+pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
+    let during = from..=to;
     // The first election took place before the run began to observe etcd.
-    let elections = history.elections.iter().skip(1).filter(|election| (from..=to).contains(&election.at));
-    let mut observed = Observed { leader_elections: elections.count(), ..Observed::default() };
-    let mut last_acknowledged = None;
-    for Event { at, what, .. } in events.iter().filter(|event| event.at <= to) {
-        let is_during = *at >= from;
-        match what {
-            What::Write { acknowledged, latency_ms, .. } if is_during => {
-                let writes = observed.writes.get_or_insert_default();
-                let since = last_acknowledged.unwrap_or((at - latency_ms / 1e3).max(from));
-                writes.longest_gap = writes.longest_gap.max(rounded(at - since));
-                last_acknowledged = Some(if *acknowledged { *at } else { since });
-                match acknowledged {
-                    true => writes.acknowledged += 1,
-                    false => writes.unacknowledged += 1,
-                }
-            }
-            What::WritesAudit(WritesAudit { lost, disordered, .. }) if is_during => {
-                let writes = observed.writes.get_or_insert_default();
-                (writes.lost, writes.disordered) = (Some(*lost), Some(*disordered));
-            }
-            What::Stream { state, gap, missed, repeated, relisted, .. } => {
-                let watch = observed.watch.get_or_insert_default();
-                (watch.missed, watch.repeated, watch.relisted) = (*missed, *repeated, *relisted);
-                // It only reports changes, so the last one may be older than the steps.
-                if is_during {
-                    watch.cuts += usize::from(*state == StreamState::Cut);
-                    watch.longest_gap = watch.longest_gap.max(rounded(gap.min(at - from)));
-                }
-            }
-            _ => {}
+    let elections = history.elections.iter().skip(1).filter(|election| during.contains(&election.at));
+    Observed {
+        writes: writes(history, from, to),
+        watch: history.stream.begun.then(|| watch(&history.stream, from, to)),
+        leader_elections: elections.count(),
+    }
+}
+
+fn writes(history: &History, from: f64, to: f64) -> Option<Writes> {
+    let mut last_acknowledged = between(&history.writes, from, to).next()?.sent;
+    let mut writes = Writes::default();
+    for write in between(&history.writes, from, to) {
+        writes.longest_gap = writes.longest_gap.max(rounded(write.done - last_acknowledged));
+        if write.ok {
+            last_acknowledged = write.done;
+            writes.acknowledged += 1;
+        } else {
+            writes.unacknowledged += 1;
         }
     }
-    observed
+    let audit = history.audit.as_ref().filter(|audit| (from..=to).contains(&audit.at));
+    (writes.lost, writes.disordered) = (audit.map(|audit| audit.lost), audit.map(|audit| audit.disordered));
+    writes.leftover = audit.map_or(0, |audit| audit.leftover);
+    Some(writes)
+}
+
+fn watch(stream: &Stream, from: f64, to: f64) -> Watch {
+    let gaps = stream.gaps.iter().map(|(end, length)| (end - length, *end));
+    let gaps = gaps.chain(stream.gap_since.map(|since| (since, f64::INFINITY)));
+    Watch {
+        cuts: stream.cuts.iter().filter(|cut| (from..=to).contains(cut)).count(),
+        longest_gap: gaps.map(|(start, end)| rounded(end.min(to) - start.max(from))).fold(0.0, f64::max),
+        missed: stream.missed,
+        repeated: stream.repeated,
+        relisted: stream.relisted,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::event::StreamState::{Cut, Delivers};
-    use crate::report::support::LogBuilder;
+    use crate::event::{Etcd, What, WritesAudit};
+    use crate::report::testing::LogBuilder;
 
     #[test]
     fn only_the_steps_of_the_scenario_count() {
@@ -104,19 +112,31 @@ mod tests {
         for (at, state, gap) in [(2.0, Cut, 9.0), (10.5, Delivers, 9.0), (12.0, Cut, 0.5), (14.0, Delivers, 2.5)] {
             log.stream(at, state, gap);
         }
-        for (at, term, leader) in [(1.0, 2, true), (2.0, 3, true), (12.0, 4, false), (13.0, 5, true), (13.1, 5, true)] {
-            log.vote(at, term, leader);
+        for (at, leader) in [(1.0, "a"), (2.0, "b"), (13.0, "c"), (13.1, "c")] {
+            log.etcd(at, "master1", "a", leader);
         }
         let (server, examples) = ("master1".to_owned(), Vec::new());
-        log.add(
-            15.0,
-            What::WritesAudit(WritesAudit { server, acknowledged: 3, last: 4, lost: 1, disordered: 0, examples }),
-        );
-        let events = log.finish();
-        let observed = observed(&events, &History::of(&events), 10.0, 20.0);
+        let audit = WritesAudit { server, acknowledged: 3, last: 4, lost: 1, disordered: 0, leftover: 2, examples };
+        log.add(15.0, What::WritesAudit(audit));
+        let observed = observed(&History::of(&log.finish()), 10.0, 20.0);
         let (acknowledged, unacknowledged, lost, disordered) = (2, 1, Some(1), Some(0));
-        let writes = Writes { acknowledged, unacknowledged, longest_gap: 2.0, lost, disordered };
+        let writes = Writes { acknowledged, unacknowledged, longest_gap: 2.0, lost, disordered, leftover: 2 };
         let watch = Watch { cuts: 1, longest_gap: 2.5, ..Watch::default() };
         assert_eq!(observed, Observed { writes: Some(writes), watch: Some(watch), leader_elections: 1 });
+    }
+
+    #[test]
+    fn the_election_after_a_restore_counts_once() {
+        let mut log = LogBuilder::new("restored");
+        // The term of `c` is higher than that of `b`.
+        for (at, leader) in [(1.0, Some("c")), (11.0, None), (12.0, Some("b"))] {
+            for machine in ["master1", "master2"] {
+                match leader {
+                    Some(leader) => log.etcd(at, machine, "a", leader),
+                    None => log.add(at, What::Etcd(Etcd { machine: machine.to_owned(), ..Etcd::default() })),
+                }
+            }
+        }
+        assert_eq!(observed(&History::of(&log.finish()), 10.0, 20.0).leader_elections, 1);
     }
 }

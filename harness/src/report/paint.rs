@@ -1,42 +1,42 @@
-//! Colors for terminals.
+//! Colors for terminals. [`crate::output`] removes them if the output is no terminal.
 
 use anstyle::{AnsiColor, Style};
 
-use crate::event::Verdict;
-
 use super::span::Outcome;
 
-/// Colors text, if that is enabled.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Paint {
-    /// Whether to use colors.
-    pub(super) color: bool,
+pub(super) fn bold(text: &str) -> String {
+    with(Style::new().bold(), text)
 }
 
-impl Paint {
-    pub(super) fn bold(self, text: &str) -> String {
-        self.with(Style::new().bold(), text)
-    }
+pub(super) fn dim(text: &str) -> String {
+    with(Style::new().dimmed(), text)
+}
 
-    pub(super) fn dim(self, text: &str) -> String {
-        self.with(Style::new().dimmed(), text)
-    }
+/// A symbol for an outcome, one column wide on every terminal.
+pub(super) fn mark(outcome: Outcome) -> String {
+    let symbol = match outcome {
+        Outcome::Passed => "✓",
+        Outcome::Failed => "✗",
+        Outcome::Broken => "!",
+        Outcome::Interrupted | Outcome::Unfinished => "~",
+        Outcome::NotReached => return dim("·"),
+    };
+    with(color(outcome), symbol)
+}
 
-    pub(super) fn outcome(self, outcome: Outcome, text: &str) -> String {
-        let color = match outcome {
-            Outcome::Passed => AnsiColor::Green,
-            Outcome::Failed => AnsiColor::Red,
-            Outcome::Broken | Outcome::Interrupted | Outcome::Unfinished => AnsiColor::Yellow,
-            Outcome::NotReached => return self.dim(text),
-        };
-        self.with(color.on_default(), text)
-    }
+pub(super) fn verdict(outcome: Outcome) -> String {
+    with(color(outcome).bold(), &outcome.as_str().to_uppercase())
+}
 
-    pub(super) fn verdict(self, verdict: Verdict) -> String {
-        self.bold(&self.outcome(verdict.into(), &verdict.to_string().to_uppercase()))
-    }
+fn color(outcome: Outcome) -> Style {
+    let color = match outcome {
+        Outcome::Passed => AnsiColor::Green,
+        Outcome::Failed => AnsiColor::Red,
+        _ => AnsiColor::Yellow,
+    };
+    color.on_default()
+}
 
-    fn with(self, style: Style, text: &str) -> String {
-        if self.color && !text.is_empty() { format!("{style}{text}{style:#}") } else { text.to_owned() }
-    }
+fn with(style: Style, text: &str) -> String {
+    format!("{style}{text}{style:#}")
 }

@@ -1,7 +1,7 @@
 //! A comparison with a baseline, as text and as Markdown.
 
 use super::table::{aligned, block};
-use crate::comparison::{Comparison, Finding, Judgement, Spread, Unit};
+use crate::compare::{Comparison, Finding, Judgement, Spread, Unit};
 
 const HEAD: [&str; 7] = ["FIGURE", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT"];
 
@@ -91,11 +91,11 @@ fn number(value: f64, unit: Unit) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{Summary, support};
+    use crate::report::{Summary, testing};
 
     #[test]
     fn the_verdict_names_regressions_and_says_if_there_are_too_few_runs() {
-        let mut comparison = Summary::of(&support::regressed()).comparisons.remove(0);
+        let mut comparison = Summary::of(&testing::regressed()).comparisons.remove(0);
         let regressed = "REGRESSED  bring-up: 60.0 s instead of 40.0 s (a change of 10.0 s is allowed)";
         assert_eq!(verdict(&comparison), [regressed]);
         comparison.findings[0].judgement = Judgement::Unclear;

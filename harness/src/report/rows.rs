@@ -1,18 +1,18 @@
 //! Facts and numbers of a run as rows of tables.
 
-use super::api::{Api, App};
 use super::numbers::Number;
 use super::observed::{Watch, Writes};
+use super::requests::Requests;
 use super::span::Fault;
 use super::summary::Summary;
-use super::words::{began, time};
+use super::words::time;
 
 /// The run itself: a name and a value in each row.
 pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
     let run = &summary.run;
     let mut rows = vec![
         ["run".to_owned(), run.id.clone()],
-        ["started".to_owned(), began(run.started)],
+        ["started".to_owned(), run.started.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()],
         ["scenario".to_owned(), run.path.clone()],
         ["seed".to_owned(), run.seed.to_string()],
         ["quorate".to_owned(), run.version.clone()],
@@ -32,20 +32,18 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
 /// All numbers of a run. Each row has a name, the number with its unit, and details, which are often empty.
 pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
     let mut rows: Vec<[String; 3]> =
-        summary.numbers.iter().map(|it| row(&it.to_string(), time(it.seconds), step(summary, it))).collect();
+        summary.numbers.iter().map(|it| row(&it.to_string(), time(it.seconds), step(it))).collect();
     rows.extend(summary.api.iter().flat_map(api));
     let during = summary.steps.iter().filter_map(|step| Some((step, step.api.as_ref().filter(|api| api.failed > 0)?)));
     rows.extend(during.map(|(step, api)| {
         let name = format!("API: failed during step {}", step.step + 1);
         row(&name, format!("{:.1} %", api.failed_percent), format!("`{}`: {}", step.title, failed(api)))
     }));
-    for App { name, samples, failed, longest_outage, .. } in &summary.apps {
-        rows.push(row(
-            &format!("{name}: longest outage"),
-            time(*longest_outage),
-            format!("{failed} of {samples} attempts failed"),
-        ));
-    }
+    rows.extend(summary.apps.iter().map(|app| {
+        let Requests { samples, failed, longest_outage, .. } = app.requests;
+        let more = format!("{failed} of {samples} attempts failed");
+        row(&format!("{}: longest outage", app.name), time(longest_outage), more)
+    }));
     rows.extend(summary.observed.writes.iter().flat_map(writes));
     rows.extend(summary.observed.watch.iter().flat_map(watch));
     for (name, count) in [
@@ -61,24 +59,20 @@ fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
     [name.to_owned(), value, more.into()]
 }
 
-/// The step that a number belongs to, if several steps have a number with the same name.
-fn step(summary: &Summary, number: &Number) -> String {
-    let same = summary.numbers.iter().filter(|it| it.name == number.name && it.machine == number.machine);
-    match number.step {
-        Some(step) if same.count() > 1 => format!("step {}", step + 1),
-        _ => String::new(),
-    }
+/// The step that a number belongs to.
+fn step(number: &Number) -> String {
+    number.step.map_or_else(String::new, |step| format!("step {}", step + 1))
 }
 
 /// How many requests failed, and where.
-fn failed(api: &Api) -> String {
+fn failed(api: &Requests) -> String {
     let servers = api.failed_by_server.iter().map(|(server, failed)| format!("{failed} at {server}"));
     let servers = servers.collect::<Vec<_>>().join(", ");
     let separator = if servers.is_empty() { "" } else { "; " };
     format!("{} of {}{separator}{servers}", api.failed, api.samples)
 }
 
-fn api(api: &Api) -> Vec<[String; 3]> {
+fn api(api: &Requests) -> Vec<[String; 3]> {
     let is_open = api.outages.iter().any(|outage| outage.open && outage.seconds() >= api.longest_outage);
     let open = if is_open { "not over when the scenario ended" } else { "" };
     let mut rows = vec![
@@ -97,6 +91,9 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
     if let (Some(lost), Some(disordered)) = (writes.lost, writes.disordered) {
         more.push_str(&format!(", {lost} lost, {disordered} out of order"));
     }
+    if writes.leftover > 0 {
+        more.push_str(&format!(", {} left over from after the snapshot", writes.leftover));
+    }
     [
         row("writes: acknowledged", writes.acknowledged.to_string(), more),
         row("writes: longest gap", time(writes.longest_gap), ""),
@@ -114,20 +111,21 @@ fn watch(watch: &Watch) -> [[String; 3]; 2] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::support;
+    use crate::report::testing;
 
     #[test]
     fn writes_and_their_watch_have_rows() {
-        let mut summary = Summary::of(&support::failed());
+        let mut summary = Summary::of(&testing::failed());
         let (acknowledged, unacknowledged, longest_gap) = (480, 3, 12.25);
-        let (lost, disordered) = (Some(1), Some(2));
-        summary.observed.writes = Some(Writes { acknowledged, unacknowledged, longest_gap, lost, disordered });
+        let (lost, disordered, leftover) = (Some(1), Some(2), 3);
+        summary.observed.writes =
+            Some(Writes { acknowledged, unacknowledged, longest_gap, lost, disordered, leftover });
         let watch = Watch { cuts: 4, longest_gap: 13.0, missed: 5, repeated: 6, relisted: 1 };
         summary.observed.watch = Some(watch);
         let rows: Vec<_> =
             numbers(&summary).iter().map(|[name, value, more]| format!("{name} = {value} ({more})")).collect();
         for expected in [
-            "writes: acknowledged = 480 (3 not acknowledged, 1 lost, 2 out of order)",
+            "writes: acknowledged = 480 (3 not acknowledged, 1 lost, 2 out of order, 3 left over from after the snapshot)",
             "writes: longest gap = 12.2 s ()",
             "watch on writes: interruptions = 4 (5 changes missed, 6 repeated)",
             "watch on writes: longest gap = 13.0 s ()",

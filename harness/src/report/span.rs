@@ -1,31 +1,33 @@
-//! What a run did: pieces of work, the steps of the scenario, and faults.
+//! What a run did: pieces of work, the steps of the scenario, and faults, each with its title. The HTML page shows these titles beside
+//! each step.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::api::{Api, api};
-use super::words::reason;
-use crate::event::{Event, Phase, SpanId, Verdict, What, rounded};
+use super::requests::Requests;
+use crate::event::{Event, Phase, SpanId, Verdict, What};
 use crate::fault;
+use crate::fault::Verb;
 use crate::history::History;
-use crate::model::Verb;
+use crate::model::named::named;
 
-/// The outcome of a piece of work or a step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Outcome {
-    /// It succeeded.
-    Passed,
-    /// The cluster misbehaved.
-    Failed,
-    /// Quorate or the host could not do its job.
-    Broken,
-    /// It was stopped.
-    Interrupted,
-    /// It started, but the log ends before it finished.
-    Unfinished,
-    /// It never started.
-    NotReached,
+named! {
+    /// The outcome of a piece of work or a step.
+    #[derive(JsonSchema)]
+    pub enum Outcome {
+        /// It succeeded.
+        Passed = "passed",
+        /// The cluster misbehaved.
+        Failed = "failed",
+        /// Quorate or the host could not do its job.
+        Broken = "broken",
+        /// It was stopped.
+        Interrupted = "interrupted",
+        /// It started, but the log ends before it finished.
+        Unfinished = "unfinished",
+        /// It never started.
+        NotReached = "not-reached",
+    }
 }
 
 impl From<Verdict> for Outcome {
@@ -36,19 +38,6 @@ impl From<Verdict> for Outcome {
             Verdict::Broken => Self::Broken,
             Verdict::Interrupted => Self::Interrupted,
         }
-    }
-}
-
-impl std::fmt::Display for Outcome {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(match self {
-            Self::Passed => "passed",
-            Self::Failed => "failed",
-            Self::Broken => "broken",
-            Self::Interrupted => "interrupted",
-            Self::Unfinished => "unfinished",
-            Self::NotReached => "not reached",
-        })
     }
 }
 
@@ -98,7 +87,7 @@ pub struct Step {
     pub message: Option<String>,
     /// Requests to the API through the balancer meanwhile.
     #[serde(default)]
-    pub api: Option<Api>,
+    pub api: Option<Requests>,
 }
 
 /// A fault that was injected or reverted on a machine.
@@ -119,47 +108,6 @@ pub struct Fault {
     pub title: String,
     /// Whether it reverted a fault.
     pub reverts: bool,
-}
-
-/// All work, in the order in which it started. Work without an end lasts until `end`.
-pub(super) fn spans(events: &[Event], end: f64) -> Vec<Span> {
-    let mut spans: Vec<Span> = Vec::new();
-    for event in events {
-        match event.what.clone() {
-            What::SpanStarted { span: id, phase, title, machine, step, .. } => {
-                let (start, seconds, outcome) = (event.at, rounded(end - event.at), Outcome::Unfinished);
-                spans.push(Span { id, phase, title, machine, step, start, end: None, seconds, outcome, message: None });
-            }
-            What::SpanEnded { span: id, verdict, took, message } => {
-                if let Some(span) = spans.iter_mut().rfind(|span| span.id == id) {
-                    (span.end, span.seconds) = (Some(event.at), rounded(took));
-                    let message = message.map(|message| reason(&span.title, &message).to_owned());
-                    (span.outcome, span.message) = (verdict.into(), message);
-                }
-            }
-            _ => {}
-        }
-    }
-    spans
-}
-
-/// The planned steps. Each has the outcome of its first span; its later spans are parts of the first.
-pub(super) fn steps(events: &[Event], spans: &[Span], history: &History) -> Vec<Step> {
-    let step = |event: &Event| {
-        let What::StepPlanned { step, title, line, .. } = &event.what else { return None };
-        let span = spans.iter().find(|span| span.step == Some(*step));
-        Some(Step {
-            step: *step,
-            title: title.clone(),
-            line: *line,
-            outcome: span.map_or(Outcome::NotReached, |span| span.outcome),
-            start: span.map(|span| span.start),
-            seconds: span.map(|span| span.seconds),
-            message: span.and_then(|span| span.message.clone()),
-            api: span.and_then(|span| api(history, span.start, span.start + span.seconds)),
-        })
-    };
-    events.iter().filter_map(step).collect()
 }
 
 /// All faults and reverts, in the order in which they began.

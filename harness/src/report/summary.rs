@@ -1,4 +1,4 @@
-//! The summary of a run: the data that all reports show.
+//! The summary of a run: the data that all reports show. `summarize` computes it from the events.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,13 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::api::{Api, App};
 use super::numbers::Number;
 use super::observed::Observed;
+use super::requests::{App, Requests};
 use super::span::{Fault, Span, Step};
 use super::words::first_line;
-use crate::comparison::Comparison;
-use crate::event::Verdict;
+use crate::compare::Comparison;
+use crate::event::{Artifact, Provider, Verdict};
 
 /// A run in numbers and messages. All times are seconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -43,8 +43,8 @@ pub struct Summary {
     /// The faults that were injected and reverted, in the order in which they began.
     pub faults: Vec<Fault>,
     /// Requests to the API through the balancer during the steps.
-    pub api: Option<Api>,
-    /// The applications that the scenario watches.
+    pub api: Option<Requests>,
+    /// The applications that the scenario watches, and the API as other clients use it.
     #[serde(default)]
     pub apps: Vec<App>,
     /// Writes, their watch, and elections during the steps.
@@ -106,30 +106,6 @@ pub struct Run {
     pub seconds: f64,
     /// Whether the log is complete. If not, the run was killed or is still running.
     pub ended: bool,
-}
-
-/// The provider of the machines.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub struct Provider {
-    /// Its name.
-    pub name: String,
-    /// Why it was chosen.
-    pub reason: String,
-}
-
-/// Software that the cluster was made of.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub struct Artifact {
-    /// Its name.
-    pub name: String,
-    /// Its version.
-    pub version: String,
-    /// Where it came from.
-    pub source: String,
-    /// Lower-case hexadecimal SHA-256 sums by file name.
-    pub sha256: BTreeMap<String, String>,
 }
 
 /// An invariant of the scenario.

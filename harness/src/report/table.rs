@@ -1,6 +1,6 @@
 //! Tables for terminals, and text in Markdown.
 
-use console::{Alignment, measure_text_width, pad_str};
+use console::{Alignment, measure_text_width, pad_str, strip_ansi_codes};
 
 /// Rows as indented lines. The first and the last column are aligned to the left, all others to the right.
 pub(crate) fn aligned<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> Vec<String> {
@@ -17,9 +17,10 @@ pub(crate) fn aligned<const N: usize>(rows: impl IntoIterator<Item = [String; N]
     rows.iter().map(line).collect()
 }
 
-/// Lines of text with a fixed width.
+/// Lines of text with a fixed width, without colors.
 pub(crate) fn block(lines: &[String]) -> String {
-    format!("```text\n{}\n```\n", lines.join("\n").replace("```", "'''").trim_matches('\n'))
+    let text = lines.join("\n").replace("```", "'''");
+    format!("```text\n{}\n```\n", strip_ansi_codes(&text).trim_matches('\n'))
 }
 
 #[cfg(test)]

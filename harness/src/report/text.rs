@@ -2,42 +2,34 @@
 
 use std::path::Path;
 
+use console::truncate_str;
+
 use super::describe::highlights;
 use super::failure::{explanation, next_steps};
-use super::paint::Paint;
 use super::rows::{about, numbers};
 use super::table::aligned;
+use super::words::moment;
 pub use super::words::time;
-use super::words::{mark, moment};
-use super::{Summary, regression};
+use super::{Summary, paint, regression};
 use crate::event::Event;
 use crate::history::Log;
-use crate::output::safe;
 
-/// How text is laid out.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Style {
-    /// Whether to use colors.
-    pub color: bool,
-    /// Columns of the terminal. Without them, lines are never wrapped or cut.
-    pub width: Option<usize>,
-}
-
-/// The whole report of a run. `evidence` is its folder.
-pub fn report(log: &Log, evidence: Option<&Path>, style: Style) -> Vec<String> {
+/// The whole report of a run, with colors. `evidence` is its folder. Lines longer than `width` are wrapped or cut.
+pub fn report(log: &Log, evidence: Option<&Path>, width: Option<usize>) -> Vec<String> {
     let summary = log.summary();
-    let mut lines = verdict(&summary, evidence, style);
-    lines.extend(details(&log.events, &summary, style));
+    let mut lines = verdict(&summary, evidence, width);
+    let cut = |line: String| truncate_str(&line, width.unwrap_or(usize::MAX), "…").into_owned();
+    lines.extend(details(&log.events, &summary).into_iter().map(cut));
     lines
 }
 
 /// The verdict, its explanation, and what to do next.
-pub(super) fn verdict(summary: &Summary, evidence: Option<&Path>, style: Style) -> Vec<String> {
-    let name = Paint { color: style.color }.verdict(summary.verdict);
+pub(super) fn verdict(summary: &Summary, evidence: Option<&Path>, width: Option<usize>) -> Vec<String> {
+    let name = paint::verdict(summary.verdict.into());
     let mut lines = vec![format!("{name}  {} in {}", summary.run.scenario, time(summary.run.seconds))];
     let label = |label: &str| format!("  {label:<12}  ");
     for (name, text) in explanation(summary) {
-        lines.extend(wrapped(&text, &label(name), style.width));
+        lines.extend(wrapped(&text, &label(name), width));
     }
     // Commands and paths are never wrapped, so that they can be copied.
     lines.extend(next_steps(summary, evidence).into_iter().map(|(name, text)| label(name) + &text));
@@ -45,32 +37,20 @@ pub(super) fn verdict(summary: &Summary, evidence: Option<&Path>, style: Style) 
 }
 
 /// Everything else about a run.
-pub(super) fn details(events: &[Event], summary: &Summary, style: Style) -> Vec<String> {
-    let paint = Paint { color: style.color };
+pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
     let events = highlights(events, summary).into_iter().map(|it| [format!("{:>9}", moment(it.at)), it.text]);
     let steps = summary.steps.iter().map(|step| {
         let took = step.seconds.map_or_else(String::new, time);
         let start = step.start.map_or_else(String::new, moment);
-        [paint.outcome(step.outcome, mark(step.outcome)), (step.step + 1).to_string(), start, took, step.title.clone()]
+        [paint::mark(step.outcome), (step.step + 1).to_string(), start, took, step.title.clone()]
     });
     let mut sections =
         vec![("Main events", aligned(events)), ("Steps", aligned(steps)), ("Numbers", aligned(numbers(summary)))];
     sections.extend(summary.comparisons.iter().map(|it| ("Compared with the baseline", regression::lines(it))));
     sections.push(("Run", aligned(about(summary))));
-    let lines = sections
-        .into_iter()
-        .filter(|(_, lines)| !lines.is_empty())
-        .flat_map(|(title, lines)| [String::new(), paint.bold(title)].into_iter().chain(lines));
-    lines.map(|line| cut(&line, style.width)).collect()
-}
-
-/// The first line of `text`, cut to `width` columns and safe for a terminal.
-fn cut(text: &str, width: Option<usize>) -> String {
-    let line = safe(text.lines().next().unwrap_or_default());
-    match width {
-        Some(width) => console::truncate_str(&line, width, "…").into_owned(),
-        None => line,
-    }
+    let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
+    let lines = sections.flat_map(|(title, lines)| [String::new(), paint::bold(title)].into_iter().chain(lines));
+    lines.map(|line| line.lines().next().unwrap_or_default().to_owned()).collect()
 }
 
 /// `text` after a label, in lines of at most `width` columns.
@@ -83,19 +63,21 @@ fn wrapped(text: &str, label: &str, width: Option<usize>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use console::strip_ansi_codes;
+
     use super::*;
-    use crate::report::support;
+    use crate::report::testing;
 
     fn text(events: Vec<Event>, width: Option<usize>) -> String {
-        report(&Log { events, cut: None }, None, Style { color: false, width }).join("\n")
+        strip_ansi_codes(&report(&Log { events }, None, width).join("\n")).into_owned()
     }
 
     #[test]
     fn text_of_every_verdict() {
-        insta::assert_snapshot!("text-passed", text(support::passed(), None));
-        insta::assert_snapshot!("text-failed", text(support::failed(), Some(80)));
-        insta::assert_snapshot!("text-broken", text(support::broken(), Some(60)));
-        let killed = support::passed().into_iter().filter(|event| event.at < 100.0).collect();
+        insta::assert_snapshot!("text-passed", text(testing::passed(), None));
+        insta::assert_snapshot!("text-failed", text(testing::failed(), Some(80)));
+        insta::assert_snapshot!("text-broken", text(testing::broken(), Some(60)));
+        let killed = testing::passed().into_iter().filter(|event| event.at < 100.0).collect();
         insta::assert_snapshot!("text-cut-off", text(killed, None));
     }
 }

@@ -2,7 +2,6 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::span::Outcome;
 use crate::event::Phase;
 
 /// A measured duration, such as `0.4 s` or `2m03s`.
@@ -27,23 +26,9 @@ pub(super) fn wall(started: Timestamp, at: f64, format: &str) -> String {
     started.saturating_add(since).unwrap_or(started).strftime(format).to_string()
 }
 
-/// When a run started, by the clock of the host.
-pub(super) fn began(started: Timestamp) -> String {
-    started.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
-}
-
 /// The first line of an error message. Output of a program may follow it.
 pub(super) fn first_line(message: &str) -> &str {
-    let line = message.trim_start().lines().next().unwrap_or_default().trim_end_matches(':');
-    line.strip_suffix("; its last output").unwrap_or(line)
-}
-
-/// The reason for a failure, without what the name of the task already says: the message of a check repeats what was expected.
-pub(super) fn reason<'a>(name: &str, message: &'a str) -> &'a str {
-    let check = message.split_once("expected ").and_then(|(_, message)| message.split_once(": "));
-    // The time can differ: at its start, `hold` waits for a while.
-    let subject = |check: &str| check.split(" within ").next().unwrap_or_default().to_owned();
-    check.filter(|(check, _)| name.contains(&subject(check))).map_or(message, |(_, reason)| reason)
+    message.trim_start().lines().next().unwrap_or_default().trim_end_matches(':')
 }
 
 /// A command to paste into a shell. Its words may come from somebody else's files, so they are quoted and stay on one line.
@@ -59,17 +44,6 @@ pub(super) fn phase(phase: Phase) -> &'static str {
         Phase::BringUp => "Bring up",
         Phase::Scenario => "Scenario",
         Phase::CleanUp => "Clean up",
-    }
-}
-
-/// A symbol for an outcome, one column wide on every terminal.
-pub(super) fn mark(outcome: Outcome) -> &'static str {
-    match outcome {
-        Outcome::Passed => "✓",
-        Outcome::Failed => "✗",
-        Outcome::Broken => "!",
-        Outcome::Interrupted | Outcome::Unfinished => "~",
-        Outcome::NotReached => "·",
     }
 }
 
@@ -97,14 +71,6 @@ mod tests {
         ] {
             assert_eq!(command(&["quorate", "logs", name]), expected);
         }
-    }
-
-    #[test]
-    fn a_reason_does_not_repeat_the_name_of_the_step() {
-        let message = "`kill m1` is still active; expected all nodes Ready within 2m: m1 is NotReady: no answer";
-        assert_eq!(reason("step 1  expect all nodes Ready within 2m", message), "m1 is NotReady: no answer");
-        assert_eq!(reason("hold all nodes Ready for 5m", message), "m1 is NotReady: no answer");
-        assert_eq!(reason("kill m1", "exit status: 1"), "exit status: 1");
     }
 
     #[test]

@@ -7,24 +7,25 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::fs::{FlockOperation, flock};
 use tokio_util::sync::CancellationToken;
 
 use super::engine::Engine;
-use super::failure::{Failure, broken, end};
+use super::failure::{Result, broken, end, within};
 use super::reuse;
-use super::store::{Entry, Folder, StoreError};
+use super::store::{Entry, Folder, StoreError, remove_folder};
 use crate::attach::{api, credentials};
 use crate::cluster::Access;
 use crate::event::Phase;
+use crate::fault::Verb;
 use crate::fault::active::Active;
 use crate::fault::{Ended, FaultContext};
 use crate::machine::attached::Attached;
 use crate::machine::power::State;
 use crate::machine::{Fleet, vagrant};
 use crate::model::Login;
+use crate::model::{Attachment, Machine, MachineName};
 use crate::record::Recorder;
-use crate::scenario::{self, Attachment, Machine, MachineName, Rendering, Verb};
+use crate::scenario::{self, Rendering};
 
 /// The time limit for connecting to the cluster, and for deleting what the observers created in it.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -33,8 +34,11 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// Locks a cluster file, so that two runs never break the same cluster.
 pub(super) fn lock(path: &Path) -> Result<File, StoreError> {
-    let file = File::open(path).map_err(|source| StoreError::File { path: path.to_owned(), source })?;
-    flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|_| StoreError::InUse { file: path.to_owned() })?;
+    let file = File::open(path).map_err(StoreError::file(path))?;
+    file.try_lock().map_err(|_| {
+        let fix = "wait until it has ended";
+        StoreError::Other(format!("another run is using the cluster of {}\n  fix: {fix}", path.display()))
+    })?;
     Ok(file)
 }
 
@@ -46,7 +50,7 @@ pub(super) fn active(folder: Folder, faults: Vec<(MachineName, Verb)>) -> Active
 }
 
 /// Connects to the machines, and reads the credentials of the cluster.
-pub(super) async fn attach(engine: &Engine, attachment: &Attachment) -> Result<(), Failure> {
+pub(super) async fn attach(engine: &Engine, attachment: &Attachment) -> Result<()> {
     let span = engine.recorder.span(Phase::BringUp, "attach to the cluster");
     let work = async {
         engine.folder.create_sockets().map_err(broken)?;
@@ -60,7 +64,7 @@ pub(super) async fn attach(engine: &Engine, attachment: &Attachment) -> Result<(
                 .recorder
                 .notice(format!("all requests go to {name}, because the cluster file has its address as `api`"));
         }
-        let credentials = credentials(&engine.fleet, &engine.access, (topology, attachment), &engine.cancel);
+        let credentials = credentials(&engine.fleet, &engine.access, topology, attachment);
         credentials.await.map_err(broken)?;
         let client = engine.access.through_balancer().await.map_err(broken)?;
         // A killed run may have left its objects.
@@ -68,14 +72,7 @@ pub(super) async fn attach(engine: &Engine, attachment: &Attachment) -> Result<(
         // From here on, there can be something to remove from the cluster.
         engine.folder.enter(&Entry::Attached { file: attachment.file.clone() }).map_err(broken)
     };
-    let attached = tokio::select! {
-        attached = tokio::time::timeout(LIMIT, work) => {
-            attached.unwrap_or_else(|_| Err(Failure::Broken(span.overdue(LIMIT))))
-        }
-        () = engine.cancel.cancelled() => Err(Failure::Interrupted),
-    };
-    end(&span, &attached);
-    attached
+    end(&span, within(LIMIT, &span, &engine.cancel, work).await)
 }
 
 /// Whether the user has removed the machines with Vagrant.
@@ -114,7 +111,7 @@ pub(super) async fn release(
         Ok::<_, Error>(())
     });
     futures::future::try_join_all(connections).await?;
-    let access = Access::new(folder.path().join("credentials"), topology.api_port());
+    let access = Access::new(folder.credentials(), topology.api_port());
     let (active, layout) = (active(folder.clone(), faults), topology.layout);
     let context = FaultContext {
         fleet: &fleet,
@@ -148,10 +145,7 @@ pub(super) async fn release(
         }
     }
     fleet.close().await;
-    match std::fs::remove_dir_all(folder.path().join("credentials")) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
-        _ => {}
-    }
+    remove_folder(&folder.credentials())?;
     let reverted = reverted.into_iter().map(|fault| format!("reverted {fault}"));
     Ok(reverted.chain(gone.into_iter().map(|fault| format!("nothing to do for {fault}"))).collect())
 }

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::engine::Engine;
-use super::failure::{Failure, broken, end, stopped};
+use super::failure::{Result, broken, end, stopped};
 use super::store::Entry;
 use crate::artifact::NodeImage;
 use crate::event::Phase;
 use crate::haproxy::Haproxy;
 use crate::machine::{Built, vagrant};
+use crate::model::Recipe;
 use crate::provision::{Provisioner, Secrets};
-use crate::scenario::Recipe;
 
 /// Builds the cluster.
-pub(super) async fn build(engine: &Engine, recipe: Recipe, image: NodeImage) -> Result<(), Failure> {
-    prepare(engine, &image)?;
+pub(super) async fn build(engine: &Engine, recipe: Recipe, image: NodeImage) -> Result<()> {
+    prepare(engine)?;
     start(engine).await?;
     let topology = engine.scenario.topology.clone();
     let haproxy = Haproxy::of(&topology, &recipe.load_balancer).map_err(broken)?;
@@ -28,16 +28,11 @@ pub(super) async fn build(engine: &Engine, recipe: Recipe, image: NodeImage) -> 
         haproxy,
         recipe,
         fleet: Arc::clone(&engine.fleet),
-        kubernetes: image.kubernetes,
-        etcd: image.etcd,
-        coredns: image.coredns,
+        image,
         access: engine.access.clone(),
         secrets: Secrets::random(),
         recorder: engine.recorder.clone(),
         etcd_disk: engine.scenario.fills_disk(),
-        bundle: image.bundle,
-        next: image.next,
-        calico: image.calico,
         cancel: engine.cancel.clone(),
         folder: engine.folder.path().to_owned(),
     };
@@ -45,28 +40,25 @@ pub(super) async fn build(engine: &Engine, recipe: Recipe, image: NodeImage) -> 
 }
 
 /// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
-fn prepare(engine: &Engine, image: &NodeImage) -> Result<(), Failure> {
+fn prepare(engine: &Engine) -> Result<()> {
     let Engine { folder, fleet, recorder, .. } = engine;
     let Built { provider, site, .. } = fleet.as_built().map_err(broken)?;
     let topology = &engine.scenario.topology;
     folder.create_sockets().map_err(broken)?;
     let machines = Entry::Machines { provider: provider.name().to_owned() };
     folder.enter(&machines).map_err(broken)?;
-    let rendering = provider.rendering(topology, site, Some(image));
-    let vagrantfile = vagrant::render(topology, site, provider.name(), rendering).map_err(broken)?;
+    let vagrantfile = vagrant::render(topology, site, provider.name()).map_err(broken)?;
     recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
     let path = folder.path().join("vagrant/Vagrantfile");
     std::fs::write(&path, vagrantfile).map_err(|error| broken(format!("cannot write {}: {error}", path.display())))
 }
 
-async fn start(engine: &Engine) -> Result<(), Failure> {
+async fn start(engine: &Engine) -> Result<()> {
     let span = engine.recorder.span(Phase::BringUp, "start the machines");
     let started = engine.fleet.up(&engine.cancel).await;
     if started.is_err() {
         // The state of each machine helps to find out why.
         engine.fleet.record_states(&CancellationToken::new()).await;
     }
-    let started = started.map_err(|error| stopped(&error, &engine.cancel));
-    end(&span, &started);
-    started
+    end(&span, started.map_err(|error| stopped(&error, &engine.cancel)))
 }

@@ -8,13 +8,13 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use sha2::{Digest, Sha256};
 
-use super::engine::Engine;
-use super::failure::{Failure, broken};
+use super::engine::{Engine, Task};
+use super::failure::{Failure, Result, broken};
 use crate::event::What;
 use crate::history::History;
-use crate::probe::{Observers, machine, workload};
-use crate::record::Span;
-use crate::scenario::{Action, MachineName, Part, Procedure, Service, Step, Target, format_duration};
+use crate::model::{MachineName, Part, Service, Target};
+use crate::probe::{machine, workload};
+use crate::scenario::{Action, Procedure, Step, format_duration};
 
 /// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd elects a leader within 2 s.
 const FIND_LEADER: Duration = Duration::from_secs(30);
@@ -34,13 +34,8 @@ pub(super) fn known(engine: &Engine, target: &Target) -> Option<Vec<MachineName>
 }
 
 /// The machines that a target currently selects.
-pub(super) async fn machines(
-    engine: &Engine,
-    step: usize,
-    target: &Target,
-    span: &Span,
-    observers: &Observers,
-) -> Result<Vec<MachineName>, Failure> {
+pub(super) async fn machines(task: Task<'_>, step: usize, target: &Target) -> Result<Vec<MachineName>> {
+    let engine = task.engine;
     if let Some(known) = known(engine, target) {
         return Ok(known);
     }
@@ -49,30 +44,25 @@ pub(super) async fn machines(
     let random = format!("at random, seed {}", engine.seed);
     let (machines, why) = match part {
         Part::OneMaster | Part::OneWorker | Part::Minority | Part::Majority => {
-            let size = part.size(candidates(engine, part).count());
-            (pick(engine, step, part, size, None)?, random)
+            (pick(engine, step, part, None)?, random)
         }
         Part::NextMaster => (vec![next_master(engine, step)?], "it is its turn".to_owned()),
         Part::NotEtcdLeader => {
-            let leader = leader(engine, part, span, observers).await?;
-            (pick(engine, step, part, 1, Some(&leader))?, format!("{random}; the etcd leader is on {leader}"))
+            let leader = leader(task, part).await?;
+            (pick(engine, step, part, Some(&leader))?, format!("{random}; the etcd leader is on {leader}"))
         }
         Part::EtcdLeader | Part::ControllerManagerLeader | Part::SchedulerLeader => {
-            (vec![leader(engine, part, span, observers).await?], "it is the leader".to_owned())
+            (vec![leader(task, part).await?], "it is the leader".to_owned())
         }
-        Part::VipHolder => {
-            (vec![leader(engine, part, span, observers).await?], "it has the virtual address".to_owned())
-        }
+        Part::VipHolder => (vec![leader(task, part).await?], "it has the virtual address".to_owned()),
         Part::DnsMaster => {
             // Whatever the distribution, these pods have this label.
             let is_dns = |pod: &Pod| pod.labels().get("k8s-app").is_some_and(|app| app == "kube-dns");
-            most_pods(engine, observers, part, "the cluster's DNS", is_dns).await?
+            most_pods(task, part, "the cluster's DNS", is_dns).await?
         }
-        Part::WorkerOf => {
-            most_pods(engine, observers, part, of, |pod| workload(pod).is_some_and(|it| it.1 == of)).await?
-        }
+        Part::WorkerOf => most_pods(task, part, of, |pod| workload(pod).is_some_and(|it| it.1 == of)).await?,
     };
-    span.progress(format!("chosen: {}", MachineName::list(&machines)));
+    task.span.progress(format!("chosen: {}", MachineName::list(&machines)));
     let names = machines.iter().map(ToString::to_string).collect();
     engine.recorder.record(What::Choice { step, part, name: name.clone(), machines: names, why });
     Ok(machines)
@@ -89,17 +79,12 @@ fn rank(seed: u64, step: usize, name: &MachineName) -> impl Ord + use<> {
 }
 
 /// Picks random machines without an active fault. The result depends on the seed and the step, not on earlier choices.
-fn pick(
-    engine: &Engine,
-    step: usize,
-    part: Part,
-    size: usize,
-    except: Option<&MachineName>,
-) -> Result<Vec<MachineName>, Failure> {
+fn pick(engine: &Engine, step: usize, part: Part, except: Option<&MachineName>) -> Result<Vec<MachineName>> {
+    let size = part.size(candidates(engine, part).count());
     let healthy = candidates(engine, part).filter(|name| !engine.active.has_fault(name) && Some(*name) != except);
     let mut healthy: Vec<&MachineName> = healthy.collect();
     if healthy.len() < size {
-        let (part, healthy) = (part.as_str(), healthy.len());
+        let healthy = healthy.len();
         return Err(broken(format!(
             "cannot choose `{part}`: too few machines without an active fault ({healthy} of the {size} needed)"
         )));
@@ -111,7 +96,7 @@ fn pick(
 }
 
 /// The master whose turn it is, or the next one without an active fault.
-fn next_master(engine: &Engine, step: usize) -> Result<MachineName, Failure> {
+fn next_master(engine: &Engine, step: usize) -> Result<MachineName> {
     let in_turn = |step: &&Step| {
         let on_next = |on: &Target| matches!(on, Target::Part { part: Part::NextMaster, .. });
         step.fault().is_some_and(|fault| on_next(&fault.on))
@@ -126,7 +111,7 @@ fn next_master(engine: &Engine, step: usize) -> Result<MachineName, Failure> {
 }
 
 /// Waits until the current leader is known.
-async fn leader(engine: &Engine, part: Part, span: &Span, observers: &Observers) -> Result<MachineName, Failure> {
+async fn leader(Task { engine, observers, span }: Task<'_>, part: Part) -> Result<MachineName> {
     let since = engine.recorder.now();
     observers.refresh();
     let find = |history: &History| match part {
@@ -138,31 +123,25 @@ async fn leader(engine: &Engine, part: Part, span: &Span, observers: &Observers)
         }
         _ => etcd_leader(history, since),
     };
-    span.progress(match part {
-        Part::VipHolder => "looking for the virtual address",
-        _ => "looking for the leader",
-    });
-    let found = tokio::select! {
-        found = tokio::time::timeout(FIND_LEADER, engine.monitor.find(find)) => found,
-        () = engine.cancel.cancelled() => return Err(Failure::Interrupted),
-    };
-    let (part, limit) = (part.as_str(), format_duration(FIND_LEADER));
+    span.progress(format!("looking for `{part}`"));
+    let found = tokio::time::timeout(FIND_LEADER, engine.monitor.find(find));
+    let found = engine.cancel.run_until_cancelled(found).await.ok_or(Failure::Interrupted)?;
+    let limit = format_duration(FIND_LEADER);
     let name = found.map_err(|_| broken(format!("cannot choose `{part}`: there was none for {limit}")))?;
-    let known = engine.scenario.topology.machines.keys().find(|machine| machine.as_str() == name);
-    known.cloned().ok_or_else(|| broken(format!("the chosen machine {name} is not in the topology")))
+    let known = engine.machine(&name).cloned();
+    known.ok_or_else(|| broken(format!("the chosen machine {name} is not in the topology")))
 }
 
 /// The machine with the most pods of something, and how many it runs.
 async fn most_pods(
-    engine: &Engine,
-    observers: &Observers,
+    Task { engine, observers, .. }: Task<'_>,
     part: Part,
     of: &str,
     is_meant: impl Fn(&Pod) -> bool,
-) -> Result<(Vec<MachineName>, String), Failure> {
+) -> Result<(Vec<MachineName>, String)> {
     let pods: Api<Pod> = Api::all(observers.balancer().clone());
     let pods = pods.list(&ListParams::default()).await;
-    let pods = pods.map_err(|error| broken(format!("cannot choose `{}`: {error}", part.as_str())))?;
+    let pods = pods.map_err(|error| broken(format!("cannot choose `{part}`: {error}")))?;
     let runs = |pod: &&Pod| pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Running"));
     let pods = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none() && is_meant(pod)).filter(runs);
     let nodes: Vec<String> = pods.filter_map(|pod| Some(machine(pod.spec.as_ref()?.node_name.as_ref()?))).collect();
@@ -174,7 +153,7 @@ async fn most_pods(
         }
         _ => {
             let role = part.role(engine.scenario.topology.external_etcd()).plural();
-            Err(broken(format!("cannot choose `{}`: none of the healthy {role} runs a pod of {of}", part.as_str())))
+            Err(broken(format!("cannot choose `{part}`: none of the healthy {role} runs a pod of {of}")))
         }
     }
 }

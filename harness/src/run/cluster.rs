@@ -1,7 +1,6 @@
 //! A cluster that one run leaves for the next. The ledger of the run that built it records whether another run has taken it.
 //!
-//! A run leaves its cluster if it passed and no fault is active, or if the machines are saved. The next run reuses it if it would
-//! build an identical one.
+//! A run leaves its cluster if it passed and did not upgrade it. The next run reuses it if it would build an identical one.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -10,7 +9,6 @@ use ipnet::Ipv4Net;
 use sha2::{Digest, Sha256};
 
 use super::store::{Alive, Entry, Folder, StoreError};
-use crate::artifact::NodeImage;
 use crate::machine::provider::Provider;
 use crate::scenario::Scenario;
 
@@ -32,28 +30,20 @@ const PAUSE: Duration = Duration::from_millis(100);
 impl Cluster {
     /// Takes a cluster that an earlier command left, if there is one on this network, or on any. Prefers one with this fingerprint. Any
     /// other one has to make room.
-    pub(super) async fn find(fingerprint: &str, network: Option<Ipv4Net>) -> Result<Option<Self>, StoreError> {
-        Self::find_in(Folder::all()?, fingerprint, network).await
-    }
-
-    async fn find_in(
+    pub(super) async fn find(
         mut folders: Vec<Folder>,
         wanted: &str,
         network: Option<Ipv4Net>,
     ) -> Result<Option<Self>, StoreError> {
         // `quorate ls` reports ledgers that cannot be read. They do not keep other clusters from being used.
-        let left = |folder: &Folder| match (folder.other_host(), folder.ledger().ok()?.pop()) {
-            (Ok(None), Some(Entry::Left { fingerprint, network: its })) if network.is_none_or(|it| it == its) => {
-                Some((fingerprint, its))
-            }
+        let left = |folder: &Folder| match folder.ledger().ok()?.pop()? {
+            Entry::Left { fingerprint, network: its } if network.is_none_or(|it| it == its) => Some((fingerprint, its)),
             _ => None,
         };
+        folders.retain(|folder| left(folder).is_some());
         folders.sort_by_cached_key(|folder| left(folder).is_none_or(|(fingerprint, _)| fingerprint != wanted));
         for folder in folders {
             for _ in 0..ATTEMPTS {
-                if left(&folder).is_none() {
-                    break;
-                }
                 let Some(alive) = folder.hold()? else {
                     tokio::time::sleep(PAUSE).await;
                     continue;
@@ -67,19 +57,14 @@ impl Cluster {
         Ok(None)
     }
 
-    /// Leaves the cluster for a later command. Removes it if the ledger cannot be written.
-    pub(crate) async fn leave(self) -> Result<(), StoreError> {
-        let left = Entry::Left { fingerprint: self.fingerprint, network: self.network };
-        if let Err(error) = self.folder.enter(&left) {
-            self.folder.remove(None).await?;
-            return Err(error);
-        }
-        Ok(())
+    /// Leaves the cluster for a later command.
+    pub(crate) fn leave(self) -> Result<(), StoreError> {
+        self.folder.enter(&Entry::Left { fingerprint: self.fingerprint, network: self.network })
     }
 
     /// Removes its machines.
     pub(crate) async fn remove(self) -> Result<(), StoreError> {
-        self.folder.remove(None).await.map(drop)
+        self.folder.remove().await.map(drop)
     }
 
     /// The run that built it.
@@ -89,14 +74,8 @@ impl Cluster {
 }
 
 /// Identifies everything that a cluster is built from, except its network. Clusters with equal fingerprints are interchangeable.
-pub(super) fn fingerprint(
-    scenario: &Scenario,
-    provider: &dyn Provider,
-    image: &NodeImage,
-    vm_box: Option<&str>,
-) -> String {
-    let reference = &image.reference;
-    let parts = format!("{} {reference} {vm_box:?} {}", executable(), needs(scenario));
+pub(super) fn fingerprint(scenario: &Scenario, provider: &dyn Provider, image: &str, vm_box: Option<&str>) -> String {
+    let parts = format!("{} {image} {vm_box:?} {}", executable(), needs(scenario));
     format!("{} {:x}", provider.name(), Sha256::digest(parts))
 }
 
@@ -148,12 +127,12 @@ mod tests {
     async fn a_cluster_is_taken_once_and_can_be_left_again() {
         let temp = private_folder();
         let folders = left(temp.path(), &[11, 12]);
-        let find = |third| Cluster::find_in(folders.clone(), "", Some(network(third)));
+        let find = |third| Cluster::find(folders.clone(), "", Some(network(third)));
         assert!(find(13).await.unwrap().is_none());
         let taken = find(12).await.unwrap().unwrap();
         assert_eq!((taken.run(), taken.fingerprint.as_str()), ("12", "as 12"));
         assert!(find(12).await.unwrap().is_none(), "it was taken twice");
-        taken.leave().await.unwrap();
+        taken.leave().unwrap();
         assert_eq!(folders[1].owner().unwrap(), Owner::Left);
         // If a run takes the cluster and ends without leaving it for another run, the cluster is orphaned.
         drop(find(12).await.unwrap().unwrap());
@@ -167,10 +146,10 @@ mod tests {
         let temp = private_folder();
         let folders = left(temp.path(), &[11, 12, 13]);
         for expected in ["12", "11", "13"] {
-            let found = Cluster::find_in(folders.clone(), "as 12", None).await.unwrap().unwrap();
+            let found = Cluster::find(folders.clone(), "as 12", None).await.unwrap().unwrap();
             assert_eq!((found.run(), found.network), (expected, network(expected.parse().unwrap())));
         }
-        assert!(Cluster::find_in(folders, "as 12", None).await.unwrap().is_none());
+        assert!(Cluster::find(folders, "as 12", None).await.unwrap().is_none());
     }
 
     #[tokio::test]
@@ -182,9 +161,9 @@ mod tests {
         let there = r#"{"kind":"left","made":"as 11","network":"172.27.11.0/24","host":{"id":"1","name":"node-a"}}"#;
         std::fs::write(temp.path().join("1").join(LEDGER), format!("{there}\n")).unwrap();
         std::fs::write(temp.path().join("2").join(LEDGER), "damaged\n").unwrap();
-        assert!(Cluster::find_in(Folder::all_in(temp.path()).unwrap(), "", None).await.unwrap().is_none());
+        assert!(Cluster::find(Folder::all_in(temp.path()).unwrap(), "", None).await.unwrap().is_none());
         left(temp.path(), &[11]);
-        let found = Cluster::find_in(Folder::all_in(temp.path()).unwrap(), "", None).await.unwrap();
+        let found = Cluster::find(Folder::all_in(temp.path()).unwrap(), "", None).await.unwrap();
         assert_eq!(found.unwrap().run(), "11");
     }
 
@@ -193,7 +172,7 @@ mod tests {
         let temp = private_folder();
         let folders = left(temp.path(), &[11]);
         let lock = folders[0].hold().unwrap();
-        let find = tokio::spawn(Cluster::find_in(folders, "", None));
+        let find = tokio::spawn(Cluster::find(folders, "", None));
         tokio::task::yield_now().await;
         drop(lock);
         assert!(find.await.unwrap().unwrap().is_some());

@@ -13,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 use super::engine::Engine;
 use crate::event::{FileRole, Phase, Verdict, What};
 use crate::machine::power::State;
+use crate::model::MachineName;
 use crate::process::Command;
-use crate::scenario::MachineName;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 

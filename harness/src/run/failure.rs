@@ -2,11 +2,14 @@
 
 use std::any::Any;
 use std::fmt::Display;
+use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
 use crate::event::{INTERRUPTED, Verdict};
 use crate::record::Span;
+
+pub(super) type Result<T, E = Failure> = std::result::Result<T, E>;
 
 /// Why a run did not pass.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,10 +64,24 @@ pub(super) fn bug(panic: &(dyn Any + Send)) -> Failure {
     broken(format!("bug in Quorate: {}\n  fix: please report it", message.unwrap_or("panic without a message")))
 }
 
-/// Ends a span with the result of its work.
-pub(super) fn end<T>(span: &Span, result: &Result<T, Failure>) {
-    match result {
+/// Ends a span with the result of its work, and returns the result.
+pub(super) fn end<T>(span: &Span, result: Result<T>) -> Result<T> {
+    match &result {
         Ok(_) => span.end(Verdict::Passed, None),
         Err(failure) => span.end(failure.verdict(), Some(failure.reason())),
+    }
+    result
+}
+
+/// Awaits the work of a span, which must be done within a limit, unless the run is interrupted.
+pub(super) async fn within<T>(
+    limit: Duration,
+    span: &Span,
+    cancel: &CancellationToken,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    match cancel.run_until_cancelled(tokio::time::timeout(limit, work)).await {
+        Some(done) => done.unwrap_or_else(|_| Err(Failure::Broken(span.overdue(limit)))),
+        None => Err(Failure::Interrupted),
     }
 }

@@ -7,16 +7,19 @@ use k8s_openapi::api::apps::v1::Deployment;
 use kube::Api;
 use tokio_util::sync::CancellationToken;
 
-use super::demand::look_up;
-use super::engine::Engine;
-use super::failure::{Failure, broken, end};
+use super::demand::test;
+use super::engine::{Engine, Task};
+use super::failure::{Failure, Result, broken, end};
+use crate::check::Check;
+use crate::check::{ApiIs, EtcdIs, Judgement, Node};
 use crate::event::Phase;
 use crate::machine::Fleet;
 use crate::machine::capability::Capability;
+use crate::model::{Keeper, Machine, Service, Topology};
 use crate::probe::Observers;
 use crate::process::ProcessError;
 use crate::record::Span;
-use crate::scenario::{Check, Keeper, Machine, Service, Topology, format_duration};
+use crate::scenario::format_duration;
 
 /// The time limit for each part of the gate.
 const LIMIT: Duration = Duration::from_secs(180);
@@ -33,16 +36,16 @@ const PAUSE: Duration = Duration::from_millis(500);
 ///
 /// If the cluster is unhealthy before the first step, the run is broken, because the scenario has not done anything yet. After
 /// the last step ([`Phase::Scenario`]), the run has failed.
-pub(super) async fn pass(engine: &Engine, observers: &Observers, phase: Phase) -> Result<(), Failure> {
+pub(super) async fn pass(engine: &Engine, observers: &Observers, phase: Phase) -> Result<()> {
     let gate = Gate { engine, observers, phase };
     let topology = &engine.scenario.topology;
     let members = topology.members().count();
     // The nodes and controllers of a cluster also fail when its etcd does. So all checks end, and the cause comes first.
     let (clocks, etcd, api, nodes, controllers) = join5(
         gate.clocks(),
-        gate.expect("check etcd", &Check::EtcdHealthy { members }),
-        gate.expect("check the API", &Check::ApiReachable),
-        gate.expect("check the nodes", &Check::NodesReady),
+        gate.expect("check etcd", &Check::Etcd(EtcdIs::Healthy { members })),
+        gate.expect("check the API", &Check::Api(ApiIs::Reachable)),
+        gate.expect("check the nodes", &Check::Node(Node::ALL_READY)),
         gate.expect("check the controllers", &Check::ControllersWorking),
     )
     .await;
@@ -58,20 +61,15 @@ pub(super) async fn pass(engine: &Engine, observers: &Observers, phase: Phase) -
         let members = topology.members().map(|machine| run(&engine.fleet, machine, script, Vec::new()));
         join_all(members).await.into_iter().collect()
     });
-    let calico = async {
-        match topology.calico_check() {
-            Some(check) => gate.expect("check Calico", &check).await,
-            None => Ok(()),
-        }
+    let expect_if = async |title, check: Option<Check>| match check {
+        Some(check) => gate.expect(title, &check).await,
+        None => Ok(()),
     };
-    let virtual_address = async {
-        // In a cluster that somebody else built, the address may belong to a machine that Quorate does not know.
-        match topology.recipe().and_then(|recipe| recipe.virtual_address) {
-            Some(_) => gate.expect("check the virtual address", &Check::VirtualAddressHeld).await,
-            None => Ok(()),
-        }
-    };
-    try_join5(control_planes, peers, calico, gate.dns(), virtual_address).await.map(drop)
+    let calico = expect_if("check Calico", topology.calico_check());
+    // In a cluster that somebody else built, the address may belong to a machine that Quorate does not know.
+    let address = topology.recipe().and_then(|recipe| recipe.virtual_address).map(|_| Check::VirtualAddressHeld);
+    let address = expect_if("check the virtual address", address);
+    try_join5(control_planes, peers, calico, gate.dns(), address).await.map(drop)
 }
 
 struct Gate<'a> {
@@ -85,14 +83,13 @@ impl Gate<'_> {
         self.engine.recorder.span(self.phase, title)
     }
 
-    fn end(&self, span: &Span, result: Result<(), Failure>) -> Result<(), Failure> {
+    fn end(&self, span: &Span, result: Result<()>) -> Result<()> {
         let result = result.map_err(|failure| match (self.phase, failure) {
             (Phase::Scenario, failure) => failure.map(|reason| format!("after the last step: {reason}")),
             (_, Failure::Failed(reason)) => broken(format!("the cluster is unhealthy: {reason}")),
             (_, failure) => failure,
         });
-        end(span, &result);
-        result
+        end(span, result)
     }
 
     fn limit(&self) -> Duration {
@@ -101,18 +98,21 @@ impl Gate<'_> {
     }
 
     /// Waits for a check.
-    async fn expect(&self, title: &str, check: &Check) -> Result<(), Failure> {
+    async fn expect(&self, title: &str, check: &Check) -> Result<()> {
         let span = self.span(title);
-        let result = self.engine.wait(check, self.limit(), &span, self.observers).await;
-        self.end(&span, result)
+        let task = Task { engine: self.engine, observers: self.observers, span: &span };
+        let result = task.wait(check, self.limit()).await;
+        self.end(
+            &span,
+            result.map_err(|failure| match self.engine.monitor.is_violated() {
+                true => failure,
+                false => failure.map(|reason| format!("expected {check}: {reason}")),
+            }),
+        )
     }
 
     /// Tries again until an attempt succeeds or the time is up. The last attempt decides whether the run has failed or is broken.
-    async fn retry<F: Future<Output = Result<(), Failure>>>(
-        &self,
-        title: &str,
-        attempt: impl Fn() -> F,
-    ) -> Result<(), Failure> {
+    async fn retry<F: Future<Output = Result<()>>>(&self, title: &str, attempt: impl Fn() -> F) -> Result<()> {
         let limit = self.engine.fleet.timeout(self.limit());
         let span = self.span(title);
         let mut last = broken("no answer");
@@ -123,17 +123,16 @@ impl Gate<'_> {
                 tokio::time::sleep(PAUSE).await;
             }
         };
-        let result = tokio::select! {
-            done = tokio::time::timeout(limit, attempts) => done.map_err(|_| {
-                last.map(|reason| format!("still failing after {}: {reason}", format_duration(limit)))
-            }),
-            () = self.engine.cancel.cancelled() => Err(Failure::Interrupted),
+        let result = match self.engine.cancel.run_until_cancelled(tokio::time::timeout(limit, attempts)).await {
+            Some(Ok(())) => Ok(()),
+            Some(Err(_)) => Err(last.map(|reason| format!("still failing after {}: {reason}", format_duration(limit)))),
+            None => Err(Failure::Interrupted),
         };
         self.end(&span, result)
     }
 
     /// Waits until the DNS of a cluster that Quorate built works. It has none if CoreDNS could not be downloaded.
-    async fn dns(&self) -> Result<(), Failure> {
+    async fn dns(&self) -> Result<()> {
         if self.engine.scenario.topology.attachment().is_some() {
             return Ok(());
         }
@@ -147,16 +146,18 @@ impl Gate<'_> {
             if ready != wanted {
                 return Err(Failure::Failed(format!("{ready} of {wanted} pods of coredns are ready")));
             }
-            let failed = look_up(self.engine, &self.engine.cancel).await.failed;
-            if failed.is_empty() { Ok(()) } else { Err(Failure::Failed(failed.join("; "))) }
+            match test(self.engine, self.observers, &Check::DnsResolves, &self.engine.cancel).await {
+                Some(Judgement::NotYet(reason)) => Err(Failure::Failed(reason)),
+                _ => Ok(()),
+            }
         });
         works.await
     }
 
     /// Compares the clocks of the machines with the host's, unless they share it.
-    async fn clocks(&self) -> Result<(), Failure> {
+    async fn clocks(&self) -> Result<()> {
         let Engine { fleet, cancel, .. } = self.engine;
-        if !fleet.has(Capability::OwnClock, cancel).await {
+        if !fleet.can(fleet.machines().map(|machine| &machine.name), Capability::OwnClock).await {
             return Ok(());
         }
         let span = self.span("check the clocks");
@@ -179,7 +180,7 @@ impl Gate<'_> {
 }
 
 /// Runs a script on a machine. Exit code 1 means that the cluster is not healthy.
-async fn run(fleet: &Fleet, machine: &Machine, (name, script): (&str, &str), args: Vec<&str>) -> Result<(), Failure> {
+async fn run(fleet: &Fleet, machine: &Machine, (name, script): (&str, &str), args: Vec<&str>) -> Result<()> {
     let session = fleet.ssh(&machine.name).map_err(broken)?;
     let script = session.script(script, &args).label(name).deadline(fleet.timeout(SCRIPT));
     let ran = script.run_async(&CancellationToken::new()).await;

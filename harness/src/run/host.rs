@@ -1,8 +1,6 @@
 //! Identifies the host that a run's machines are on. Hosts may share a state folder, for example on NFS, but see only their own
 //! machines.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -10,7 +8,7 @@ use sha2::{Digest, Sha256};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct HostId {
     id: String,
-    name: String,
+    pub(super) name: String,
 }
 
 impl HostId {
@@ -26,11 +24,5 @@ impl HostId {
 
     pub(super) fn is_here(&self) -> bool {
         self.id == Self::here().id
-    }
-}
-
-impl fmt::Display for HostId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
     }
 }

@@ -1,6 +1,7 @@
 //! Runs a scenario: gets a healthy cluster, runs the steps, checks the invariants, and cleans up.
 //!
-//! `Session` opens and ends a run, `stages` lists what happens in between, and `source` knows where clusters come from.
+//! `session` opens a run, records its planned steps, and ends it, and `stages` lists what happens in between. `engine` runs the steps,
+//! `demand` the tests that their checks need, and `monitor` decides whether a check became true in time.
 
 mod attach;
 mod build;
@@ -18,7 +19,6 @@ pub(crate) mod retention;
 mod reuse;
 mod session;
 mod settings;
-mod source;
 mod stages;
 pub mod store;
 mod trust;
@@ -38,14 +38,26 @@ pub(crate) struct Options {
     pub(crate) vm_box: Option<String>,
     /// The sources of the cluster's software.
     pub(crate) sources: Sources,
-    /// Whether to keep the machines when the run ends.
-    pub(crate) keep: bool,
     /// Whether to use a cluster that an earlier command left.
     pub(crate) reuse: bool,
-    /// Whether to leave a healthy cluster for the next run.
-    pub(crate) leave: bool,
+    /// What to do with the cluster when the run ends.
+    pub(crate) ending: Ending,
     /// The seed for random choices. By default, a new one.
     pub(crate) seed: Option<u64>,
     /// How the command line said all this, as far as it influences how the cluster is built.
     pub(crate) as_written: Vec<String>,
+}
+
+/// What a run does with its cluster when it ends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// Removes the machines.
+    #[default]
+    Remove,
+    /// Keeps the machines until `quorate clean`.
+    Keep,
+    /// Leaves the cluster for the next run if it is as it was built, and removes the machines otherwise.
+    Leave,
+    /// Restores a cluster that somebody else built.
+    Restore,
 }

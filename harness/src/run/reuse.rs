@@ -10,7 +10,7 @@ use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, Client, ResourceExt};
 
 use super::engine::Engine;
-use super::failure::{Failure, broken, end};
+use super::failure::{Result, broken, end, within};
 use crate::event::Phase;
 use crate::probe::NAMESPACE;
 
@@ -22,7 +22,7 @@ const CLEAR: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Connects to the machines, and deletes what the previous run wrote.
-pub(super) async fn reuse(engine: &Engine) -> Result<(), Failure> {
+pub(super) async fn reuse(engine: &Engine) -> Result<()> {
     let deadline = engine.fleet.timeout(CLEAR);
     let span = engine.recorder.span(Phase::BringUp, "reuse the cluster");
     let work = async {
@@ -30,14 +30,7 @@ pub(super) async fn reuse(engine: &Engine) -> Result<(), Failure> {
         let client = engine.access.through_balancer().await.map_err(broken)?;
         clear_until_done(client, |error| span.progress(error)).await.map_err(broken)
     };
-    let reused = tokio::select! {
-        reused = tokio::time::timeout(deadline, work) => {
-            reused.unwrap_or_else(|_| Err(Failure::Broken(span.overdue(deadline))))
-        }
-        () = engine.cancel.cancelled() => Err(Failure::Interrupted),
-    };
-    end(&span, &reused);
-    reused
+    end(&span, within(deadline, &span, &engine.cancel, work).await)
 }
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a new leader. Gives up only if the API

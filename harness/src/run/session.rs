@@ -1,45 +1,49 @@
-//! Opens a run, runs it to the end, and then removes its machines, keeps them, or leaves them for the next run.
+//! A run from its first event to its last: opens its folder, runs its stages, and carries out the [`Ending`] of its cluster.
 
+use std::fs::File;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
 use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
-use super::Options;
 use super::cluster::Cluster;
-use super::failure::{Failure, broken, bug};
-use super::stages::{Condition, Run, remove_machines};
-use super::store::{Folder, StoreError};
-use crate::event::{FORMAT, Phase, REMOVE_MACHINES, Verdict, What};
+use super::failure::{Result, broken, bug, end};
+use super::store::{EVENTS, Folder, StoreError};
+use super::{Ending, Options};
+use crate::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, Verdict, What};
 use crate::paths;
-use crate::plan::Plan;
+use crate::process::slowness;
 use crate::record::Recorder;
 use crate::scenario::Scenario;
 
-/// A run that has not started yet. It has only a folder and a log.
+/// A run of a scenario.
 #[derive(Debug)]
 pub(crate) struct Session {
-    scenario: Scenario,
-    plan: Plan,
-    own: Cluster,
-    recorder: Recorder,
+    pub(super) scenario: Scenario,
+    pub(super) options: Options,
+    pub(super) seed: u64,
+    pub(super) cancel: CancellationToken,
+    /// The run's log.
+    pub(crate) recorder: Recorder,
+    /// The cluster that this run builds, unless it reuses one. It also holds the run's lock.
+    pub(super) own: Cluster,
+    /// The cluster that an earlier run left, until it is removed.
+    pub(super) left: Option<Cluster>,
+    /// The lock of a cluster that somebody else built.
+    pub(super) lock: Option<File>,
 }
 
 impl Session {
-    /// Creates a run's folder and log.
-    pub(crate) fn open(scenario: Scenario, plan: Plan) -> Result<Self, StoreError> {
+    /// Creates the run's folder and log.
+    pub(crate) fn open(scenario: Scenario, options: Options, cancel: CancellationToken) -> Result<Self, StoreError> {
         let (folder, alive) = Folder::create()?;
-        let log = folder.path().join("events.jsonl");
-        let recorder = Recorder::create(&log).map_err(|source| StoreError::File { path: log, source })?;
+        let log = folder.path().join(EVENTS);
+        let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;
         let network = scenario.topology.network;
         let own = Cluster { folder, fingerprint: String::new(), network, _alive: alive };
-        Ok(Self { scenario, plan, own, recorder })
-    }
-
-    /// The run's log.
-    pub(crate) fn recorder(&self) -> &Recorder {
-        &self.recorder
+        let seed = options.seed.unwrap_or_else(|| rand::random_range(0..1_000_000));
+        Ok(Self { scenario, options, seed, cancel, recorder, own, left: None, lock: None })
     }
 
     /// The run's folder.
@@ -51,41 +55,20 @@ impl Session {
     ///
     /// `left` is the cluster of an earlier run. It is reused if it is healthy and identical to the one that this run would build,
     /// and removed otherwise. Returns the cluster that is left for the next run.
-    pub(crate) async fn run(
-        self,
-        options: Options,
-        left: Option<Cluster>,
-        cancel: CancellationToken,
-    ) -> Option<Cluster> {
-        let seed = options.seed.unwrap_or_else(|| rand::random_range(0..1_000_000));
-        self.announce(seed, options.as_written.clone());
-        let Self { scenario, plan, own, recorder } = self;
-        let (keep, leave, log) = (options.keep, options.leave, recorder.clone());
-        let (condition, proven, stop) = (Condition::Untouched, false, cancel.clone());
-        let lock = None;
-        let removal = if scenario.topology.attachment().is_some() { "restore the cluster" } else { REMOVE_MACHINES };
-        let mut run = Run { scenario, plan, recorder, cancel, options, seed, own, left, lock, condition, proven };
-        let stages = AssertUnwindSafe(run.stages()).catch_unwind().await;
+    pub(crate) async fn run(mut self, left: Option<Cluster>) -> Option<Cluster> {
+        self.left = left;
+        self.announce();
+        let stages = AssertUnwindSafe(self.stages()).catch_unwind().await;
         let ended = stages.unwrap_or_else(|panic| Err(bug(panic.as_ref())));
-
-        let Run { own, left, condition, lock: _cluster_lock, .. } = run;
-        let folder = own.folder.clone();
-        // `own` holds the run's lock, which is needed until the last event is written.
-        let (cluster, lock) = match left {
-            Some(left) => (left, Some(own)),
-            None => (own, None),
+        let is_as_built = ended.is_ok() && !self.scenario.upgrades();
+        let ending = match self.options.ending {
+            Ending::Leave if !is_as_built || self.recorder.failure().is_some() || self.cancel.is_cancelled() => {
+                Ending::Remove
+            }
+            wanted => wanted,
         };
-        let leave = match condition {
-            Condition::Untouched => lock.is_some(),
-            Condition::Unknown => false,
-            Condition::Clean => leave && ended.is_ok() && log.failure().is_none() && !stop.is_cancelled(),
-        };
-        let cleaned_up = match (leave, keep) {
-            (true, _) => Ok(()),
-            (false, true) => keep_machines(&cluster.folder, &log),
-            (false, false) => remove_machines(&cluster.folder, &folder, &log, (Phase::CleanUp, removal)).await,
-        };
-        let ended = match log.failure() {
+        let cleaned_up = self.clean_up(ending).await;
+        let ended = match self.recorder.failure() {
             Some(error) => Err(broken(format!("cannot write the event log: {error}{}", paths::disk_full_fix(&error)))),
             None => ended.and(cleaned_up),
         };
@@ -93,11 +76,40 @@ impl Session {
             Ok(()) => (Verdict::Passed, "all checks passed".to_owned()),
             Err(failure) => (failure.verdict(), failure.reason()),
         };
-        log.record(What::RunEnded { verdict, reason });
-        leave.then_some(cluster)
+        self.recorder.record(What::RunEnded { verdict, reason });
+        (ending == Ending::Leave).then(|| self.left.unwrap_or(self.own))
     }
 
-    fn announce(&self, seed: u64, options: Vec<String>) {
+    /// Carries out the ending.
+    async fn clean_up(&self, ending: Ending) -> Result<()> {
+        let folder = &self.left.as_ref().unwrap_or(&self.own).folder;
+        match ending {
+            Ending::Leave => Ok(()),
+            Ending::Remove => self.remove(folder, Phase::CleanUp, REMOVE_MACHINES).await,
+            Ending::Restore => self.remove(folder, Phase::CleanUp, "restore the cluster").await,
+            Ending::Keep => {
+                if folder.keep().map_err(broken)? {
+                    self.recorder.notice(format!(
+                        "the machines keep running: `quorate ssh MACHINE` opens a shell, `quorate clean {}` removes them",
+                        folder.run()
+                    ));
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Removes the machines of the run in `folder`, or restores the cluster that it attached to.
+    pub(super) async fn remove(&self, folder: &Folder, phase: Phase, title: &str) -> Result<()> {
+        let span = self.recorder.span(phase, title);
+        let removed = folder.remove().await;
+        if self.path().join(REMOVAL_LOG).exists() {
+            self.recorder.log_file(REMOVAL_LOG, FileRole::Log, None);
+        }
+        end(&span, removed.map(drop).map_err(|error| broken(format!("{error}\nto try again, run `quorate clean`"))))
+    }
+
+    fn announce(&self) {
         self.recorder.record(What::RunStarted {
             format: FORMAT,
             run: self.own.run().to_owned(),
@@ -105,25 +117,19 @@ impl Session {
             scenario: self.scenario.name.clone(),
             path: self.scenario.path.display().to_string(),
             text: self.scenario.text.clone(),
-            seed,
+            seed: self.seed,
             cluster: self.scenario.topology.attachment().map(|it| it.file.display().to_string()),
-            options,
+            options: self.options.as_written.clone(),
         });
-        for (step, planned) in self.plan.steps.iter().enumerate() {
-            self.recorder.record(What::StepPlanned { step, title: planned.title.clone(), line: planned.line });
+        if let times @ 2.. = slowness() {
+            let notice = format!("this host is slow (QUORATE_SLOWNESS), so all deadlines are {times} times longer");
+            self.recorder.notice(notice);
+        }
+        for (index, step) in self.scenario.steps.iter().enumerate() {
+            self.recorder.record(What::StepPlanned { step: index, title: step.to_string(), line: step.line() });
         }
         for always in &self.scenario.always {
             self.recorder.record(What::InvariantPlanned { invariant: always.invariant.to_string(), line: always.line });
         }
     }
-}
-
-/// Leaves the machines running until `quorate clean`.
-fn keep_machines(folder: &Folder, recorder: &Recorder) -> Result<(), Failure> {
-    folder.keep().map_err(broken)?;
-    let run = folder.run();
-    recorder.notice(format!(
-        "the machines keep running: `quorate ssh MACHINE` opens a shell, `quorate clean {run}` removes them"
-    ));
-    Ok(())
 }

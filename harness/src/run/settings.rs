@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
 use sha2::{Digest, Sha256};
 
+use crate::attach::word;
 use crate::haproxy::{Behavior, Haproxy};
-use crate::scenario::{
-    Kubernetes, Machine, Origin, Recipe, Scenario, Topology, Workload, format_duration, format_size,
-};
+use crate::model::{Kubernetes, Machine, Origin, Recipe, Topology, Workload};
+use crate::scenario::{Scenario, format_duration, format_size};
 
 /// The settings of a scenario on this host. Addresses are left out: they do not influence measurements.
 pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
@@ -23,14 +22,14 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     settings.extend((!load.is_empty()).then(|| ("load".to_owned(), load)));
     let Origin::Built(recipe) = origin else {
         settings.insert("distribution".to_owned(), layout.name.to_owned());
-        settings.extend(machines.values().map(|machine| (format!("machines.{}", machine.name), word(&machine.role))));
+        settings.extend(machines.values().map(|machine| (format!("machines.{}", machine.name), word(machine.role))));
         return settings;
     };
     let Recipe { any_network: _, virtual_address: _, domain: _, kubernetes, load_balancer, workload } = recipe;
     let Kubernetes { version: _, pod_subnet: _, network_plugin } = kubernetes;
     let mut set = |name: &str, value: String| settings.insert(name.to_owned(), value);
     for Machine { name, role, ip: _, memory, cpus } in machines.values() {
-        set(&format!("machines.{name}"), format!("{}, {cpus} CPUs, {}", word(role), format_size(*memory)));
+        set(&format!("machines.{name}"), format!("{}, {cpus} CPUs, {}", word(*role), format_size(*memory)));
     }
     set("kubernetes.network-plugin", network_plugin.to_string());
     if let Ok(Haproxy { behavior, .. }) = Haproxy::of(&scenario.topology, load_balancer) {
@@ -57,11 +56,6 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         },
     );
     settings
-}
-
-/// A value as it is written in topology files.
-fn word(choice: &impl Serialize) -> String {
-    serde_json::to_value(choice).ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
 }
 
 /// The first 16 hexadecimal digits of a text's SHA-256 hash.

@@ -1,239 +1,195 @@
-//! The stages of a run, from choosing a provider to reverting all faults.
+//! The stages of a run: getting a cluster, running the scenario on it, and reverting all faults.
 
 use std::cell::Cell;
-use std::fs::File;
 use std::sync::Arc;
-
-use tokio_util::sync::CancellationToken;
 
 use super::cluster::{Cluster, fingerprint};
 use super::engine::Engine;
-use super::failure::{Failure, broken, end, stopped};
+use super::failure::{Failure, Result, broken, end, stopped};
 use super::monitor::Monitor;
-use super::source::Source;
+use super::session::Session;
 use super::store::Folder;
-use super::{Options, attach, evidence, gate, settings, watchdog};
-use crate::artifact::{self, Form, NodeImage};
+use super::{attach, build, evidence, gate, reuse, settings, watchdog};
+use crate::artifact::{self, NodeImage};
 use crate::cluster::Access;
-use crate::event::{FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, What};
+use crate::event::{self, FileRole, Phase, REMOVE_MACHINES, What};
 use crate::fault::active::Active;
 use crate::machine::Fleet;
 use crate::machine::attached::Attached;
 use crate::machine::host::Host;
-use crate::machine::network::{self, Reservation};
+use crate::machine::network;
 use crate::machine::provider::Provider;
 use crate::machine::providers::{self, Choice};
 use crate::machine::site::{Site, VmBox};
-use crate::plan::{self, Plan};
+use crate::model::{Attachment, Kubernetes, Origin, Recipe};
+use crate::plan;
 use crate::probe::Observers;
-use crate::process::slowness;
-use crate::record::Recorder;
-use crate::scenario::{Attachment, Kubernetes, Origin, Scenario};
 
 /// The output of Vagrant, in the run's folder.
 const VAGRANT_LOG: &str = "logs/vagrant.log";
 
-/// The state in which a run leaves its cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Condition {
-    /// The run has no cluster yet, or has not touched the one that an earlier run left.
-    Untouched,
-    /// A fault may be active.
-    Unknown,
-    /// No fault is active, and the software is still the same.
-    Clean,
-}
-
-/// A run in progress.
-pub(super) struct Run {
-    pub(super) scenario: Scenario,
-    pub(super) plan: Plan,
-    pub(super) recorder: Recorder,
-    pub(super) cancel: CancellationToken,
-    pub(super) options: Options,
-    pub(super) seed: u64,
-    /// The cluster that this run builds, unless it reuses one.
-    pub(super) own: Cluster,
-    /// The cluster that an earlier run left, until it is removed.
-    pub(super) left: Option<Cluster>,
-    /// The lock of a cluster that somebody else built.
-    pub(super) lock: Option<File>,
-    pub(super) condition: Condition,
-    /// Whether the cluster has passed the gate before the first step.
-    pub(super) proven: bool,
-}
-
-impl Run {
+impl Session {
     /// Gets a cluster and runs the scenario on it.
-    pub(super) async fn stages(&mut self) -> Result<(), Failure> {
-        let recipe = match &self.scenario.topology.origin {
-            Origin::Built(recipe) => recipe.clone(),
-            Origin::Attached(attachment) => {
-                let attachment = attachment.clone();
-                let span = self.recorder.span(Phase::Prepare, "check the machines");
-                let checked = self.check(&attachment).await;
-                end(&span, &checked);
-                checked?;
-                return self.run_on(Source::Attach(attachment)).await;
-            }
-        };
+    pub(super) async fn stages(&mut self) -> Result<()> {
+        match self.scenario.topology.origin.clone() {
+            Origin::Built(recipe) => self.build_or_reuse(recipe).await,
+            Origin::Attached(attachment) => self.attach(attachment).await,
+        }
+    }
+
+    /// Runs the scenario on a cluster that somebody else built.
+    async fn attach(&mut self, attachment: Attachment) -> Result<()> {
+        let span = self.recorder.span(Phase::Prepare, "check the machines");
+        let attached = end(&span, self.check(&attachment).await)?;
+        let folder = &self.own.folder;
+        let (topology, recorder) = (&self.scenario.topology, self.recorder.clone());
+        let fleet = Fleet::attached(attached, topology, folder.path(), folder.sockets(), recorder);
+        let get = async |engine: &Engine| attach::attach(engine, &attachment).await;
+        self.run_on(fleet, folder, Some("attached"), get).await.1
+    }
+
+    /// Checks the machines of a cluster that somebody else built, and reserves them for this run.
+    async fn check(&mut self, attachment: &Attachment) -> Result<Attached> {
+        self.lock = Some(attach::lock(&attachment.file).map_err(broken)?);
+        self.refuse_unsupported(None).await?;
+        let attached = Attached::new(attachment).map_err(broken)?;
+        attached.all_run(&self.cancel).await.map_err(|error| stopped(&error, &self.cancel))?;
+        Ok(attached)
+    }
+
+    /// Runs the scenario on the cluster that an earlier run left, if it is the same and healthy, or else on a new one.
+    async fn build_or_reuse(&mut self, recipe: Recipe) -> Result<()> {
         let provider = self.choose_provider().await?;
-        let image = self.node_image(provider.form(self.options.vm_box.is_some()), &recipe.kubernetes).await?;
-        self.own.fingerprint = fingerprint(&self.scenario, provider.as_ref(), &image, self.options.vm_box.as_deref());
+        let image = self.node_image(provider.as_ref(), &recipe.kubernetes).await?;
+        let vm_box = VmBox::new(self.options.vm_box.as_deref(), &image);
+        self.own.fingerprint =
+            fingerprint(&self.scenario, provider.as_ref(), &image.reference, self.options.vm_box.as_deref());
         let chosen = (!recipe.any_network).then_some(self.scenario.topology.network);
         if self.left.is_none() && self.options.reuse {
-            self.left = Cluster::find(&self.own.fingerprint, chosen).await.map_err(broken)?;
+            let folders = Folder::all().map_err(broken)?;
+            self.left = Cluster::find(folders, &self.own.fingerprint, chosen).await.map_err(broken)?;
         }
-        if let Some(left) = &self.left {
-            let (folder, network) = (left.folder.clone(), left.network);
-            if left.fingerprint == self.own.fingerprint && chosen.is_none_or(|chosen| chosen == network) {
+        if let Some(Cluster { folder, fingerprint, network, .. }) = &self.left {
+            let folder = folder.clone();
+            if *fingerprint == self.own.fingerprint && chosen.is_none_or(|chosen| chosen == *network) {
                 self.recorder.notice(format!("reusing the cluster of run {}", folder.run()));
                 let written = self.scenario.topology.clone();
-                self.scenario.topology.move_to(network);
-                match self.run_on(Source::Reuse { provider: provider.name(), folder: folder.clone() }).await {
-                    Err(Failure::Failed(reason) | Failure::Broken(reason)) if !self.proven => {
-                        self.recorder
-                            .notice(format!("building a new cluster, because the old one is unhealthy: {reason}"));
-                    }
-                    ended => return ended,
+                self.scenario.topology.move_to(*network);
+                let fleet = self.fleet(provider.name(), &folder, vm_box.clone())?;
+                match self.run_on(fleet, &folder, Some("left by an earlier run"), reuse::reuse).await {
+                    (false, Err(Failure::Failed(reason) | Failure::Broken(reason))) => self
+                        .recorder
+                        .notice(format!("building a new cluster, because the old one is unhealthy: {reason}")),
+                    (_, ended) => return ended,
                 }
                 self.scenario.topology = written;
             }
-            self.condition = Condition::Unknown;
-            remove_machines(&folder, &self.own.folder, &self.recorder, (Phase::Prepare, REMOVE_MACHINES)).await?;
+            self.remove(&folder, Phase::Prepare, REMOVE_MACHINES).await?;
             self.left = None;
         }
-        let _reservation = self.choose_network(provider.as_ref()).await;
-        self.run_on(Source::Build { provider: provider.name(), recipe, image: Box::new(image) }).await
-    }
-
-    /// Moves the machines to a free network, unless the user has chosen one.
-    async fn choose_network(&mut self, provider: &dyn Provider) -> Option<Reservation> {
+        // Moves the machines to a free network, unless the user has chosen one.
+        let before = self.scenario.topology.network;
         let topology = &mut self.scenario.topology;
-        let reservation = network::reserve(&Host::here(), provider, topology, &self.cancel).await;
-        let before = std::mem::replace(&mut self.own.network, topology.network);
+        let _reservation = network::reserve(&Host::here(), provider.as_ref(), topology).await;
+        self.own.network = topology.network;
         if topology.network != before {
             let network = topology.network;
             self.recorder.notice(format!("the machines use the network {network}, because {before} is not available"));
         }
-        reservation
+        let fleet = self.fleet(provider.name(), &self.own.folder, vm_box)?;
+        let get = async |engine: &Engine| build::build(engine, recipe, image).await;
+        self.run_on(fleet, &self.own.folder, None, get).await.1
     }
 
-    /// Checks the machines of a cluster that somebody else built, and reserves them for this run.
-    async fn check(&mut self, attachment: &Attachment) -> Result<(), Failure> {
-        self.lock = Some(attach::lock(&attachment.file).map_err(broken)?);
-        self.refuse_unsupported(None).await?;
-        let checked = Attached::new(attachment).map_err(broken)?.all_run(&self.cancel).await;
-        checked.map_err(|error| stopped(&error, &self.cancel))
-    }
-
-    async fn choose_provider(&self) -> Result<Box<dyn Provider>, Failure> {
+    async fn choose_provider(&self) -> Result<Box<dyn Provider>> {
         let span = self.recorder.span(Phase::Prepare, "choose a provider");
         let choose = async {
             let (host, requested) = (Host::here(), self.options.provider.as_deref());
-            let choice = providers::choose(&host, requested, &self.scenario.topology, &self.cancel).await;
-            let Choice { provider, reason } = choice.map_err(|error| stopped(&error, &self.cancel))?;
-            self.recorder.record(What::Provider { name: provider.name().to_owned(), reason: reason.to_owned() });
+            let choice = self.cancel.run_until_cancelled(providers::choose(&host, requested, &self.scenario.topology));
+            let Choice { provider, reason } = choice.await.ok_or(Failure::Interrupted)?.map_err(broken)?;
+            let (name, reason) = (provider.name().to_owned(), reason.to_owned());
+            self.recorder.record(What::Provider(event::Provider { name, reason }));
             self.refuse_unsupported(Some(provider.as_ref())).await?;
             Ok(provider)
         };
-        let chosen = choose.await;
-        end(&span, &chosen);
-        if slowness() > 1 {
-            let times = slowness();
-            self.recorder
-                .notice(format!("this host is slow (QUORATE_SLOWNESS), so all deadlines are {times} times longer"));
-        }
-        chosen
+        end(&span, choose.await)
     }
 
     /// Fails if the machines do not support a step.
-    async fn refuse_unsupported(&self, provider: Option<&dyn Provider>) -> Result<(), Failure> {
-        let problems = plan::unsupported(&self.scenario, provider, &self.cancel).await.map_err(broken)?;
+    async fn refuse_unsupported(&self, provider: Option<&dyn Provider>) -> Result<()> {
+        let problems = plan::unsupported(&self.scenario, provider, &self.cancel);
+        let problems = self.cancel.run_until_cancelled(problems).await.ok_or(Failure::Interrupted)?.map_err(broken)?;
         if problems.is_empty() { Ok(()) } else { Err(broken(problems.brief())) }
     }
 
-    async fn node_image(&self, form: Form, kubernetes: &Kubernetes) -> Result<NodeImage, Failure> {
-        let Kubernetes { version, network_plugin, .. } = kubernetes.clone();
-        let sources = self.options.sources.clone();
-        let (calico, dns, upgrades) =
-            (network_plugin.into_calico(), self.scenario.needs_dns(), self.scenario.upgrades());
-        let request = artifact::Request { version, upgrades, calico, dns, sources };
+    async fn node_image(&self, provider: &dyn Provider, kubernetes: &Kubernetes) -> Result<NodeImage> {
+        let request = artifact::Request {
+            version: kubernetes.version.clone(),
+            upgrades: self.scenario.upgrades(),
+            calico: kubernetes.network_plugin.clone().into_calico(),
+            dns: self.scenario.needs_dns(),
+            sources: self.options.sources.clone(),
+        };
+        let form = provider.form(self.options.vm_box.is_some());
         let image = artifact::node_image(form, &request, &self.recorder, &self.cancel).await;
         image.map_err(|error| stopped(&error, &self.cancel))
     }
 
-    /// Runs the scenario on a cluster. Reverts faults and collects logs afterwards, even if the scenario failed.
-    async fn run_on(&mut self, source: Source) -> Result<(), Failure> {
-        self.condition = Condition::Unknown;
-        let engine = self.engine(&source).await?;
-        let ended = on_cluster(&engine, source).await;
+    /// The machines that the run in `folder` creates or has created.
+    fn fleet(&self, provider: &str, folder: &Folder, vm_box: VmBox) -> Result<Fleet> {
+        let (topology, recorder) = (&self.scenario.topology, self.recorder.clone());
+        recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
+        let site = Site {
+            run: folder.run().to_owned(),
+            folder: folder.path().to_owned(),
+            log: self.path().join(VAGRANT_LOG),
+            network: topology.network,
+            vm_box,
+        };
+        Ok(Fleet::built(providers::by_name(provider).map_err(broken)?, site, topology, folder.sockets(), recorder))
+    }
+
+    /// Runs the scenario on the cluster that `get` gets. Reverts faults and collects logs afterwards, even if the scenario failed.
+    ///
+    /// `folder` is that of the run which builds or built the cluster. `setting` describes the cluster in the run's settings: a baseline
+    /// never mixes runs with different ones. Also returns whether the cluster was healthy before the first step.
+    async fn run_on(
+        &self,
+        fleet: Fleet,
+        folder: &Folder,
+        setting: Option<&str>,
+        get: impl AsyncFnOnce(&Engine) -> Result<()>,
+    ) -> (bool, Result<()>) {
+        let (scenario, recorder, own) = (&self.scenario, &self.recorder, &self.own.folder);
+        let mut settings = settings::of(scenario);
+        settings.extend(setting.map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
+        recorder.record(What::Settings { settings });
+        let topology = &scenario.topology;
+        let engine = Engine {
+            scenario: scenario.clone(),
+            folder: own.clone(),
+            access: Access::new(folder.credentials(), topology.api_port()),
+            active: if fleet.is_built() { Active::default() } else { attach::active(own.clone(), Vec::new()) },
+            fleet: Arc::new(fleet),
+            recorder: recorder.clone(),
+            monitor: Monitor::start(recorder, scenario.invariants(), topology.clone(), self.cancel.clone()),
+            cancel: self.cancel.clone(),
+            seed: self.seed,
+            proven: Cell::default(),
+            saved: Cell::default(),
+        };
+        let ended = on_cluster(&engine, get).await;
         let reverted = engine.revert_faults().await;
         evidence::collect(&engine).await;
         let finished = engine.finish().await;
         engine.fleet.close().await;
-        let as_built = reverted.is_ok() && finished.is_ok() && !self.scenario.upgrades();
-        self.condition = if as_built { Condition::Clean } else { Condition::Unknown };
-        self.proven = engine.proven.get();
-        ended.and(reverted).and(finished)
-    }
-
-    /// The machines of a source.
-    fn fleet(&self, source: &Source) -> Result<Fleet, Failure> {
-        let (own, topology, recorder) = (&self.own.folder, &self.scenario.topology, &self.recorder);
-        let folder = source.folder(own);
-        let provider = match source {
-            Source::Build { provider, .. } | Source::Reuse { provider, .. } => provider,
-            Source::Attach(attachment) => {
-                let attached = Attached::new(attachment).map_err(broken)?;
-                return Ok(Fleet::attached(attached, topology, folder.path(), folder.sockets(), recorder.clone()));
-            }
-        };
-        let vm_box = match source {
-            Source::Build { image, .. } => VmBox::new(self.options.vm_box.as_deref(), image),
-            _ => VmBox::default(),
-        };
-        let site = Site {
-            run: folder.run().to_owned(),
-            folder: folder.path().to_owned(),
-            log: own.path().join(VAGRANT_LOG),
-            network: topology.network,
-            vm_box,
-        };
-        let provider = providers::by_name(provider).map_err(broken)?;
-        recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
-        Ok(Fleet::built(provider, site, topology, folder.sockets(), recorder.clone()))
-    }
-
-    async fn engine(&self, source: &Source) -> Result<Engine, Failure> {
-        let (own, topology, recorder) = (&self.own.folder, &self.scenario.topology, &self.recorder);
-        let (folder, fleet) = (source.folder(own), self.fleet(source)?);
-        let mut settings = settings::of(&self.scenario);
-        settings.extend(source.setting().map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
-        recorder.record(What::Settings { settings });
-        let active = match source {
-            Source::Attach(_) => attach::active(own.clone(), Vec::new()),
-            _ => Active::default(),
-        };
-        Ok(Engine {
-            scenario: self.scenario.clone(),
-            plan: self.plan.clone(),
-            folder: own.clone(),
-            access: Access::new(folder.path().join("credentials"), topology.api_port()),
-            fleet: Arc::new(fleet),
-            recorder: recorder.clone(),
-            monitor: Monitor::start(recorder, self.scenario.invariants(), topology.clone(), self.cancel.clone()),
-            cancel: self.cancel.clone(),
-            active,
-            seed: self.seed,
-            proven: Cell::default(),
-        })
+        (engine.proven.get(), ended.and(reverted).and(finished))
     }
 }
 
 /// Gets the cluster, and runs the scenario on it under observation.
-async fn on_cluster(engine: &Engine, source: Source) -> Result<(), Failure> {
-    source.cluster(engine).await?;
+async fn on_cluster(engine: &Engine, get: impl AsyncFnOnce(&Engine) -> Result<()>) -> Result<()> {
+    get(engine).await?;
     engine.fill_database().await?;
     let observers = Observers::start(&engine.access, &engine.scenario, &engine.recorder, &engine.fleet).await;
     let observers = observers.map_err(broken)?;
@@ -245,22 +201,4 @@ async fn on_cluster(engine: &Engine, source: Source) -> Result<(), Failure> {
     let ended = ended.await;
     let stopped = observers.stop().await.map_err(broken);
     ended.and(stopped)
-}
-
-/// Removes the machines of the run in `folder`, or restores the cluster that it attached to. The log goes to the folder of this run, `own`.
-pub(super) async fn remove_machines(
-    folder: &Folder,
-    own: &Folder,
-    recorder: &Recorder,
-    work: (Phase, &str),
-) -> Result<(), Failure> {
-    let span = recorder.span(work.0, work.1);
-    let log = own.path().join(REMOVAL_LOG);
-    let removed = folder.remove(Some(&log)).await;
-    if log.exists() {
-        recorder.log_file(REMOVAL_LOG, FileRole::Log, None);
-    }
-    let removed = removed.map(drop).map_err(|error| broken(format!("{error}\nto try again, run `quorate clean`")));
-    end(&span, &removed);
-    removed
 }

@@ -1,29 +1,37 @@
-//! The folders of runs. Each has a ledger: the run records there what it is about to create, so that everything can always be
-//! removed.
+//! The folders of runs, and what is in them. Each has a ledger: the run records there what it is about to create, so that everything can
+//! always be removed.
 #![allow(missing_docs, reason = "most names are self-explanatory")]
 
-use std::fs::File;
-use std::io::{Read, Write};
+use std::fs::{DirEntry, File, TryLockError};
+use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
-use rustix::fs::{FlockOperation, flock};
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
 use super::host::HostId;
 use super::{attach, trust};
 use crate::event::{REMOVAL_LOG, What};
 use crate::fault;
+use crate::fault::Verb;
 use crate::history::log;
-use crate::machine::provider::ProviderError;
-use crate::machine::{providers, site};
-use crate::model::{MachineName, Verb};
+use crate::machine::{MachineError, providers, site};
+use crate::model::MachineName;
+use crate::model::named::named;
 use crate::paths;
 
+/// The event log of a run, in its folder.
+pub(crate) const EVENTS: &str = "events.jsonl";
+/// The report of a run for browsers, in its folder.
+pub(crate) const PAGE: &str = "report.html";
 pub(super) const LEDGER: &str = "ledger.jsonl";
 const LOCK: &str = "lock";
+/// When a run started, at the beginning of its id.
+const STARTED: &str = "%Y%m%d-%H%M%S";
 
 /// An entry of the ledger: something that a run creates outside of its folder, or what became of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,8 +39,9 @@ const LOCK: &str = "lock";
 pub enum Entry {
     /// Machines and their network.
     Machines { provider: String },
-    /// The folder of the run's sockets. No other folder is ever removed.
-    Folder { path: PathBuf },
+    /// The folder of the run's sockets: see `Folder::sockets`.
+    #[serde(rename = "folder")]
+    Sockets,
     /// A cluster that somebody else built, by its cluster file.
     Attached { file: PathBuf },
     /// The faults that are active there, in the order in which they were injected.
@@ -58,49 +67,27 @@ struct Line {
     #[serde(flatten)]
     entry: Entry,
     /// The host that wrote it. Earlier versions did not record it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     host: Option<HostId>,
-}
-
-/// What `quorate ls` shows about a run.
-#[derive(Debug)]
-pub struct Card {
-    pub scenario: String,
-    pub started: Timestamp,
 }
 
 /// Why a run's folder, or something in its ledger, cannot be used or removed.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    #[error("{path}: {source}{}", paths::disk_full_fix(.source), path = path.display())]
-    File { path: PathBuf, source: std::io::Error },
-    #[error(
-        "{path} is damaged, so it is unclear what run {run} left behind: {source}\n  fix: if a newer version wrote it, use that. \
-         Otherwise delete the damaged line, run `quorate clean {run}`, and remove everything whose name starts with {prefix}",
-        path = path.display(), prefix = site::prefix(.run)
-    )]
-    Damaged { run: String, path: PathBuf, source: serde_json::Error },
     /// The machines are on another host that shares the state folder.
     #[error(
         "run {run} left machines on another host, {host}\n  fix: run `quorate clean` there. If that host no longer exists, delete {path}",
-        path = path.display()
+        run = folder.run, path = folder.path.display()
     )]
-    OtherHost { run: String, host: String, path: PathBuf },
-    /// Another user may have written the file.
-    #[error("{path} {problem}\n  fix: {fix}", path = path.display())]
-    Untrusted { path: PathBuf, problem: String, fix: String },
-    #[error("cannot list or remove the machines of run {run}: {source}")]
-    Machines { run: String, source: ProviderError },
-    #[error(
-        "cannot restore the cluster of {file} after run {run}: {problem}\n  fix: if the cluster no longer exists, delete {path}",
-        file = file.display(), path = path.display()
-    )]
-    Attached { run: String, file: PathBuf, path: PathBuf, problem: String },
-    /// Another run has locked the cluster file.
-    #[error("another run is using the cluster of {}\n  fix: wait until it has ended", file.display())]
-    InUse { file: PathBuf },
-    #[error("run {run} is still in progress\n  fix: stop it first with Ctrl-C")]
-    Alive { run: String },
+    OtherHost { host: String, folder: Folder },
+    #[error("{0}")]
+    Other(String),
+}
+
+impl StoreError {
+    pub(super) fn file(path: &Path) -> impl FnOnce(std::io::Error) -> Self + use<> {
+        let path = path.display().to_string();
+        move |error| Self::Other(format!("{path}: {error}{}", paths::disk_full_fix(&error)))
+    }
 }
 
 /// The folder of a run.
@@ -116,52 +103,38 @@ pub struct Alive {
     _lock: File,
 }
 
-/// Who is responsible for what a run created.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Owner {
-    /// The run is in progress.
-    Alive,
-    /// The run has ended, and its machines were kept on purpose.
-    Kept,
-    /// The run has ended and left its cluster for a later one.
-    Left,
-    /// The run has ended without removing its machines.
-    Orphaned,
-    /// The machines are on another host that shares the state folder.
-    Elsewhere,
-    /// The run has left nothing behind.
-    Nothing,
-}
-
-impl std::fmt::Display for Owner {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(match self {
-            Self::Alive => "alive",
-            Self::Kept => "kept",
-            Self::Left => "left",
-            Self::Orphaned => "orphaned",
-            Self::Elsewhere => "elsewhere",
-            Self::Nothing => "nothing left",
-        })
+named! {
+    /// Who is responsible for what a run created.
+    pub enum Owner {
+        /// The run is in progress.
+        Alive = "alive",
+        /// The run has ended, and its machines were kept on purpose.
+        Kept = "kept",
+        /// The run has ended and left its cluster for a later one.
+        Left = "left",
+        /// The run has ended without removing its machines.
+        Orphaned = "orphaned",
+        /// The machines are on another host that shares the state folder.
+        Elsewhere = "elsewhere",
+        /// The run has left nothing behind.
+        Nothing = "nothing left",
     }
 }
 
 impl Folder {
     /// Creates the folder of a new run and locks it.
     pub fn create() -> Result<(Self, Alive), StoreError> {
-        let mut bytes = [0_u8; 2];
-        rand::fill(&mut bytes);
-        let run = format!("{}-{:02x}{:02x}", Timestamp::now().strftime("%Y%m%d-%H%M%S"), bytes[0], bytes[1]);
+        let run = format!("{}-{:04x}", Timestamp::now().strftime(STARTED), rand::random::<u16>());
         let folder = Self { path: runs().join(&run), run };
         for sub in ["", "vagrant", "ssh", "credentials", "logs", "rendered", "machines"] {
             let path = folder.path.join(sub);
             let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
-            created.map_err(|source| StoreError::File { path, source })?;
+            created.map_err(StoreError::file(&path))?;
         }
+        let lock = folder.lock_file()?;
         // `quorate ls` may hold the lock for a moment.
-        let alive = folder.lock(FlockOperation::LockExclusive)?;
-        let alive = alive.ok_or_else(|| StoreError::Alive { run: folder.run.clone() })?;
-        Ok((folder, alive))
+        lock.lock().map_err(StoreError::file(&folder.path))?;
+        Ok((folder, Alive { _lock: lock }))
     }
 
     /// All runs on this host, oldest first.
@@ -172,19 +145,13 @@ impl Folder {
     /// All runs in a folder, oldest first.
     pub(super) fn all_in(path: &Path) -> Result<Vec<Self>, StoreError> {
         trust::check([path])?;
-        let path = path.to_owned();
-        let entries = match std::fs::read_dir(&path) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(source) => return Err(StoreError::File { path, source }),
+        let entries = match std::fs::read_dir(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.map_err(StoreError::file(path))?,
         };
-        let mut folders = Vec::new();
-        for entry in entries {
-            let entry = entry.map_err(|source| StoreError::File { path: path.clone(), source })?;
-            if entry.path().is_dir() {
-                folders.push(Self { run: entry.file_name().to_string_lossy().into_owned(), path: entry.path() });
-            }
-        }
+        let folders = entries.flatten().filter(|entry| entry.path().is_dir());
+        let folder = |entry: DirEntry| Self { run: entry.file_name().to_string_lossy().into(), path: entry.path() };
+        let mut folders: Vec<Self> = folders.map(folder).collect();
         folders.sort_by(|one, other| one.run.cmp(&other.run));
         Ok(folders)
     }
@@ -202,19 +169,31 @@ impl Folder {
         PathBuf::from("/tmp").join(site::prefix(&self.run))
     }
 
+    /// The folder of the cluster's credentials.
+    pub(super) fn credentials(&self) -> PathBuf {
+        self.path.join("credentials")
+    }
+
     /// Creates the folder of the run's ssh sockets, which is in the ledger before it exists.
     pub(super) fn create_sockets(&self) -> Result<(), StoreError> {
         let path = self.sockets();
-        self.enter(&Entry::Folder { path: path.clone() })?;
+        self.enter(&Entry::Sockets)?;
         let created = std::fs::DirBuilder::new().mode(0o700).create(&path);
-        created.map_err(|source| StoreError::File { path, source })
+        created.map_err(StoreError::file(&path))
     }
 
-    /// The scenario of the run and when it started, from the first event of its log.
-    pub fn card(&self) -> Option<Card> {
-        let first = log::first(&self.path.join("events.jsonl")).ok()?;
-        let What::RunStarted { scenario, .. } = first.what else { return None };
-        Some(Card { scenario, started: first.wall })
+    /// When the run started. None if this is not the folder of a run.
+    pub fn started(&self) -> Option<Timestamp> {
+        let (started, _) = self.run.rsplit_once('-')?;
+        TimeZone::UTC.to_timestamp(DateTime::strptime(STARTED, started).ok()?).ok()
+    }
+
+    /// The scenario of the run, from the first event of its log.
+    pub fn scenario(&self) -> Option<String> {
+        match log::first(&self.path.join(EVENTS)).ok()?.what {
+            What::RunStarted { scenario, .. } => Some(scenario),
+            _ => None,
+        }
     }
 
     /// Adds an entry to the ledger. It is on disk when this returns.
@@ -222,54 +201,53 @@ impl Folder {
         let path = self.path.join(LEDGER);
         let write = || {
             let mut file = File::options().create(true).read(true).append(true).open(&path)?;
-            drop_cut_line(&mut file)?;
+            // An incomplete last line, for example after a full disk, must not corrupt this one.
+            let mut bytes = Vec::new();
+            file.read_to_end(&mut bytes)?;
+            file.set_len(whole_lines(&bytes) as u64)?;
             let mut line = serde_json::to_vec(&Line { entry: entry.clone(), host: Some(HostId::here()) })?;
             line.push(b'\n');
             file.write_all(&line)?;
             file.sync_all()
         };
-        write().map_err(|source| StoreError::File { path: path.clone(), source })
+        write().map_err(StoreError::file(&path))
     }
 
-    /// Keeps everything until `quorate clean` removes it.
-    pub fn keep(&self) -> Result<(), StoreError> {
-        if self.ledger()?.is_empty() { Ok(()) } else { self.enter(&Entry::Kept) }
+    /// Keeps everything until `quorate clean` removes it. Returns whether there is anything.
+    pub(super) fn keep(&self) -> Result<bool, StoreError> {
+        if self.ledger()?.is_empty() { Ok(false) } else { self.enter(&Entry::Kept).map(|()| true) }
     }
 
-    /// The entries since the last removal.
+    /// The entries since the last removal. Fails if they are from another host, which alone can see what they created. An incomplete last
+    /// line is ignored: nothing was created after it.
     pub fn ledger(&self) -> Result<Vec<Entry>, StoreError> {
-        Ok(self.lines()?.into_iter().map(|line| line.entry).collect())
-    }
-
-    /// The same entries with their hosts. An incomplete last line is ignored: nothing was created after it.
-    fn lines(&self) -> Result<Vec<Line>, StoreError> {
         self.check_trust()?;
         let path = self.path.join(LEDGER);
         let bytes = match std::fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(source) => return Err(StoreError::File { path, source }),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            read => read.map_err(StoreError::file(&path))?,
         };
-        let mut lines = Vec::new();
-        for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter::<Line>() {
-            let damaged = |source| StoreError::Damaged { run: self.run.clone(), path: path.clone(), source };
-            let line = line.map_err(damaged)?;
-            match &line.entry {
-                Entry::Removed => lines.clear(),
-                Entry::Folder { path: named } if *named != self.sockets() => {
-                    let problem = format!("lists {}, which no run creates, so nothing is removed", named.display());
-                    let fix = "find out who wrote that line, and delete it".to_owned();
-                    return Err(StoreError::Untrusted { path, problem, fix });
-                }
-                _ => lines.push(line),
+        let (mut entries, mut elsewhere) = (Vec::new(), None);
+        for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter() {
+            let Line { entry, host } = line.map_err(|error| {
+                let (run, prefix, path) = (&self.run, site::prefix(&self.run), path.display());
+                StoreError::Other(format!(
+                    "{path} is damaged, so it is unclear what run {run} left behind: {error}\n  fix: if a newer version wrote it, use \
+                     that. Otherwise delete the damaged line, run `quorate clean {run}`, and remove everything whose name starts \
+                     with {prefix}"
+                ))
+            })?;
+            if entry == Entry::Removed {
+                (entries, elsewhere) = (Vec::new(), None);
+            } else {
+                entries.push(entry);
+                elsewhere = elsewhere.or(host.filter(|host| !host.is_here()));
             }
         }
-        Ok(lines)
-    }
-
-    /// The host with the machines, if it is not this one.
-    pub(super) fn other_host(&self) -> Result<Option<HostId>, StoreError> {
-        Ok(self.lines()?.into_iter().filter_map(|line| line.host).find(|host| !host.is_here()))
+        match elsewhere {
+            Some(host) => Err(StoreError::OtherHost { host: host.name, folder: self.clone() }),
+            None => Ok(entries),
+        }
     }
 
     /// Who is responsible for what the run created.
@@ -277,10 +255,11 @@ impl Folder {
         if self.hold()?.is_none() {
             return Ok(Owner::Alive);
         }
-        if self.other_host()?.is_some() {
-            return Ok(Owner::Elsewhere);
-        }
-        Ok(match self.ledger()?.last() {
+        let ledger = match self.ledger() {
+            Err(StoreError::OtherHost { .. }) => return Ok(Owner::Elsewhere),
+            ledger => ledger?,
+        };
+        Ok(match ledger.last() {
             None => Owner::Nothing,
             Some(Entry::Kept) => Owner::Kept,
             Some(Entry::Left { .. }) => Owner::Left,
@@ -290,112 +269,105 @@ impl Folder {
 
     /// Lists everything in the ledger that still exists. If it is on another host, names that host instead.
     pub async fn remains(&self) -> Result<Vec<String>, StoreError> {
-        if let Some(host) = self.other_host()? {
-            return Ok(vec![format!("on host {host}: use `quorate ls` and `quorate clean` there")]);
-        }
+        let ledger = match self.ledger() {
+            Err(StoreError::OtherHost { host, .. }) => {
+                return Ok(vec![format!("on host {host}: use `quorate ls` and `quorate clean` there")]);
+            }
+            ledger => ledger?,
+        };
         let mut remains = Vec::new();
-        for entry in self.ledger()? {
+        for entry in &ledger {
             match entry {
                 Entry::Machines { provider } => {
-                    // An unknown provider cannot have created any.
-                    if let Ok(provider) = providers::by_name(&provider) {
-                        let found = provider.list(&site::prefix(&self.run)).await;
-                        remains.extend(found.map_err(|source| self.machines(source))?);
-                    }
+                    let found = async { providers::by_name(provider)?.list(&site::prefix(&self.run)).await };
+                    remains.extend(found.await.map_err(|error| self.machines(&error))?);
                 }
-                Entry::Folder { path } if path.exists() => remains.push(format!("folder {}", path.display())),
+                Entry::Sockets if self.sockets().exists() => {
+                    remains.push(format!("folder {}", self.sockets().display()));
+                }
                 Entry::Attached { file } => {
                     remains.push(format!("objects and faults in the cluster of {}", file.display()));
                 }
-                Entry::Folder { .. }
-                | Entry::Faults { .. }
-                | Entry::Kept
-                | Entry::Left { .. }
-                | Entry::Taken
-                | Entry::Removed => {}
+                _ => {}
             }
         }
-        let active = self.active_faults()?;
-        remains
-            .extend(active.iter().map(|(machine, verb)| format!("active fault: {}", fault::describe(verb, machine))));
+        let faults = active_faults(&ledger).into_iter();
+        remains.extend(faults.map(|(machine, verb)| format!("active fault: {}", fault::describe(&verb, &machine))));
         Ok(remains)
     }
 
-    /// Removes everything in the ledger, newest first, but not the evidence. The caller must hold the run's lock. Vagrant's output
-    /// goes to `log`, by default in this folder. Returns what happened to each fault in a cluster that somebody else built.
-    pub async fn remove(&self, log: Option<&Path>) -> Result<Vec<String>, StoreError> {
-        let own = self.path.join(REMOVAL_LOG);
-        let log = log.unwrap_or(&own);
+    /// Removes everything in the ledger, newest first, but not the evidence. The caller must hold the run's lock. Returns what
+    /// happened to each fault in a cluster that somebody else built.
+    pub async fn remove(&self) -> Result<Vec<String>, StoreError> {
         let ledger = self.ledger()?;
         let mut notes = Vec::new();
-        if ledger.is_empty() {
-            return Ok(notes);
-        }
-        if let Some(host) = self.other_host()? {
-            let (run, path) = (self.run.clone(), self.path.clone());
-            return Err(StoreError::OtherHost { run, host: host.to_string(), path });
-        }
         for entry in ledger.iter().rev() {
             match entry {
                 Entry::Machines { provider } => {
-                    if let Ok(provider) = providers::by_name(provider) {
-                        let removed = crate::machine::remove(provider.as_ref(), &self.run, &self.path, log).await;
-                        removed.map_err(|source| self.machines(source))?;
-                    }
+                    let removed = async {
+                        let (provider, log) = (providers::by_name(provider)?, self.path.join(REMOVAL_LOG));
+                        crate::machine::remove(provider.as_ref(), &self.run, &self.path, &log).await
+                    };
+                    removed.await.map_err(|error| self.machines(&error))?;
                 }
-                Entry::Folder { path } => remove_folder(path)?,
+                Entry::Sockets => remove_folder(&self.sockets())?,
                 Entry::Attached { file } => {
-                    let released = attach::release(self, file, self.active_faults()?).await;
-                    notes.extend(released.map_err(|source| StoreError::Attached {
-                        run: self.run.clone(),
-                        file: file.clone(),
-                        path: self.path.clone(),
-                        problem: source.to_string(),
+                    let released = attach::release(self, file, active_faults(&ledger)).await;
+                    notes.extend(released.map_err(|error| {
+                        let (run, file, path) = (&self.run, file.display(), self.path.display());
+                        let fix = format!("if the cluster no longer exists, delete {path}");
+                        StoreError::Other(format!(
+                            "cannot restore the cluster of {file} after run {run}: {error}\n  fix: {fix}"
+                        ))
                     })?);
                 }
-                Entry::Faults { .. } | Entry::Kept | Entry::Left { .. } | Entry::Taken | Entry::Removed => {}
+                _ => {}
             }
         }
-        self.enter(&Entry::Removed)?;
+        if !ledger.is_empty() {
+            self.enter(&Entry::Removed)?;
+        }
         Ok(notes)
-    }
-
-    /// The faults that are active in a cluster that somebody else built.
-    fn active_faults(&self) -> Result<Vec<(MachineName, Verb)>, StoreError> {
-        let latest = self.ledger()?.into_iter().rev().find_map(|entry| match entry {
-            Entry::Faults { active } => Some(active),
-            _ => None,
-        });
-        Ok(latest.unwrap_or_default())
     }
 
     /// Removes what a run left behind, if the run has ended. Returns the same as [`Self::remove`].
     pub async fn remove_orphan(&self) -> Result<Vec<String>, StoreError> {
-        let _alive = self.hold()?.ok_or_else(|| StoreError::Alive { run: self.run.clone() })?;
+        let _alive = self.hold()?.ok_or_else(|| self.in_progress())?;
         let cluster = self.ledger()?.into_iter().find_map(|entry| match entry {
             Entry::Attached { file } if file.exists() => Some(file),
             _ => None,
         });
         let _locked = cluster.map(|file| attach::lock(&file)).transpose()?;
-        self.remove(None).await
+        self.remove().await
     }
 
-    fn machines(&self, source: ProviderError) -> StoreError {
-        StoreError::Machines { run: self.run.clone(), source }
+    fn machines(&self, error: &MachineError) -> StoreError {
+        StoreError::Other(format!("cannot list or remove the machines of run {}: {error}", self.run))
+    }
+
+    fn in_progress(&self) -> StoreError {
+        StoreError::Other(format!("run {} is still in progress\n  fix: stop it first with Ctrl-C", self.run))
     }
 
     /// Locks the run until the result is dropped. Returns `None` if it is in progress.
     pub(super) fn hold(&self) -> Result<Option<Alive>, StoreError> {
-        self.lock(FlockOperation::NonBlockingLockExclusive)
+        let lock = self.lock_file()?;
+        match lock.try_lock() {
+            Ok(()) => Ok(Some(Alive { _lock: lock })),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(error)) => Err(StoreError::file(&self.path)(error)),
+        }
     }
 
     /// Deletes the run's folder if the run has ended and left nothing behind. Returns whether the folder was deleted.
     pub(super) fn delete(&self) -> Result<bool, StoreError> {
-        let Some(_lock) = self.hold()? else { return Ok(false) };
-        if !self.ledger()?.is_empty() {
-            return Ok(false);
+        // `quorate ls` reports runs that cannot be locked, and damaged ledgers.
+        let Ok(Some(_lock)) = self.hold() else { return Ok(false) };
+        let is_clean = self.ledger().is_ok_and(|ledger| ledger.is_empty());
+        if is_clean {
+            remove_folder(&self.path)?;
         }
-        remove_folder(&self.path).map(|()| true)
+        Ok(is_clean)
     }
 
     fn check_trust(&self) -> Result<(), StoreError> {
@@ -403,25 +375,12 @@ impl Folder {
         trust::check([runs, &self.path, &self.path.join(LEDGER)])
     }
 
-    fn lock(&self, operation: FlockOperation) -> Result<Option<Alive>, StoreError> {
+    /// The file that is locked while the run is in progress.
+    fn lock_file(&self) -> Result<File, StoreError> {
         self.check_trust()?;
         let path = self.path.join(LOCK);
-        let file = File::options().create(true).append(true).open(&path);
-        let file = file.map_err(|source| StoreError::File { path: path.clone(), source })?;
-        match flock(&file, operation) {
-            Ok(()) => Ok(Some(Alive { _lock: file })),
-            Err(rustix::io::Errno::WOULDBLOCK) => Ok(None),
-            Err(error) => Err(StoreError::File { path, source: error.into() }),
-        }
+        File::options().create(true).append(true).open(&path).map_err(StoreError::file(&path))
     }
-}
-
-/// Removes an incomplete last line, for example after a full disk, so that it does not corrupt the next entry.
-fn drop_cut_line(file: &mut File) -> std::io::Result<()> {
-    let mut bytes = Vec::new();
-    file.read_to_end(&mut bytes)?;
-    let whole = whole_lines(&bytes);
-    if whole < bytes.len() { file.set_len(whole as u64) } else { Ok(()) }
 }
 
 /// The length of all complete lines.
@@ -429,17 +388,25 @@ fn whole_lines(bytes: &[u8]) -> usize {
     bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1)
 }
 
+/// The faults that are active in a cluster that somebody else built.
+fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, Verb)> {
+    let latest = ledger.iter().rev().find_map(|entry| match entry {
+        Entry::Faults { active } => Some(active.clone()),
+        _ => None,
+    });
+    latest.unwrap_or_default()
+}
+
 /// The folder that contains the folders of all runs.
 pub fn runs() -> PathBuf {
     paths::state().join("runs")
 }
 
-fn remove_folder(path: &Path) -> Result<(), StoreError> {
+/// Removes a folder if it exists.
+pub(super) fn remove_folder(path: &Path) -> Result<(), StoreError> {
     match std::fs::remove_dir_all(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(StoreError::File { path: path.to_owned(), source: error })
-        }
-        _ => Ok(()),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.map_err(StoreError::file(path)),
     }
 }
 
@@ -471,11 +438,10 @@ mod tests {
     fn a_ledger_lists_everything_since_the_last_removal() {
         let (_temp, folder) = folder();
         assert_eq!(folder.ledger().unwrap(), []);
-        let sockets = Entry::Folder { path: folder.sockets() };
-        for entry in [&sockets, &machines()] {
+        for entry in [&Entry::Sockets, &machines()] {
             folder.enter(entry).unwrap();
         }
-        assert_eq!(folder.ledger().unwrap(), [sockets, machines()]);
+        assert_eq!(folder.ledger().unwrap(), [Entry::Sockets, machines()]);
         folder.enter(&Entry::Removed).unwrap();
         assert_eq!(folder.ledger().unwrap(), []);
         folder.enter(&machines()).unwrap();
@@ -498,9 +464,8 @@ mod tests {
         folder.enter(&machines()).unwrap();
         append(&folder, "{\"kind\":\"spaceship\"}\n");
         for error in [folder.ledger().unwrap_err(), folder.owner().unwrap_err()] {
-            assert!(matches!(error, StoreError::Damaged { .. }));
             let text = error.to_string();
-            assert!(text.contains(LEDGER) && text.contains("at line 2"), "{text}");
+            assert!(text.contains("ledger.jsonl is damaged") && text.contains("at line 2"), "{text}");
         }
     }
 
@@ -535,13 +500,23 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn only_the_latest_list_of_active_faults_counts() {
+        let (_temp, folder) = folder();
+        for verbs in [vec![Verb::Kill], vec![Verb::Kill, Verb::Pause], vec![Verb::Pause]] {
+            let active = verbs.into_iter().map(|verb| (MachineName("master1".into()), verb)).collect();
+            folder.enter(&Entry::Faults { active }).unwrap();
+        }
+        assert_eq!(folder.remains().await.unwrap(), ["active fault: pause master1"]);
+    }
+
+    #[tokio::test]
     async fn a_run_in_progress_is_not_removed() {
         let (_temp, folder) = folder();
         let sockets = folder.sockets();
         std::fs::create_dir(&sockets).unwrap();
-        folder.enter(&Entry::Folder { path: sockets.clone() }).unwrap();
+        folder.enter(&Entry::Sockets).unwrap();
         let alive = folder.hold().unwrap();
-        assert!(matches!(folder.remove_orphan().await, Err(StoreError::Alive { .. })));
+        assert!(folder.remove_orphan().await.unwrap_err().to_string().contains("is still in progress"));
         assert!(sockets.exists());
         assert_eq!(folder.remains().await.unwrap(), [format!("folder {}", sockets.display())]);
         drop(alive);
@@ -563,7 +538,7 @@ mod tests {
         assert_eq!(folder.owner().unwrap(), Owner::Elsewhere);
         assert!(folder.remains().await.unwrap()[0].starts_with("on host node-a"));
         assert!(matches!(folder.remove_orphan().await, Err(StoreError::OtherHost { host, .. }) if host == "node-a"));
-        assert_eq!(folder.ledger().unwrap(), [Entry::Kept]);
+        assert_eq!(folder.owner().unwrap(), Owner::Elsewhere);
     }
 
     #[tokio::test]
@@ -571,9 +546,10 @@ mod tests {
         let (temp, folder) = folder();
         let precious = temp.path().join("precious");
         std::fs::create_dir(&precious).unwrap();
-        folder.enter(&Entry::Folder { path: precious.clone() }).unwrap();
-        let error = folder.remove_orphan().await.unwrap_err().to_string();
-        assert!(error.contains(LEDGER) && error.contains("precious, which no run creates"), "{error}");
+        append(&folder, &format!("{{\"kind\":\"folder\",\"path\":{precious:?}}}\n"));
+        assert_eq!(folder.ledger().unwrap(), [Entry::Sockets]);
+        folder.remove_orphan().await.unwrap();
+        assert_eq!(folder.owner().unwrap(), Owner::Nothing);
         assert!(precious.exists());
     }
 

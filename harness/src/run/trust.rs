@@ -14,10 +14,10 @@ pub(super) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(),
     for path in paths {
         let found = match path.metadata() {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-            found => found.map_err(|source| StoreError::File { path: path.to_owned(), source })?,
+            found => found.map_err(StoreError::file(path))?,
         };
         if let Some((problem, fix)) = distrust(path, found.uid(), found.mode(), me, private) {
-            return Err(StoreError::Untrusted { path: path.to_owned(), problem, fix });
+            return Err(StoreError::Other(format!("{} {problem}\n  fix: {fix}", path.display())));
         }
         private |= found.mode() & 0o077 == 0;
     }

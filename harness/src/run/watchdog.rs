@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 
 use super::engine::Engine;
-use super::failure::Failure;
+use super::failure::{Failure, Result};
 use crate::event::{Etcd, What};
 use crate::machine::power::State;
-use crate::scenario::MachineName;
+use crate::model::MachineName;
 
 /// The time between two checks. It only delays the end of a run, not its verdict.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ const AFTERMATH: Duration = Duration::from_secs(60);
 type Known<'a> = BTreeMap<&'a MachineName, (Instant, String)>;
 
 /// Awaits `work`, but fails if a machine changes and no step caused it.
-pub(super) async fn guard(engine: &Engine, work: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+pub(super) async fn guard(engine: &Engine, work: impl Future<Output = Result<()>>) -> Result<()> {
     let mut known = Known::new();
     let watched = async {
         loop {
@@ -70,7 +70,9 @@ async fn unexpected_change<'a>(engine: &'a Engine, known: &mut Known<'a>) -> Opt
                 State::Running => "was restarted".to_owned(),
                 state => format!("is {state}"),
             };
-            let message = format!("{name} {change}, but not by this scenario: {}", observed.proof);
+            let was_killed = observed.proof.contains("exit code 137");
+            let hint = if was_killed { " (perhaps the host ran out of memory: see `dmesg`)" } else { "" };
+            let message = format!("{name} {change}, but not by this scenario{hint}: {}", observed.proof);
             fleet.record_state(name, observed);
             engine.recorder.record(What::Unexplained { machine: name.to_string(), message: message.clone() });
             return Some(message);
@@ -81,11 +83,11 @@ async fn unexpected_change<'a>(engine: &'a Engine, known: &mut Known<'a>) -> Opt
 
 /// Reports etcd members that stop although no fault affects their machine.
 async fn report_stopped_members(engine: &Engine) -> Infallible {
-    let Engine { scenario, fleet, active, recorder, .. } = engine;
+    let Engine { fleet, active, recorder, .. } = engine;
     let (mut events, started) = (recorder.follow(), Instant::now());
     while let Some(event) = events.recv().await {
         let What::Etcd(Etcd { machine, healthy: false, error: Some(error), .. }) = event.what else { continue };
-        let Some(name) = scenario.topology.machines.keys().find(|name| name.as_str() == machine) else { continue };
+        let Some(name) = engine.machine(&machine) else { continue };
         let aftermath = fleet.timeout(AFTERMATH).min(started.elapsed());
         // A refused connection comes from the machine itself. A timeout may be caused by a fault elsewhere.
         let refused = error.to_lowercase().contains("connection refused");

@@ -3,63 +3,50 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 
-use super::{
-    Action, DEFAULT_NETWORK, KubernetesVersion, Load, Machine, NetworkPlugin, Origin, Procedure, Role, Scenario, Step,
-    Topology, Workload, background, cluster, invariant, library, relocate, shipped, step, topology,
+use super::{Action, Procedure, Scenario, background, cluster, library, shipped, step, topology};
+use crate::check::invariant;
+use crate::model::{
+    DEFAULT_NETWORK, KubernetesVersion, Machine, NetworkPlugin, Origin, Role, Topology, Workload, relocate,
 };
-use crate::syntax::problem::Problems;
-use crate::syntax::source::{Place, Source};
-use crate::syntax::table::{Field, Table, text, text_schema};
-use crate::syntax::yaml::{self, Node};
-use crate::syntax::{name, target};
+use crate::syntax::{Field, Node, Place, Problems, Scope, Source, Table, name, target, text, text_schema, yaml};
 
-pub(super) static SCENARIO: Table = Table {
+pub(crate) static SCENARIO: Table = Table {
     what: "a scenario",
     fields: &[
         Field::required(
-            "name",
-            "Name of the scenario: lowercase letters, digits and hyphens",
             "name: kill-master2",
+            "Name of the scenario: lowercase letters, digits and hyphens",
             name::label_schema,
         ),
         Field::optional(
-            "description",
-            "What the scenario tests, and what a failure means",
             "description: a master loses power",
+            "What the scenario tests, and what a failure means",
             text_schema,
         ),
         Field::required(
-            "topology",
+            "topology: stacked-3",
             "Cluster to test: the name of a topology, the path of its file relative to this one, or the topology \
              itself",
-            "topology: stacked-3",
             topology::reference_schema,
         ),
         Field::optional(
-            "always",
-            "Invariants, checked from the first `expect` that succeeds until the end",
             "always: [{ api: { outage-below: 15s } }]",
+            "Invariants, checked from the first `expect` that succeeds until the end",
             invariant::schema,
         ),
-        Field::required(
-            "steps",
-            "What happens, in order",
-            "steps: [{ expect: { nodes: ready, within: 5m } }]",
-            step::schema,
-        ),
+        Field::required("steps: [{ expect: { nodes: ready, within: 5m } }]", "What happens, in order", step::schema),
         Field::optional(
-            "load",
-            "What keeps the cluster busy while the steps run. Default: only what Quorate checks",
             "load: { writes: 200 }",
+            "What keeps the cluster busy while the steps run. Default: only what Quorate checks",
             || background::LOAD.schema(),
         ),
         Field::optional(
-            "finally",
-            "`run` steps at the end, after all faults were reverted. They run even if the scenario failed or was interrupted",
             "finally: [{ run: { command: ./remove-shop.sh, within: 1m } }]",
+            "`run` steps at the end, after all faults were reverted. They run even if the scenario failed or was interrupted",
             step::finally_schema,
         ),
     ],
@@ -92,9 +79,9 @@ pub struct Loaded {
 /// # Errors
 /// All errors and warnings about the files.
 pub fn load(path: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
-    match read(path, options)? {
-        (File::Scenario(scenario), warnings) => Ok(Loaded { scenario: *scenario, warnings }),
-        (File::Topology(_), mut problems) => {
+    match validate(path, options)? {
+        (Some(scenario), warnings) => Ok(Loaded { scenario, warnings }),
+        (None, mut problems) => {
             problems
                 .file_error(path, "this is a topology, not a scenario")
                 .fix("use a scenario that refers to it with `topology`");
@@ -108,17 +95,11 @@ pub fn load(path: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
 /// # Errors
 /// All errors and warnings about the files.
 pub fn load_topology(path: Option<&Path>, options: &LoadOptions) -> Result<Topology, Problems> {
-    let Some(path) = path else {
-        return finish(|problems| {
-            let node = yaml::parse(&library::default()?, problems)?;
-            topology::decode_file(&node, options, problems)
-        })
-        .map(|(topology, _)| topology);
+    let read = |problems: &mut Problems| match path {
+        Some(path) => shipped::read(path, problems),
+        None => library::default(),
     };
-    read(path, options).map(|(file, _)| match file {
-        File::Scenario(scenario) => scenario.topology,
-        File::Topology(topology) => *topology,
-    })
+    finish(|problems| decode(&read(problems)?, options, problems)).map(|((_, topology), _)| topology)
 }
 
 /// Checks a scenario or a topology. Returns the scenario, if it is one, and the warnings.
@@ -126,42 +107,38 @@ pub fn load_topology(path: Option<&Path>, options: &LoadOptions) -> Result<Topol
 /// # Errors
 /// All errors and warnings about the files.
 pub fn validate(path: &Path, options: &LoadOptions) -> Result<(Option<Scenario>, Problems), Problems> {
-    read(path, options).map(|(file, warnings)| match file {
-        File::Scenario(scenario) => (Some(*scenario), warnings),
-        File::Topology(_) => (None, warnings),
-    })
+    let decoded = finish(|problems| decode(&shipped::read(path, problems)?, options, problems));
+    decoded.map(|((scenario, _), warnings)| (scenario, warnings))
 }
 
-enum File {
-    Scenario(Box<Scenario>),
-    Topology(Box<Topology>),
+/// Reads a file of any kind: its topology, and the scenario if it is one.
+fn decode(
+    source: &Arc<Source>,
+    options: &LoadOptions,
+    problems: &mut Problems,
+) -> Option<(Option<Scenario>, Topology)> {
+    let node = yaml::parse(source, problems)?;
+    if node.get("apiVersion").is_some() && node.get("kind").is_some() {
+        problems
+            .error(&node.place, "this is a Kubernetes manifest, not a scenario")
+            .fix("use it as the `workload` of a topology; `quorate scenarios kill-one-master` prints a scenario");
+        None
+    } else if cluster::is_cluster(&node) {
+        Some((None, cluster::decode(&node, &mut Scope::default(), problems)?))
+    } else if topology::is_topology(&node) {
+        Some((None, topology::decode(&node, options, &mut Scope::default(), problems)?))
+    } else {
+        let scenario = decode_scenario(&node, options, problems)?;
+        let topology = scenario.topology.clone();
+        Some((Some(scenario), topology))
+    }
 }
 
-fn read(path: &Path, options: &LoadOptions) -> Result<(File, Problems), Problems> {
-    finish(|problems| {
-        let node = yaml::parse(&shipped::read(path, problems)?, problems)?;
-        if node.get("apiVersion").is_some() && node.get("kind").is_some() {
-            problems
-                .error(&node.place, "this is a Kubernetes manifest, not a scenario")
-                .fix("use it as the `workload` of a topology; `quorate scenarios kill-one-master` prints a scenario");
-            None
-        } else if cluster::is_cluster(&node) {
-            cluster::decode(&node, problems).1.map(|topology| File::Topology(Box::new(topology)))
-        } else if topology::is_topology(&node) {
-            topology::decode_file(&node, options, problems).map(|topology| File::Topology(Box::new(topology)))
-        } else {
-            decode_scenario(&node, options, problems).map(|scenario| File::Scenario(Box::new(scenario)))
-        }
-    })
-}
-
-/// Runs `decode`. Returns the result and its warnings, or all problems if one of them is an error.
+/// Runs `decode`. Returns the result and its warnings, or all problems if one of them is an error. So after an error, it does not matter
+/// what a decoder returns.
 pub(super) fn finish<T>(decode: impl FnOnce(&mut Problems) -> Option<T>) -> Result<(T, Problems), Problems> {
     let mut problems = Problems::default();
     let value = decode(&mut problems);
-    if value.is_none() && !problems.has_errors() {
-        problems.option_error("the file was rejected without a reason").fix("report this bug in Quorate");
-    }
     problems.sort();
     match value {
         Some(value) if !problems.has_errors() => Ok((value, problems)),
@@ -173,52 +150,35 @@ fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) 
     let fields = SCENARIO.open(node, problems)?;
     let name = fields.read("name", problems, |n, p| name::decode_label(n, "a scenario", p));
     fields.read("description", problems, text);
-    let default_name = name.as_deref().unwrap_or("inline");
-    // If a scenario that comes with Quorate does not fit the user's cluster, its lines do not matter.
-    let mut own = Problems::default();
-    let (mut scope, topology) = match (&options.cluster, fields.get("topology")) {
-        (Some(cluster), node) => {
-            let decoded = cluster::decode_file(cluster, problems);
-            // The topology says what the scenario needs.
-            let wanted = node.and_then(|node| topology::decode_reference(node, default_name, options, problems).1);
-            if let (Some(wanted), Some(found), Some(node)) = (wanted, &decoded.1, node) {
-                check_size(&wanted, found, &node.place, &mut own);
-            }
-            decoded
+    let mut scope = Scope::default();
+    let mut topology = fields.read("topology", problems, |node, problems| {
+        let mut topology = topology::decode(node, options, &mut scope, problems)?;
+        if node.entries().is_some() && node.get("name").is_none() {
+            topology.name.clone_from(name.as_ref()?);
         }
-        (None, Some(node)) => topology::decode_reference(node, default_name, options, problems),
-        (None, None) => Default::default(),
-    };
-    scope.choices = fields.get("steps").map(target::choices).unwrap_or_default();
-    let runs = |steps: &Node| matches!(&steps.value, yaml::Value::List(steps) if steps.iter().any(|step| step.get("run").is_some()));
-    scope.runs = fields.get("steps").is_some_and(runs);
-    let mut always = None;
-    let mut steps = None;
-    let mut finally = None;
-    let load = fields.read_or("load", Load::default(), problems, |n, p| background::decode(n, &scope, p));
-    if !own.has_errors() {
-        always = fields.read_or("always", Vec::new(), &mut own, |n, p| invariant::decode(n, &scope, p));
-        steps = fields.read("steps", &mut own, |n, p| step::decode(n, &scope, p));
-        finally = fields.read_or("finally", Vec::new(), &mut own, |n, p| step::decode_finally(n, &scope, p));
-    }
-    own.sort();
-    let error = own.iter().next().filter(|_| own.has_errors()).map(|error| error.message().to_owned());
-    match (&options.cluster, error) {
-        (Some(cluster), Some(misfit)) if shipped::is_shipped(&node.place.source.path) => {
-            problems.option_error(misfit).fix(format!(
-                "run `kill-one-master`, which fits every cluster, or all that fit: `quorate run --suite --cluster {}`",
-                cluster.display()
-            ));
+        Some(topology)
+    });
+    if let Some(cluster) = &options.cluster {
+        scope = Scope::default();
+        let found = cluster::decode_file(cluster, &mut scope, problems);
+        // The topology says what the scenario needs.
+        if let (Some(wanted), Some(found), Some(node)) = (&topology, &found, fields.get("topology")) {
+            check_size(wanted, found, &node.place, problems)?;
         }
-        _ => problems.extend(own),
+        topology = found;
     }
-    let is_expect = |step: &Step| matches!(step.action, Action::Expect { .. });
-    if let Some(always) = fields.get("always")
-        && steps.as_ref().is_some_and(|steps| !steps.iter().any(is_expect))
+    let steps = fields.get("steps").and_then(Node::items).unwrap_or_default();
+    scope.choices = steps.iter().flat_map(target::choices).collect();
+    scope.runs = steps.iter().any(|step| step.get("run").is_some());
+    let load = fields.read("load", problems, |n, p| background::decode(n, &scope, p));
+    let always = fields.read("always", problems, |n, p| invariant::decode(n, &scope, p));
+    let steps = fields.read("steps", problems, |n, p| step::decode(n, &scope, p));
+    let finally = fields.read("finally", problems, |n, p| step::decode_finally(n, &scope, p));
+    if let (Some(always), Some(steps)) = (fields.get("always"), &steps)
+        && !steps.iter().any(|step| matches!(step.action, Action::Expect { .. }))
     {
-        problems
-            .error(&always.place, "the invariants are never checked, because no step is an `expect`")
-            .fix("begin with the step `- expect: { nodes: ready, within: 5m }`");
+        let problem = "the invariants are never checked, because no step is an `expect`";
+        problems.error(&always.place, problem).fix("begin with the step `- expect: { nodes: ready, within: 5m }`");
     }
     let source = &node.place.source;
     let mut scenario = Scenario {
@@ -226,10 +186,10 @@ fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) 
         path: shipped::as_written(&source.path),
         text: source.text.clone(),
         topology: topology?,
-        load: load?,
-        always: always?,
+        load: load.unwrap_or_default(),
+        always: always.unwrap_or_default(),
         steps: steps?,
-        finally: finally?,
+        finally: finally.unwrap_or_default(),
     };
     if let Some((machine, address)) = fixed_address(&scenario) {
         if options.network.is_some() && machine.ip != address {
@@ -268,13 +228,16 @@ fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
 }
 
 /// Reports a cluster that is too small for a scenario.
-fn check_size(wanted: &Topology, found: &Topology, place: &Place, problems: &mut Problems) {
+fn check_size(wanted: &Topology, found: &Topology, place: &Place, problems: &mut Problems) -> Option<()> {
     for role in [Role::Master, Role::Worker, Role::Etcd] {
         let [wanted, found] = [wanted, found].map(|topology| topology.of_role(role).count());
         if found < wanted {
-            problems
-                .error(place, format!("this scenario needs {wanted} {}, but the cluster has {found}", role.plural()))
-                .fix("if fewer machines are enough, name a smaller topology, such as `stacked-3`");
+            let problem = format!("this scenario needs {wanted} {}, but the cluster has {found}", role.plural());
+            let fix =
+                "name a smaller topology, such as `stacked-3`, or run `kill-one-master`, which fits every cluster";
+            problems.error(place, problem).fix(fix);
+            return None;
         }
     }
+    Some(())
 }

@@ -1,132 +1,91 @@
 //! The HAProxy settings of a topology.
 
-use std::time::Duration;
+use std::sync::Arc;
 
-use minijinja::{ErrorKind, context};
-use serde_json::{Value as Json, json};
+use minijinja::context;
+use serde_json::Value as Json;
 
-use super::{Balance, LoadBalancer, LoadBalancerCheck, Machine, Template, Topology};
 use crate::haproxy::{self, BadHaproxy, Haproxy};
-use crate::syntax::duration;
-use crate::syntax::problem::{Problems, listed};
-use crate::syntax::source::{Place, Source};
-use crate::syntax::table::{Field, Table, Words, number, text, text_schema};
-use crate::syntax::yaml::Node;
+use crate::model::{LoadBalancer, Machine, Topology};
+use crate::syntax::{
+    Field, Node, Place, Problems, Source, Table, Words, duration, listed, number, number_schema, text, text_schema,
+};
 
-static CHECK: Words<LoadBalancerCheck> = Words { what: "a health check", words: LoadBalancerCheck::WORDS };
+static CHECK: Words<&str> = Words { what: "a health check", words: &[("tcp", "tcp"), ("readyz", "readyz")] };
 
-static BALANCE: Words<Balance> = Words { what: "a balancing algorithm", words: Balance::WORDS };
+/// HAProxy's algorithms that make sense for API servers.
+static BALANCE: Words<&str> = Words {
+    what: "a balancing algorithm",
+    words: &[("roundrobin", "roundrobin"), ("leastconn", "leastconn"), ("source", "source"), ("first", "first")],
+};
 
 fn count_schema() -> Json {
-    json!({ "type": "integer", "minimum": 1, "maximum": 100 })
+    number_schema(1, 100)
 }
 
 pub(super) static LOAD_BALANCER: Table = Table {
     what: "`load-balancer`",
     fields: &[
         Field::optional(
-            "check",
-            "Health check: `tcp` opens a connection, `readyz` asks the API server for `/readyz`. Default: tcp",
             "check: readyz",
+            "Health check: `tcp` opens a connection, `readyz` asks the API server for `/readyz`. Default: tcp",
             || CHECK.schema(),
         ),
+        Field::optional("fall: 3", "Failed health checks in a row that take a server out. Default: 3", count_schema),
         Field::optional(
-            "fall",
-            "Failed health checks in a row that take a server out. Default: 3",
-            "fall: 3",
-            count_schema,
-        ),
-        Field::optional(
-            "rise",
-            "Successful health checks in a row that bring a server back. Default: 2",
             "rise: 2",
+            "Successful health checks in a row that bring a server back. Default: 2",
             count_schema,
         ),
-        Field::optional("balance", "HAProxy's balancing algorithm. Default: roundrobin", "balance: leastconn", || {
+        Field::optional("balance: leastconn", "HAProxy's balancing algorithm. Default: roundrobin", || {
             BALANCE.schema()
         }),
+        Field::optional("retries: 2", "HAProxy's `retries`. Default: 2", || number_schema(0, 100)),
+        Field::optional("connect-timeout: 3s", "HAProxy's `timeout connect`. Default: 3s", duration::schema),
+        Field::optional("client-timeout: 5s", "HAProxy's `timeout client`. Default: 5s", duration::schema),
+        Field::optional("server-timeout: 5s", "HAProxy's `timeout server`. Default: 5s", duration::schema),
         Field::optional(
-            "retries",
-            "HAProxy's `retries`. Default: 2",
-            "retries: 2",
-            || json!({ "type": "integer", "minimum": 0, "maximum": 100 }),
-        ),
-        Field::optional(
-            "connect-timeout",
-            "HAProxy's `timeout connect`. Default: 3s",
-            "connect-timeout: 3s",
-            duration::schema,
-        ),
-        Field::optional(
-            "client-timeout",
-            "HAProxy's `timeout client`. Default: 5s",
-            "client-timeout: 5s",
-            duration::schema,
-        ),
-        Field::optional(
-            "server-timeout",
-            "HAProxy's `timeout server`. Default: 5s",
-            "server-timeout: 5s",
-            duration::schema,
-        ),
-        Field::optional(
-            "template",
-            "A whole HAProxy configuration, which may have [tags](#template): a path relative to this file. Default: built in",
             "template: haproxy.cfg",
+            "A whole HAProxy configuration, which may have [tags](#template): a path relative to this file. Default: built in",
             text_schema,
         ),
     ],
 };
 
-/// Reads `load-balancer`, if the topology has it.
-pub(super) fn decode(node: Option<&Node>, problems: &mut Problems) -> Option<LoadBalancer> {
-    let fields = LOAD_BALANCER.open_optional(node, problems)?;
-    let count = |node: &Node, problems: &mut Problems| number(node, 1, 100, problems);
-    let seconds = Duration::from_secs;
-    let check = fields.read_or("check", LoadBalancerCheck::Tcp, problems, |n, p| CHECK.decode(n, p));
-    let fall = fields.read_or("fall", 3, problems, count);
-    let rise = fields.read_or("rise", 2, problems, count);
-    let balance = fields.read_or("balance", Balance::RoundRobin, problems, |n, p| BALANCE.decode(n, p));
-    let retries = fields.read_or("retries", 2, problems, |n, p| number(n, 0, 100, p));
-    let connect_timeout = fields.read_or("connect-timeout", seconds(3), problems, duration::decode);
-    let client_timeout = fields.read_or("client-timeout", seconds(5), problems, duration::decode);
-    let server_timeout = fields.read_or("server-timeout", seconds(5), problems, duration::decode);
-    let template = fields.read_or("template", None, problems, |n, p| decode_template(n, p).map(Some));
-    Some(LoadBalancer {
-        check: check?,
-        fall: fall?,
-        rise: rise?,
-        balance: balance?,
-        retries: retries?,
-        connect_timeout: connect_timeout?,
-        client_timeout: client_timeout?,
-        server_timeout: server_timeout?,
-        template: template?,
-    })
+pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<LoadBalancer> {
+    let fields = LOAD_BALANCER.open(node, problems)?;
+    let count = |name, least, default: u32, problems: &mut Problems| {
+        fields.read(name, problems, |n, p| number(n, least, 100, p)).unwrap_or(default)
+    };
+    let milliseconds = |name, default, problems: &mut Problems| {
+        fields.read(name, problems, duration::decode).map_or(default, |timeout| timeout.as_millis())
+    };
+    let settings = context! {
+        check => fields.read("check", problems, |n, p| CHECK.decode(n, p)).unwrap_or("tcp"),
+        balance => fields.read("balance", problems, |n, p| BALANCE.decode(n, p)).unwrap_or("roundrobin"),
+        fall => count("fall", 1, 3, problems),
+        rise => count("rise", 1, 2, problems),
+        retries => count("retries", 0, 2, problems),
+        connect_timeout_ms => milliseconds("connect-timeout", 3000, problems),
+        client_timeout_ms => milliseconds("client-timeout", 5000, problems),
+        server_timeout_ms => milliseconds("server-timeout", 5000, problems),
+    };
+    Some(LoadBalancer { settings, template: fields.read("template", problems, decode_template) })
 }
 
-fn decode_template(node: &Node, problems: &mut Problems) -> Option<Template> {
+fn decode_template(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> {
     let path = node.place.source.folder().join(text(node, problems)?);
-    let source = Source::read_named(&path, &node.place, "template", problems)?;
-    Some(Template { path, text: source.text.clone() })
+    Source::read_named(&path, &node.place, "template", problems)
 }
 
 impl LoadBalancer {
     /// The variables of HAProxy's template.
     pub fn variables(&self, topology: &Topology) -> minijinja::Value {
-        let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let master = |master: &Machine| context! { name => master.name.as_str(), ip => master.ip.to_string() };
         context! {
             address => haproxy::listens_on(topology).to_string(),
             masters => topology.masters().map(master).collect::<Vec<_>>(),
-            check => self.check.as_str(),
-            balance => self.balance.as_str(),
-            fall => self.fall,
-            rise => self.rise,
-            retries => self.retries,
-            connect_timeout_ms => milliseconds(self.connect_timeout),
-            client_timeout_ms => milliseconds(self.client_timeout),
-            server_timeout_ms => milliseconds(self.server_timeout),
+            ..self.settings.clone()
         }
     }
 }
@@ -134,30 +93,20 @@ impl LoadBalancer {
 /// Reports mistakes in the user's file.
 pub(super) fn check_template(topology: &Topology, settings: &LoadBalancer, problems: &mut Problems) {
     let Some(template) = &settings.template else { return };
-    let source = Source::new(&template.path, &template.text);
     match Haproxy::of(topology, settings) {
         Ok(_) => {}
         Err(BadHaproxy::Config { line, problem, fix }) => {
-            problems.error(&source.line(line), problem).fix(fix);
+            problems.error(&template.line(line), problem).fix(fix);
         }
         Err(BadHaproxy::Template(error)) => {
             let range = error.range().unwrap_or_default();
             let detail = error.detail().map(|detail| format!(": {detail}")).unwrap_or_default();
             let variables = settings.variables(topology);
             let known: Vec<String> = variables.try_iter().into_iter().flatten().map(|name| name.to_string()).collect();
-            let fix = match error.kind() {
-                ErrorKind::UndefinedError => {
-                    format!(
-                        "the variables are {}; each master has `name` and `ip`",
-                        listed(known.iter().map(String::as_str))
-                    )
-                }
-                _ => {
-                    "correct this line; each `{% for %}` needs an `{% endfor %}`, and each `{% if %}` an `{% endif %}`"
-                        .to_owned()
-                }
-            };
-            problems.error(&Place::new(&source, range.start, range.end), format!("{}{detail}", error.kind())).fix(fix);
+            let known = listed(known.iter().map(String::as_str));
+            problems
+                .error(&Place::new(template, range.start, range.end), format!("{}{detail}", error.kind()))
+                .fix(format!("correct this line; the variables are {known}, and each master has `name` and `ip`"));
         }
     }
 }

@@ -2,12 +2,9 @@
 //!
 //! [`crate::plan`] checks afterwards whether the steps make sense in their order.
 
-mod app;
 mod background;
-mod check;
 mod cluster;
 mod file;
-mod invariant;
 mod kubernetes;
 mod library;
 mod load_balancer;
@@ -15,9 +12,6 @@ mod machine;
 mod network;
 mod network_plugin;
 mod procedure;
-#[cfg(test)]
-mod reference;
-mod schema;
 mod shipped;
 mod step;
 mod topology;
@@ -28,19 +22,23 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use crate::model::*;
+use crate::check::{Always, Check, Invariant};
+use crate::fault::Fault;
+use crate::machine::capability::Capability;
+use crate::model::{App, Part, Target, Topology};
 pub use crate::syntax::duration::{format_duration, parse_duration};
 pub use crate::syntax::problem::{Problem, Problems, Rendering};
 pub use crate::syntax::rate::format_rate;
 pub use crate::syntax::size::{format_size, parse_size};
 pub use crate::syntax::source::Place;
-pub(crate) use cluster::MASTERS;
 pub use cluster::load as load_cluster;
+pub(crate) use cluster::{CLUSTER, MASTERS};
+pub(crate) use file::SCENARIO;
 pub use file::{LoadOptions, Loaded, load, load_topology, validate};
 pub use network_plugin::NotAPlugin;
-pub use procedure::Procedure;
-pub use schema::{FileKind, schema, schema_text};
+pub use procedure::{Procedure, Snapshot};
 pub use shipped::{SCENARIOS, Shipped};
+pub(crate) use topology::schema as topology_schema;
 
 /// A scenario and its topology.
 #[derive(Debug, Clone)]
@@ -78,22 +76,20 @@ impl Scenario {
         self.always.iter().map(|always| always.invariant.clone()).collect()
     }
 
-    /// All checks in its steps and invariants.
-    fn checks(&self) -> impl Iterator<Item = &Check> {
+    /// All checks, each with its step. Invariants belong to the first one.
+    pub(crate) fn checks(&self) -> impl Iterator<Item = (&Step, &Check)> {
         let in_steps = self.steps.iter().filter_map(|step| match &step.action {
-            Action::Expect { check, .. } | Action::Hold { check: Some(check), .. } => Some(check),
+            Action::Expect { check, .. } | Action::Hold { check: Some(check), .. } => Some((step, check)),
             _ => None,
         });
-        let in_invariants = self.always.iter().filter_map(|always| match &always.invariant {
-            Invariant::Stays(check) => Some(check),
-            _ => None,
-        });
+        let in_invariants = self.always.iter().filter_map(|always| Some((&self.steps[0], always.invariant.check()?)));
         in_steps.chain(in_invariants)
     }
 
     /// Whether a check of the steps, the invariants or the gate is about an object outside the `default` namespace.
     pub fn needs_all_namespaces(&self) -> bool {
-        self.checks().chain(&self.topology.calico_check()).any(Check::needs_all_namespaces)
+        let checks = self.checks().map(|(_, check)| check);
+        checks.chain(&self.topology.calico_check()).any(Check::needs_all_namespaces)
     }
 
     /// Whether it makes no sense on a cluster without DNS.
@@ -102,18 +98,14 @@ impl Scenario {
         let is_name = |host: &str| host.parse::<IpAddr>().is_err() && !is_machine(host);
         let is_chosen =
             |step: &Step| matches!(step.fault(), Some(Fault { on: Target::Part { part: Part::DnsMaster, .. }, .. }));
-        self.checks().any(|check| *check.inner() == Check::DnsResolves)
+        self.checks().any(|(_, check)| *check.inner() == Check::DnsResolves)
             || self.steps.iter().any(is_chosen)
             || self.apps().iter().any(|app| matches!(app, App::FromPod(..)) && is_name(&app.host()))
     }
 
     /// The applications that must keep working, without duplicates.
     pub fn apps(&self) -> BTreeSet<&App> {
-        let apps = self.always.iter().filter_map(|always| match &always.invariant {
-            Invariant::AppOutageBelow(app, _) | Invariant::AppErrorShareBelow(app, _) => Some(app),
-            _ => None,
-        });
-        apps.collect()
+        self.always.iter().filter_map(|always| always.invariant.app()).collect()
     }
 
     /// Whether a step upgrades Kubernetes.
@@ -123,8 +115,8 @@ impl Scenario {
 
     /// Whether a step fills the disk of etcd, which then needs its own file system.
     pub fn fills_disk(&self) -> bool {
-        let fills = |step: &Step| matches!(step.fault(), Some(Fault { verb: Verb::FillDisk { .. }, .. }));
-        self.steps.iter().any(fills)
+        let needs_disk = |fault: &Fault| fault.verb.facts().requires == Some(Capability::SeparateDisk);
+        self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
 }
 
@@ -179,3 +171,6 @@ pub enum Action {
     /// Injects or reverts a fault.
     Fault(Fault),
 }
+
+#[cfg(test)]
+mod tests;

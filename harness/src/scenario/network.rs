@@ -5,52 +5,32 @@ use std::net::Ipv4Addr;
 use ipnet::Ipv4Net;
 use serde_json::{Value as Json, json};
 
-use crate::syntax::problem::Problems;
-use crate::syntax::source::Place;
-use crate::syntax::yaml::Node;
+use crate::syntax::{Node, Place, Problems};
 
 /// Reads a network with a prefix length from 8 to `longest`.
 pub(super) fn decode(node: &Node, longest: u8, problems: &mut Problems) -> Option<Ipv4Net> {
-    let Some(net) = node.scalar().and_then(|text| text.parse::<Ipv4Net>().ok()) else {
-        let address = node.scalar().filter(|text| text.parse::<Ipv4Addr>().is_ok()).unwrap_or("172.27.11.0");
-        problems
-            .expected("an IPv4 network", node)
-            .fix(format!("write an address and a prefix length, such as `{address}/24`"));
-        return None;
-    };
-    if net.trunc() != net {
-        problems
-            .error(&node.place, format!("{net} is an address in a network, not a network"))
-            .fix(format!("write `{}`", net.trunc()));
-        return None;
-    }
-    if !(8..=longest).contains(&net.prefix_len()) {
+    let fix = "write an address and a prefix length, such as `172.27.11.0/24`";
+    let net: Ipv4Net = node.parse("an IPv4 network", fix, problems, |text| text.parse().ok())?;
+    let (problem, fix) = if net.trunc() != net {
+        (format!("{net} is an address in a network, not a network"), format!("write `{}`", net.trunc()))
+    } else if !(8..=longest).contains(&net.prefix_len()) {
         let size = if net.prefix_len() < 8 { "large" } else { "small" };
-        problems
-            .error(&node.place, format!("the network {net} is too {size}"))
-            .fix(format!("use a prefix length from /8 to /{longest}"));
-        return None;
-    }
-    Some(net)
+        (format!("the network {net} is too {size}"), format!("use a prefix length from /8 to /{longest}"))
+    } else {
+        return Some(net);
+    };
+    problems.error(&node.place, problem).fix(fix);
+    None
 }
 
 pub(super) fn decode_address(node: &Node, problems: &mut Problems) -> Option<Ipv4Addr> {
-    let ip = node.scalar().and_then(|text| text.parse().ok());
-    if ip.is_none() {
-        problems.expected("an IPv4 address", node).fix("write an address such as `172.27.11.10`");
-    }
-    ip
+    node.parse("an IPv4 address", "write an address such as `172.27.11.10`", problems, |text| text.parse().ok())
 }
 
 /// Reports an address that a machine on the network cannot have. `with_host`: this host is on the network, too.
 pub(super) fn check_address(ip: Ipv4Addr, net: Ipv4Net, with_host: bool, place: &Place, problems: &mut Problems) {
     let problem = if !net.contains(&ip) {
-        let fix = match with_host {
-            true => format!("use an address such as `{}`", address(net, 50)),
-            false => "correct `ip`, or write a `network` that contains all machines".to_owned(),
-        };
-        problems.error(place, format!("{ip} is not in the network {net}")).fix(fix);
-        return;
+        format!("{ip} is not in the network {net}")
     } else if ip == net.network() || ip == net.broadcast() {
         format!("{ip} is the network or broadcast address of {net}")
     } else if with_host && Some(ip) == net.hosts().next() {
@@ -58,7 +38,7 @@ pub(super) fn check_address(ip: Ipv4Addr, net: Ipv4Net, with_host: bool, place: 
     } else {
         return;
     };
-    problems.error(place, problem).fix(format!("use an address such as `{}`", address(net, 50)));
+    problems.error(place, problem).fix(format!("use an address such as `{}`, or correct `network`", address(net, 50)));
 }
 
 /// The address with this number in a network, or the second address if the network is too small.

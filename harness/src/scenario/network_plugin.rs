@@ -3,11 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
+use semver::Version;
 use serde_json::{Value as Json, json};
 
-use super::{CalicoRelease, NetworkPlugin};
-use crate::syntax::problem::Problems;
-use crate::syntax::yaml::Node;
+use crate::model::{CalicoRelease, NetworkPlugin};
+use crate::syntax::{Node, Problems};
 
 /// The default release of Calico.
 const CALICO: &str = "3.32.1";
@@ -49,8 +49,7 @@ impl fmt::Display for NetworkPlugin {
 }
 
 fn is_release(version: &str) -> bool {
-    let parts: Vec<_> = version.split('.').collect();
-    parts.len() == 3 && parts.iter().all(|part| matches!(part.len(), 1..=4) && part.bytes().all(|b| b.is_ascii_digit()))
+    Version::parse(version).is_ok_and(|version| version.pre.is_empty() && version.build.is_empty())
 }
 
 fn is_sha256(sum: &str) -> bool {
@@ -58,13 +57,8 @@ fn is_sha256(sum: &str) -> bool {
 }
 
 pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<NetworkPlugin> {
-    match node.scalar().unwrap_or_default().parse() {
-        Ok(plugin) => Some(plugin),
-        Err(NotAPlugin) => {
-            problems.expected("a network plugin that Quorate installs", node).fix(NotAPlugin.to_string());
-            None
-        }
-    }
+    let (what, fix) = ("a network plugin that Quorate installs", NotAPlugin.to_string());
+    node.parse(what, &fix, problems, |text| text.parse().ok())
 }
 
 pub(super) fn schema() -> Json {

@@ -5,13 +5,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Fault, Target};
 use crate::fault;
-use crate::syntax::problem::{Problems, quoted};
-use crate::syntax::table::{Choice, Field, Table, text, text_schema};
-use crate::syntax::target::Scope;
-use crate::syntax::yaml::Node;
-use crate::syntax::{duration, target};
+use crate::fault::Fault;
+use crate::model::Target;
+use crate::syntax::{Choice, Field, Node, Problems, Scope, Table, Words, duration, quoted, target, text, text_schema};
 
 /// A command of the user's that runs while the cluster is observed.
 #[derive(Debug, Clone)]
@@ -24,9 +21,23 @@ pub struct Procedure {
     pub within: Duration,
     /// The machines that have no fault any more once it has succeeded.
     pub repairs: Option<Target>,
+    /// What it does with a snapshot of etcd.
+    pub snapshot: Option<Snapshot>,
     /// A fault that is active exactly while it runs.
     pub during: Option<Fault>,
 }
+
+/// What has happened to a snapshot of etcd once a command has succeeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Snapshot {
+    /// It was saved.
+    Saved,
+    /// The latest saved one was restored.
+    Restored,
+}
+
+static SNAPSHOTS: Words<Snapshot> =
+    Words { what: "`saved` or `restored`", words: &[("saved", Snapshot::Saved), ("restored", Snapshot::Restored)] };
 
 /// What the step `upgrade` runs.
 const UPGRADE: &str = include_str!("../provision/upgrade.sh");
@@ -35,7 +46,7 @@ impl Procedure {
     /// Upgrades Kubernetes on machines.
     pub(super) fn upgrade(on: Target) -> Self {
         let within = Duration::from_secs(600);
-        Self { command: UPGRADE.to_owned(), on: Some(on), within, repairs: None, during: None }
+        Self { command: UPGRADE.to_owned(), on: Some(on), within, repairs: None, snapshot: None, during: None }
     }
 
     /// Whether this is the step `upgrade`.
@@ -58,47 +69,47 @@ pub(super) static PROCEDURE: Table = Table {
     what: "`run`",
     fields: &[
         Field::required(
-            "command",
-            "Shell command. On `host`, it runs in the folder of this file. `./NAME` is a script in that folder, also for commands on machines",
             "command: ./replace-master.sh",
+            "Shell command. On `host`, it runs in the folder of this file. `./NAME` is a script in that folder, also for commands on machines",
             text_schema,
         ),
-        Field::required("within", "Time limit", "within: 10m", duration::schema),
+        Field::required("within: 10m", "Time limit", duration::schema),
         Field::optional(
-            "on",
-            "Machines to run it on as root, one after the other. Default: `host`, the one that Quorate runs on",
             "on: master1",
+            "Machines to run it on as root, one after the other. Default: `host`, the one that Quorate runs on",
             || json!({ "anyOf": [{ "const": HOST }, target::schema()] }),
         ),
         Field::optional(
-            "repairs",
-            "Machines whose faults the command ends. The step fails if one is still active afterwards",
             "repairs: master2",
+            "Machines whose faults the command ends. The step fails if one is still active afterwards",
             target::schema,
         ),
         Field::optional(
-            "while",
-            "Fault that begins just before the command and is reverted right after it",
+            "snapshot: restored",
+            "`saved`: the command saves a snapshot of etcd. `restored`: it restores the latest one, so writes from between the two must be gone",
+            || SNAPSHOTS.schema(),
+        ),
+        Field::optional(
             "while: { isolate: master2 }",
+            "Fault that begins just before the command and is reverted right after it",
             || FAULTS.schema(),
         ),
     ],
 };
 
 static FAULTS: LazyLock<Choice> = LazyLock::new(|| {
-    let tables = fault::KEYS.iter().map(|key| key.table).collect();
+    let tables = fault::KEYS.iter().map(|key| key.table()).collect();
     Choice { what: "a fault", example: "isolate: master2", tables }
 });
 
 /// Reads a fault that lasts until it is reverted.
 fn decode_lasting(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
-    let (key, value) = FAULTS.open(node, problems)?;
-    let fault = fault::decode(key, value, scope, problems)?;
+    let (key, fields) = FAULTS.open(node, problems)?;
+    let fault = fault::key::decode(key, fields.get(key)?, scope, problems)?;
     let lasts = fault::inverse(&fault.verb).is_some();
     if !lasts {
-        problems
-            .error(&node.place, format!("`{key}` does not last, so nothing can run during it"))
-            .fix("write a fault such as `isolate`, or make it a step of its own");
+        let problem = format!("`{key}` does not last, so nothing can run during it");
+        problems.error(&node.place, problem).fix("write a fault such as `isolate`, or make it a step of its own");
     }
     lasts.then_some(fault)
 }
@@ -107,9 +118,8 @@ fn decode_lasting(node: &Node, scope: &Scope, problems: &mut Problems) -> Option
 fn check_script(node: &Node, problems: &mut Problems) {
     let script = node.scalar().and_then(|command| command.split_whitespace().next()).unwrap_or_default();
     if script.starts_with("./") && !node.place.source.folder().join(script).exists() {
-        problems
-            .warning(&node.place, format!("there is no file {} next to this one", quoted(script)))
-            .fix("create it, or correct its path, which is relative to this file");
+        let problem = format!("there is no file {} next to this one", quoted(script));
+        problems.warning(&node.place, problem).fix("create it, or correct its path, which is relative to this file");
     }
 }
 
@@ -117,18 +127,13 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     let fields = PROCEDURE.open(node, problems)?;
     let command = fields.read("command", problems, |n, p| text(n, p).map(str::to_owned));
     let within = fields.read("within", problems, duration::decode);
-    let on = fields.read_or("on", None, problems, |node, problems| match node.scalar() {
-        Some(HOST) => Some(None),
-        Some("localhost") => {
-            problems.expected("a machine", node).fix("write `host` for the one that Quorate runs on");
-            None
-        }
-        _ => target::decode(node, scope, problems).map(Some),
-    });
+    let machines = fields.get("on").filter(|node| node.scalar() != Some(HOST));
+    let on = machines.and_then(|node| target::decode(node, scope, problems));
     if let Some(node) = fields.get("command") {
         check_script(node, problems);
     }
-    let repairs = fields.read_or("repairs", None, problems, |n, p| target::decode(n, scope, p).map(Some));
-    let during = fields.read_or("while", None, problems, |n, p| decode_lasting(n, scope, p).map(Some));
-    Some(Procedure { command: command?, on: on?, within: within?, repairs: repairs?, during: during? })
+    let repairs = fields.read("repairs", problems, |n, p| target::decode(n, scope, p));
+    let snapshot = fields.read("snapshot", problems, |n, p| SNAPSHOTS.decode(n, p));
+    let during = fields.read("while", problems, |n, p| decode_lasting(n, scope, p));
+    Some(Procedure { command: command?, on, within: within?, repairs, snapshot, during })
 }

@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::library::{Kind, shipped_path};
-use crate::syntax::problem::{Problem, Problems, nearest, quoted};
-use crate::syntax::source::{Source, read_text};
+use crate::syntax::{Problem, Problems, Source, did_you_mean, quoted};
 
 /// A scenario that ships with Quorate.
 #[derive(Debug)]
@@ -64,6 +63,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
             scenario!(4, "power", "Can I shut down, pause or reboot a master during the day?"),
             scenario!(14, "upgrade", "What does a Kubernetes upgrade cost my users?"),
             scenario!(4, "replace-dead-master", "Can I replace a dead master?"),
+            scenario!(4, "restored-snapshot", "Can I restore etcd from a snapshot?"),
             scenario!(1, "single", "Does a cluster with only one master survive a reboot?"),
         ],
     ),
@@ -154,10 +154,6 @@ impl Shipped {
     }
 }
 
-pub(super) fn is_shipped(path: &Path) -> bool {
-    Shipped::all().any(|scenario| scenario.path() == path)
-}
-
 /// How the user names a file: a scenario that ships with Quorate by its name, others by their path.
 pub(super) fn as_written(path: &Path) -> PathBuf {
     let shipped = Shipped::all().find(|scenario| scenario.path() == path);
@@ -166,45 +162,31 @@ pub(super) fn as_written(path: &Path) -> PathBuf {
 
 /// Reads what the user names: a file, or a scenario that ships with Quorate if there is neither a `/` nor an extension.
 pub(super) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
-    if let Some(scenario) = Shipped::all().find(|scenario| scenario.path() == path) {
-        return Some(scenario.source());
-    }
-    let stem = path.file_stem().unwrap_or_default();
-    if !path.exists() && path.extension().is_some() && Shipped::all().any(|scenario| stem == scenario.name) {
-        problems
-            .file_error(path, "there is no such file")
-            .fix(format!("for the scenario that comes with Quorate, write `{}`", stem.display()));
-        return None;
-    }
     let name = path.to_str().filter(|name| !name.contains('/') && path.extension().is_none());
-    let Some(name) = name else { return Source::read(path, problems) };
-    let shipped = Shipped::all().find(|scenario| scenario.name == name);
+    let shipped = Shipped::all().find(|scenario| scenario.path() == path || Some(scenario.name) == name);
+    let Some(name) = name else { return shipped.map(Shipped::source).or_else(|| Source::read(path, problems)) };
     // The user may mean one of these. It does not matter if it is a copy.
     let files = [name.to_owned(), format!("{name}.yaml"), format!("{name}.yml"), format!("scenarios/{name}.yaml")];
-    let mut others = files.iter().filter(|file| {
-        let text = read_text(Path::new(file));
-        text.is_ok_and(|text| shipped.is_none_or(|shipped| shipped.text() != without_schema(&text)))
-    });
-    match (shipped, others.next()) {
-        (Some(shipped), None) => return Some(shipped.source()),
+    let is_other = |file: &&String| {
+        let file = Path::new(file);
+        let source = Source::open(file, file.parent().unwrap_or(file));
+        source.is_ok_and(|it| shipped.is_none_or(|shipped| shipped.text() != without_schema(&it.text)))
+    };
+    match (files.iter().find(is_other), shipped) {
+        (None, Some(shipped)) => return Some(shipped.source()),
         (None, None) => unknown(name, problems),
-        (None, Some(file)) => {
-            unknown(name, problems).fix(format!("for the file, write {}", quoted(&format!("./{file}"))))
-        }
-        (Some(_), Some(file)) => problems
-            .option_error(format!("`{name}` is both a scenario that comes with Quorate and the file {file}"))
-            .fix(format!("for the file, write `./{file}`; for the scenario that comes with Quorate, rename the file")),
+        (Some(file), None) => unknown(name, problems).fix(format!("for the file, write `./{file}`")),
+        (Some(file), Some(_)) => problems
+            .option_error(format!("{} is the name of a file, not only of a scenario", quoted(name)))
+            .fix(format!("for the file, write `./{file}`; to use a scenario of Quorate, rename the file")),
     };
     None
 }
 
 fn unknown<'a>(name: &str, problems: &'a mut Problems) -> &'a mut Problem {
-    problems.option_error(format!("no scenario named {} comes with Quorate", quoted(name))).fix(
-        match nearest(name, Shipped::all().map(|scenario| scenario.name)) {
-            Some(nearest) => format!("did you mean `{nearest}`?"),
-            None => "`quorate scenarios` lists all names; for a file, write its path".to_owned(),
-        },
-    )
+    let fix = did_you_mean(name, Shipped::all().map(|scenario| scenario.name))
+        .unwrap_or_else(|| "`quorate scenarios` lists all names; for a file, write its path".to_owned());
+    problems.option_error(format!("no scenario named {} comes with Quorate", quoted(name))).fix(fix)
 }
 
 /// A scenario without the line that tells editors in the repository where its schema is.

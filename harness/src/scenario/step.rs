@@ -1,53 +1,44 @@
-//! The steps of a scenario.
+//! The steps of a scenario: how they are read, and their words in plans and reports.
 
+use std::fmt;
 use std::sync::LazyLock;
 
 use serde_json::{Value as Json, json};
 
-use super::{Action, Procedure, Step, Target, check, procedure};
+use super::{Action, Load, Procedure, Step, format_duration, format_size, procedure};
+use crate::check::key as check;
 use crate::fault;
-use crate::syntax::problem::Problems;
-use crate::syntax::table::{Choice, Field, Table, list};
-use crate::syntax::target::Scope;
-use crate::syntax::yaml::{Node, Value};
-use crate::syntax::{duration, target};
+use crate::model::Target;
+use crate::syntax::{Choice, Field, Node, Problems, Scope, Table, duration, list, target};
 
-static EXPECT: [Field; 1] =
-    [Field::required("expect", "Wait until a check is true", "expect: { nodes: ready, within: 2m }", || {
-        check::EXPECTED.schema()
-    })];
-static HOLD: [Field; 1] = [Field::required(
-    "hold",
-    "Let time pass. With a check, the check must stay true for that time",
-    "hold: 30s",
-    hold_schema,
-)];
-
-static RUN: [Field; 1] = [Field::required(
-    "run",
-    "Run a script or another command of yours, and fail if it fails",
+const RUN: Field = Field::required(
     "run: { command: ./replace-master.sh, within: 10m }",
+    "Run a script or another command of yours, and fail if it fails",
     || procedure::PROCEDURE.schema(),
-)];
+);
 
-static UPGRADE: [Field; 1] = [Field::required(
-    "upgrade",
-    "Upgrade Kubernetes on masters or workers, one after the other, to the version that the run asks for. The cluster starts with the \
-     minor release before it",
-    "upgrade: next-master",
-    target::schema,
-)];
+static OWN: [Field; 4] = [
+    Field::required("expect: { nodes: ready, within: 2m }", "Wait until a check is true", || check::EXPECTED.schema()),
+    Field::required("hold: 30s", "Let time pass. With a check, the check must stay true for that time", hold_schema),
+    RUN,
+    Field::required(
+        "upgrade: next-master",
+        "Upgrade Kubernetes on masters or workers, one after the other, to the version that the run asks for. The cluster starts with the \
+         minor release before it",
+        target::schema,
+    ),
+];
 
-static LAST: Table = Table { what: "a step of `finally`", fields: &RUN };
+static LAST: Table = Table { what: "a step of `finally`", fields: &[RUN] };
 
 static STEPS: LazyLock<Choice> = LazyLock::new(|| {
-    let own = [&EXPECT, &HOLD, &RUN, &UPGRADE].map(|fields| Table { what: "a step", fields });
-    let faults = fault::KEYS.iter().map(|key| key.table);
-    Choice { what: "a step", example: "- kill: master2", tables: own.into_iter().chain(faults).collect() }
+    let own = OWN.iter().map(|key| Table { what: "a step", fields: std::slice::from_ref(key) });
+    let faults = fault::KEYS.iter().map(|key| key.table());
+    Choice { what: "a step", example: "- kill: master2", tables: own.chain(faults).collect() }
 });
 
 pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Step>> {
-    let items = if matches!(node.value, Value::Null) { &[] } else { list(node, problems)? };
+    let items = list(node, problems)?;
     if items.is_empty() {
         problems.error(&node.place, "there are no steps").fix("add a step: `- expect: { nodes: ready, within: 5m }`");
         return None;
@@ -58,35 +49,39 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
 
 /// Reads the steps that run at the end.
 pub(super) fn decode_finally(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Step>> {
-    let steps: Vec<_> = list(node, problems)?.iter().map(|item| decode_last(item, scope, problems)).collect();
-    steps.into_iter().collect()
+    Some(list(node, problems)?.iter().filter_map(|item| decode_last(item, scope, problems)).collect())
 }
 
 fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
     let procedure = procedure::decode(LAST.open(node, problems)?.get("run")?, scope, problems)?;
-    let Procedure { on, repairs, during, .. } = &procedure;
-    if matches!(on, Some(Target::Part { .. })) || repairs.is_some() || during.is_some() {
-        problems
-            .error(&node.place, "a step of `finally` cannot choose machines or act on faults")
-            .fix("use only `command`, `within`, and `on` with names or `chosen`");
+    let Procedure { on, repairs, snapshot, during, .. } = &procedure;
+    let is_part = matches!(on, Some(Target::Part { .. }));
+    if is_part || repairs.is_some() || snapshot.is_some() || during.is_some() {
+        let problem = "a step of `finally` cannot choose machines, act on faults or have a `snapshot`";
+        problems.error(&node.place, problem).fix("use only `command`, `within`, and `on` with names or `chosen`");
         return None;
     }
     Some(Step { action: Action::Run(procedure), place: node.place.clone() })
 }
 
 fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
-    let (key, value) = STEPS.open(node, problems)?;
+    let (key, fields) = STEPS.open(node, problems)?;
+    let value = fields.get(key)?;
     let action = match key {
-        "expect" => check::decode(value, scope, problems).map(|(check, within)| Action::Expect { check, within }),
-        "hold" if value.entries().is_some() => {
-            check::decode_held(value, scope, problems).map(|(check, time)| Action::Hold { check: Some(check), time })
+        "expect" => {
+            let (check, within) = check::decode_timed(&check::EXPECTED, "within", value, scope, problems)?;
+            Action::Expect { check, within }
         }
-        "hold" => duration::decode(value, problems).map(|time| Action::Hold { check: None, time }),
-        "run" => procedure::decode(value, scope, problems).map(Action::Run),
-        "upgrade" => target::decode(value, scope, problems).map(|on| Action::Run(Procedure::upgrade(on))),
-        _ => fault::decode(key, value, scope, problems).map(Action::Fault),
+        "hold" if value.entries().is_some() => {
+            let (check, time) = check::decode_timed(&check::HELD, "for", value, scope, problems)?;
+            Action::Hold { check: Some(check), time }
+        }
+        "hold" => Action::Hold { check: None, time: duration::decode(value, problems)? },
+        "run" => Action::Run(procedure::decode(value, scope, problems)?),
+        "upgrade" => Action::Run(Procedure::upgrade(target::decode(value, scope, problems)?)),
+        _ => Action::Fault(fault::key::decode(key, value, scope, problems)?),
     };
-    Some(Step { action: action?, place: node.place.clone() })
+    Some(Step { action, place: node.place.clone() })
 }
 
 fn hold_schema() -> Json {
@@ -99,4 +94,30 @@ pub(super) fn schema() -> Json {
 
 pub(super) fn finally_schema() -> Json {
     json!({ "type": "array", "items": LAST.schema() })
+}
+
+impl fmt::Display for Load {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let writes = self.writes.map(|writes| format!("{writes} writes per second"));
+        let database = self.database.map(|size| format!("a database of {}", format_size(size)));
+        f.write_str(&writes.into_iter().chain(database).collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.action {
+            Action::Expect { check, within } => write!(f, "expect {check} within {}", format_duration(*within)),
+            Action::Hold { check: None, time } => write!(f, "hold for {}", format_duration(*time)),
+            Action::Hold { check: Some(check), time } => write!(f, "hold {check} for {}", format_duration(*time)),
+            Action::Run(Procedure { on: Some(on), .. }) if self.is_upgrade() => write!(f, "upgrade {on}"),
+            Action::Run(procedure @ Procedure { on, during, repairs, .. }) => {
+                write!(f, "run `{}`", procedure.title())?;
+                on.iter().try_for_each(|on| write!(f, " on {on}"))?;
+                during.iter().try_for_each(|fault| write!(f, " during `{fault}`"))?;
+                repairs.iter().try_for_each(|on| write!(f, " to repair {on}"))
+            }
+            Action::Fault(fault) => write!(f, "{fault}"),
+        }
+    }
 }

@@ -2,38 +2,14 @@
 
 use std::sync::Arc;
 
-use serde::Deserialize;
-
+use super::LoadOptions;
 use super::shipped::WORKLOADS;
-use super::{LoadOptions, Workload};
-use crate::syntax::problem::{Problems, quoted};
-use crate::syntax::source::Source;
-use crate::syntax::table::text;
-use crate::syntax::yaml::{self, Node};
-
-/// The namespace of objects that are named without one.
-const NAMESPACE: &str = "default";
-
-/// The parts of a Kubernetes object that identify it.
-#[derive(Debug, Default, Deserialize)]
-struct Object {
-    kind: Option<String>,
-    #[serde(default)]
-    metadata: Metadata,
-    /// The objects of a list.
-    #[serde(default)]
-    items: Vec<Object>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-struct Metadata {
-    name: Option<String>,
-    namespace: Option<String>,
-}
+use crate::model::Workload;
+use crate::syntax::{Node, Problems, Source, quoted, text, yaml};
 
 pub(super) fn decode(node: &Node, options: &LoadOptions, problems: &mut Problems) -> Option<Workload> {
     let source = WORKLOADS.find(text(node, problems)?, &node.place, problems)?;
-    let objects = objects(yaml::documents(&source, problems)?);
+    let objects = yaml::documents(&source, problems)?.iter().flat_map(objects).collect();
     // Other people's clusters have their own workload.
     if options.cluster.is_none() {
         check_images(&source, problems);
@@ -47,27 +23,23 @@ fn check_images(source: &Arc<Source>, problems: &mut Problems) {
         let Some((_, image)) = line.split_once("image: ") else { continue };
         let image = image.trim_start().split([' ', ',', '}']).next().unwrap_or_default().trim_matches(['"', '\'']);
         if !["hectorvido/sh-cgi", "/pause:"].iter().any(|known| image.contains(known)) {
-            problems
-                .warning(
-                    &source.line(number),
-                    format!("the machines that Quorate builds have no image {}", quoted(image)),
-                )
-                .fix("write `image: docker.io/hectorvido/sh-cgi:latest`, which answers HTTP on port 8080");
+            let problem = format!("the machines that Quorate builds have no image {}", quoted(image));
+            let fix = "write `image: docker.io/hectorvido/sh-cgi:latest`, which answers HTTP on port 8080";
+            problems.warning(&source.line(number), problem).fix(fix);
         }
     }
 }
 
-/// The kinds of the objects, and their names as in checks.
-fn objects(documents: Vec<Object>) -> Vec<(String, String)> {
-    let mut objects = Vec::new();
-    let mut left: Vec<Object> = documents;
-    while let Some(Object { kind, metadata, items }) = left.pop() {
-        left.extend(items);
-        let namespace = metadata.namespace.filter(|namespace| namespace != NAMESPACE);
-        let name = metadata.name.map(|name| namespace.map(|namespace| format!("{namespace}/{name}")).unwrap_or(name));
-        objects.extend(kind.zip(name));
+/// The kinds of the objects in a document, and their names as in checks.
+fn objects(document: &Node) -> Vec<(String, String)> {
+    if let Some(items) = document.get("items").and_then(Node::items) {
+        return items.iter().flat_map(objects).collect();
     }
-    objects
+    let metadata = |key| document.get("metadata")?.get(key)?.scalar();
+    let Some((kind, name)) = document.get("kind").and_then(Node::scalar).zip(metadata("name")) else { return vec![] };
+    let namespace = metadata("namespace").filter(|namespace| *namespace != "default");
+    let name = namespace.map_or_else(|| name.to_owned(), |namespace| format!("{namespace}/{name}"));
+    vec![(kind.to_owned(), name)]
 }
 
 #[cfg(test)]
@@ -85,7 +57,7 @@ mod tests {
         std::fs::write(file.path(), manifest).unwrap();
         let mut problems = Problems::default();
         let source = Source::read(file.path(), &mut problems).unwrap();
-        let mut found = objects(yaml::documents(&source, &mut problems).unwrap());
+        let mut found: Vec<_> = yaml::documents(&source, &mut problems).unwrap().iter().flat_map(objects).collect();
         found.sort();
         let expected = [("DaemonSet", "one"), ("DaemonSet", "other/three"), ("Deployment", "two"), ("Service", "four")];
         assert_eq!(found, expected.map(|(kind, name)| (kind.to_owned(), name.to_owned())));

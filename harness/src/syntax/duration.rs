@@ -6,27 +6,33 @@ use jiff::SignedDuration;
 use jiff::fmt::friendly::{Spacing, SpanParser, SpanPrinter};
 use serde_json::{Value as Json, json};
 
-use super::problem::Problems;
-use super::yaml::Node;
+use super::{Node, Problems};
 
 const SHORTEST: Duration = Duration::from_millis(1);
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
 pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<Duration> {
-    let duration = node.scalar().and_then(parse);
-    if duration.is_none() {
-        let fix = "write numbers with the units `h`, `m`, `s` or `ms`, such as `30s` or `1m30s`";
-        problems.expected("a duration from `1ms` to `24h`", node).fix(fix);
-    }
-    duration
+    let fix = "write numbers with the units `h`, `m`, `s` or `ms`, such as `30s` or `1m30s`";
+    node.parse("a duration from `1ms` to `24h`", fix, problems, parse)
+}
+
+/// Reads a number of days, for what takes longer than a run.
+pub(crate) fn decode_days(node: &Node, problems: &mut Problems) -> Option<u32> {
+    node.parse("a number of days from `1d` to `36500d`", "write it as in `300d`", problems, parse_days)
+}
+
+fn parse_days(text: &str) -> Option<u32> {
+    let days = text.strip_suffix('d').filter(|days| days.starts_with(|first: char| first.is_ascii_digit()))?;
+    days.parse().ok().filter(|days| (1..=36_500).contains(days))
 }
 
 /// Reads a duration that may be negative.
 pub(crate) fn decode_signed(node: &Node, problems: &mut Problems) -> Option<SignedDuration> {
     let negative = node.scalar().and_then(|text| parse(text.strip_prefix('-')?));
-    let duration = if negative.is_some() { negative } else { decode(node, problems) };
-    let duration = SignedDuration::try_from(duration?).ok()?;
-    Some(if negative.is_some() { -duration } else { duration })
+    match negative {
+        Some(duration) => SignedDuration::try_from(duration).ok().map(|duration| -duration),
+        None => SignedDuration::try_from(decode(node, problems)?).ok(),
+    }
 }
 
 fn parse(text: &str) -> Option<Duration> {
@@ -53,6 +59,10 @@ pub(crate) fn schema() -> Json {
     })
 }
 
+pub(crate) fn days_schema() -> Json {
+    json!({ "type": "string", "pattern": "^[0-9]+d$", "examples": ["300d"] })
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -68,6 +78,14 @@ mod tests {
         }
         for text in ["30", "1.5", "-5s", "0s", "", "25h", "99999999999999999999h", "30x", "30s1m", "s", "soon"] {
             assert_eq!(parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_number_of_days_has_its_unit() {
+        assert_eq!((parse_days("1d"), parse_days("36500d")), (Some(1), Some(36_500)));
+        for text in ["0d", "36501d", "300", "+3d", "-3d", "1.5d", "24h", "d", ""] {
+            assert_eq!(parse_days(text), None, "{text}");
         }
     }
 

@@ -2,10 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::problem::{Problems, quoted};
-use super::source::Place;
-use super::table::text;
-use super::yaml::Node;
+use super::{Node, Place, Problems, quoted, text};
 
 /// Reads a name that is a DNS label. `what` says what it names, for messages.
 pub(crate) fn decode_label(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
@@ -22,29 +19,24 @@ pub(crate) fn check_label(name: &str, what: &str, place: &Place, problems: &mut 
     valid
 }
 
-/// Reads a name that may have several labels.
-pub(crate) fn decode_domain(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
-    let domain = text(node, problems)?;
-    let valid = domain.len() <= 190 && domain.split('.').all(is_label);
-    if !valid {
-        problems
-            .error(&node.place, format!("{} is not a valid name for {what}", quoted(domain)))
-            .fix("use lowercase letters, digits, hyphens and dots, and start and end with a letter or digit");
-    }
-    valid.then(|| domain.to_owned())
+/// Reads the name of a domain.
+pub(crate) fn decode_domain(node: &Node, problems: &mut Problems) -> Option<String> {
+    let fix = "use lowercase letters, digits, hyphens and dots, and start and end with a letter or digit";
+    node.parse("a domain", fix, problems, |name| is_domain(name).then(|| name.to_owned()))
 }
 
 /// Reads the name of a Kubernetes object: `NAME`, or `NAMESPACE/NAME` outside of `default`.
-pub(crate) fn decode_object(node: &Node, what: &str, problems: &mut Problems) -> Option<String> {
-    let name = text(node, problems)?;
-    let (namespace, object) = name.split_once('/').unwrap_or(("default", name));
-    let valid = is_label(namespace) && object.len() <= 190 && object.split('.').all(is_label);
-    if !valid {
-        problems
-            .error(&node.place, format!("{} is not a valid name for {what}", quoted(name)))
-            .fix("write `NAME`, or `NAMESPACE/NAME`, with lowercase letters, digits, hyphens and dots");
-    }
-    valid.then(|| name.strip_prefix("default/").unwrap_or(name).to_owned())
+pub(crate) fn decode_object(node: &Node, kind: &str, problems: &mut Problems) -> Option<String> {
+    let fix = "write `NAME`, or `NAMESPACE/NAME`, with lowercase letters, digits, hyphens and dots";
+    node.parse(&format!("the name of a {kind}"), fix, problems, |name| {
+        let (namespace, object) = name.split_once('/').unwrap_or(("default", name));
+        let valid = is_label(namespace) && is_domain(object);
+        valid.then(|| name.strip_prefix("default/").unwrap_or(name).to_owned())
+    })
+}
+
+fn is_domain(name: &str) -> bool {
+    name.len() <= 190 && name.split('.').all(is_label)
 }
 
 fn is_label(name: &str) -> bool {

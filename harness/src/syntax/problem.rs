@@ -1,13 +1,14 @@
 //! Errors and warnings about files, collected so that users see all of them at once.
 
 use std::fmt;
-use std::io::IsTerminal;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, LabeledSpan, Severity, SourceCode};
+use anstream::stream::RawStream;
+use anstream::{AutoStream, ColorChoice};
+use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, Report, Severity};
 
-use super::source::Place;
-use super::yaml::Node;
+use super::{Node, Place};
+use crate::output;
 
 /// Longer lines are not shown.
 const LONGEST_LINE: usize = 400;
@@ -18,16 +19,8 @@ pub struct Problem {
     is_error: bool,
     message: String,
     help: Option<String>,
-    about: About,
-}
-
-/// What a problem is about.
-#[derive(Debug, Clone)]
-enum About {
-    Place(Place),
-    File(PathBuf),
-    /// An option of the command line.
-    Option,
+    /// What it is about, unless it is an option of the command line or a whole file.
+    place: Option<Place>,
 }
 
 impl Problem {
@@ -43,7 +36,7 @@ impl Problem {
 
     /// Line and column, both from 1. Columns are counted in characters.
     pub fn position(&self) -> Option<(usize, usize)> {
-        self.place().map(|place| (place.line(), place.column()))
+        self.place.as_ref().map(|place| (place.line(), place.column()))
     }
 
     /// Says how to fix it.
@@ -52,56 +45,30 @@ impl Problem {
         self
     }
 
-    fn place(&self) -> Option<&Place> {
-        if let About::Place(place) = &self.about { Some(place) } else { None }
+    /// The message with the place in front.
+    fn with_place(&self) -> String {
+        self.place.iter().map(|place| format!("{place}: ")).chain([self.message.clone()]).collect()
     }
 
-    /// The place, if its line is short enough to be shown.
-    fn shown(&self) -> Option<&Place> {
-        self.place().filter(|place| place.line_len() <= LONGEST_LINE)
+    /// The same for a terminal, with the lines that it is about.
+    fn report(&self) -> Report {
+        let shown = self.place.as_ref().filter(|place| place.line_len() <= LONGEST_LINE);
+        let message = if shown.is_some() { self.message.clone() } else { self.with_place() };
+        let severity = if self.is_error { Severity::Error } else { Severity::Warning };
+        let diagnostic = MietteDiagnostic::new(message).with_severity(severity);
+        let diagnostic = diagnostic.with_help(self.help().unwrap_or_default());
+        match shown {
+            Some(place) => {
+                let label = LabeledSpan::underline((place.start, place.end - place.start));
+                Report::new(diagnostic.with_label(label)).with_source_code(place.source.clone())
+            }
+            None => Report::new(diagnostic),
+        }
     }
 
     /// Errors come first, then problems are sorted by file and position.
-    fn order(&self) -> (bool, Option<&Path>, usize) {
-        let (path, start) = match &self.about {
-            About::Place(place) => (Some(place.source.path.as_path()), place.start),
-            About::File(path) => (Some(path.as_path()), 0),
-            About::Option => (None, 0),
-        };
-        (!self.is_error, path, start)
-    }
-}
-
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.about {
-            About::Place(place) if self.shown().is_none() => write!(f, "{place}: ")?,
-            About::File(path) => write!(f, "{}: ", path.display())?,
-            About::Place(_) | About::Option => {}
-        }
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for Problem {}
-
-impl Diagnostic for Problem {
-    fn severity(&self) -> Option<Severity> {
-        Some(if self.is_error { Severity::Error } else { Severity::Warning })
-    }
-
-    fn help<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
-        self.help.as_ref().map(|help| Box::new(help) as Box<dyn fmt::Display>)
-    }
-
-    fn source_code(&self) -> Option<&dyn SourceCode> {
-        Some(self.shown()?.source.shown())
-    }
-
-    fn labels(&self) -> Option<Box<dyn Iterator<Item = LabeledSpan> + '_>> {
-        let place = self.shown()?;
-        let span = (place.start, place.end - place.start);
-        Some(Box::new(std::iter::once(LabeledSpan::new_primary_with_span(None, span))))
+    fn order(&self) -> (bool, Option<(&Path, usize)>) {
+        (!self.is_error, self.place.as_ref().map(|place| (place.source.path.as_path(), place.start)))
     }
 }
 
@@ -116,10 +83,8 @@ pub enum Rendering {
 
 impl Rendering {
     /// Fancy on a terminal, unless `NO_COLOR` is set or the terminal is dumb.
-    pub fn for_stream(stream: &impl IsTerminal) -> Self {
-        let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-        if stream.is_terminal() && !no_color && !dumb { Self::Fancy } else { Self::Plain }
+    pub fn for_stream(stream: &impl RawStream) -> Self {
+        if AutoStream::choice(stream) == ColorChoice::Never { Self::Plain } else { Self::Fancy }
     }
 
     fn handler(self) -> GraphicalReportHandler {
@@ -168,26 +133,22 @@ impl Problems {
         let handler = rendering.handler();
         let mut text = String::new();
         for problem in &self.0 {
-            if handler.render_report(&mut text, problem).is_err() {
-                text.push_str(&problem.to_string());
+            if handler.render_report(&mut text, problem.report().as_ref()).is_err() {
+                text.push_str(&problem.with_place());
             }
             text.push('\n');
         }
-        if !self.is_empty() {
-            text.push_str(&self.to_string());
-        }
+        text.push_str(&self.to_string());
         // Miette's label. Everywhere else, Quorate says `fix`.
-        let text = text.replace("  help: ", "   fix: ");
+        let text = output::safe(&text.replace("  help: ", "   fix: "));
         let lines: Vec<_> = text.lines().map(str::trim_end).collect();
         lines.join("\n") + "\n"
     }
 
     /// Two lines for each, without the lines that they are about.
     pub(crate) fn brief(&self) -> String {
-        let brief = |problem: &Problem| {
-            let place = problem.place().map_or(String::new(), |place| format!("{place}: "));
-            format!("{place}{}\n  fix: {}", problem.message, problem.help().unwrap_or_default())
-        };
+        let brief =
+            |problem: &Problem| format!("{}\n  fix: {}", problem.with_place(), problem.help().unwrap_or_default());
         self.0.iter().map(brief).collect::<Vec<_>>().join("\n")
     }
 
@@ -198,11 +159,11 @@ impl Problems {
     }
 
     pub(crate) fn error(&mut self, place: &Place, message: impl Into<String>) -> &mut Problem {
-        self.push(true, About::Place(place.clone()), message)
+        self.push(true, Some(place), message)
     }
 
     pub(crate) fn warning(&mut self, place: &Place, message: impl Into<String>) -> &mut Problem {
-        self.push(false, About::Place(place.clone()), message)
+        self.push(false, Some(place), message)
     }
 
     /// An error about a value of the wrong kind.
@@ -211,17 +172,17 @@ impl Problems {
     }
 
     /// An error about a whole file.
-    pub(crate) fn file_error(&mut self, path: &Path, message: impl Into<String>) -> &mut Problem {
-        self.push(true, About::File(path.to_owned()), message)
+    pub(crate) fn file_error(&mut self, path: &Path, message: &str) -> &mut Problem {
+        self.option_error(format!("{}: {message}", path.display()))
     }
 
     /// An error about an option of the command line.
     pub(crate) fn option_error(&mut self, message: impl Into<String>) -> &mut Problem {
-        self.push(true, About::Option, message)
+        self.push(true, None, message)
     }
 
-    fn push(&mut self, is_error: bool, about: About, message: impl Into<String>) -> &mut Problem {
-        self.0.push(Problem { is_error, message: message.into(), help: None, about });
+    fn push(&mut self, is_error: bool, place: Option<&Place>, message: impl Into<String>) -> &mut Problem {
+        self.0.push(Problem { is_error, message: message.into(), help: None, place: place.cloned() });
         let last = self.0.len() - 1;
         &mut self.0[last]
     }
@@ -257,12 +218,15 @@ pub(crate) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) 
 
 /// Suggests the nearest known word, or else names all of them.
 pub(crate) fn suggest<'a>(word: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
-    match nearest(word, known.clone()) {
-        Some(nearest) => format!("did you mean `{nearest}`?"),
-        None if known.clone().into_iter().next().is_none() => "remove it, or correct its indentation".to_owned(),
-        None if known.clone().into_iter().count() == 1 => format!("only {} is allowed here", listed(known)),
-        None => format!("write one of {}", listed(known)),
-    }
+    did_you_mean(word, known.clone()).unwrap_or_else(|| match known.clone().into_iter().count() {
+        1 => format!("only {} is allowed here", listed(known)),
+        _ => format!("write one of {}", listed(known)),
+    })
+}
+
+/// Suggests the nearest known word, if there is one.
+pub(crate) fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    nearest(word, known).map(|nearest| format!("did you mean `{nearest}`?"))
 }
 
 /// Words in backticks, with commas between them.

@@ -2,9 +2,8 @@
 
 use serde_json::{Value as Json, json};
 
-use super::problem::Problems;
 use super::unit::{self, Units};
-use super::yaml::Node;
+use super::{Node, Problems};
 
 const UNITS: &Units = &[("gbit", 1_000_000_000), ("mbit", 1_000_000), ("kbit", 1_000)];
 const SLOWEST: u64 = 8_000;
@@ -12,17 +11,12 @@ const FASTEST: u64 = 10_000_000_000;
 
 /// Reads a bandwidth in bits per second.
 pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
-    let rate = node.scalar().and_then(parse).filter(|rate| (SLOWEST..=FASTEST).contains(rate));
-    if rate.is_none() {
-        problems
-            .expected("a bandwidth", node)
-            .fix("write a whole number and a unit, from `8kbit` to `10gbit`, such as `1mbit`");
-    }
-    rate
+    let fix = "write a whole number and a unit, from `8kbit` to `10gbit`, such as `1mbit`";
+    node.parse("a bandwidth", fix, problems, parse)
 }
 
 fn parse(text: &str) -> Option<u64> {
-    unit::parse(text, UNITS)
+    unit::parse(text, UNITS).filter(|rate| (SLOWEST..=FASTEST).contains(rate))
 }
 
 /// Writes a bandwidth in the largest unit that divides it.

@@ -2,28 +2,20 @@
 
 use serde_json::{Value as Json, json};
 
-use super::problem::Problems;
-use super::yaml::Node;
-use crate::model::Share;
+use super::{Node, Problems};
+use crate::check::Share;
 
 /// Reads a percentage above 0.
 pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<Share> {
-    let number = node.scalar().and_then(|text| text.strip_suffix('%')?.parse::<f64>().ok());
-    let share = number.filter(|share| *share > 0.0 && *share <= 100.0);
-    if share.is_none() {
-        problems.expected("a percentage", node).fix("write a number above 0 with `%`, such as `5%` or `0.5%`");
-    }
-    share.map(Share)
+    let parse = |text: &str| text.strip_suffix('%')?.parse().ok().filter(|share| *share > 0.0 && *share <= 100.0);
+    let fix = "write a number above 0 with `%`, such as `5%` or `0.5%`";
+    node.parse("a percentage", fix, problems, parse).map(Share)
 }
 
 /// Reads a whole percentage above 0.
 pub(crate) fn decode_whole(node: &Node, problems: &mut Problems) -> Option<u32> {
-    let number = node.scalar().and_then(|text| text.strip_suffix('%')?.parse::<u32>().ok());
-    let share = number.filter(|share| (1..=100).contains(share));
-    if share.is_none() {
-        problems.expected("a whole percentage", node).fix("write a whole number from 1 to 100 with `%`, such as `5%`");
-    }
-    share
+    let parse = |text: &str| text.strip_suffix('%')?.parse().ok().filter(|share| (1..=100).contains(share));
+    node.parse("a whole percentage", "write a whole number from 1 to 100 with `%`, such as `5%`", problems, parse)
 }
 
 pub(crate) fn schema() -> Json {

@@ -2,20 +2,15 @@
 
 use serde_json::{Value as Json, json};
 
-use super::problem::Problems;
 use super::unit::{self, Units};
-use super::yaml::Node;
+use super::{Node, Problems};
 
 const UNITS: &Units = &[("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 const LARGEST: u64 = 1 << 40;
 const FIX: &str = "write a whole number with `KiB`, `MiB`, `GiB` or `TiB`, such as `2GiB`; at most `1TiB`";
 
 pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
-    let size = node.scalar().and_then(parse);
-    if size.is_none() {
-        problems.expected("a size", node).fix(FIX);
-    }
-    size
+    node.parse("a size", FIX, problems, parse)
 }
 
 fn parse(text: &str) -> Option<u64> {

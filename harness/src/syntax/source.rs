@@ -8,75 +8,62 @@ use std::sync::Arc;
 
 use miette::{MietteError, MietteSpanContents, SourceCode, SourceSpan, SpanContents};
 
-use super::problem::Problems;
-use super::size::format_size;
-use crate::output::visible;
+use super::{Problems, format_size};
 
 /// The largest file that is read.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// The text of a file, without a byte order mark.
+#[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) path: PathBuf,
     pub(crate) text: String,
-    /// The same text without control characters. Every byte keeps its position.
-    shown: Shown,
 }
 
 impl Source {
     pub(crate) fn new(path: &Path, text: &str) -> Arc<Self> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_owned();
-        let shown = Shown { name: path.display().to_string(), text: harmless(&text) };
-        Arc::new(Self { path: path.to_owned(), text, shown })
+        Arc::new(Self { path: path.to_owned(), text })
     }
 
     /// Reads a file from the command line.
     pub(crate) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Self>> {
-        if !may_read(path, path.parent().unwrap_or(path)) {
-            problems
-                .file_error(path, "this is a link to a file outside its repository or folder")
-                .fix("use the path of that file");
-            return None;
-        }
-        match read_text(path) {
-            Ok(text) => Some(Self::new(path, &text)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                problems.file_error(path, "there is no such file").fix("check the path");
-                None
-            }
-            Err(_) if path.is_dir() => {
-                let files = path.join("*.yaml");
-                problems.file_error(path, "this is a folder").fix(format!("name files, such as `{}`", files.display()));
-                None
-            }
-            Err(error) => {
-                problems.file_error(path, error.to_string()).fix("use a YAML file in UTF-8");
-                None
-            }
-        }
+        let report = |error: io::Error| {
+            let fix = "use the path of a YAML file in UTF-8, or a name that `quorate scenarios` lists";
+            problems.file_error(path, &error.to_string()).fix(fix);
+        };
+        Self::open(path, path.parent().unwrap_or(path)).map_err(report).ok()
     }
 
     /// Reads a file that another file refers to. `what` says what kind of file it is, for messages.
     pub(crate) fn read_named(path: &Path, by: &Place, what: &str, problems: &mut Problems) -> Option<Arc<Self>> {
         // Without `.` in the middle.
         let path = &path.components().collect::<PathBuf>();
-        if !may_read(path, by.source.folder()) {
-            problems
-                .error(by, format!("the {what} {} is outside the repository or folder of this file", path.display()))
-                .fix("copy it into the repository, or next to this file if there is no repository");
-            return None;
-        }
-        match read_text(path) {
-            Ok(text) => Some(Self::new(path, &text)),
-            Err(error) => {
-                let problem = match error.kind() {
-                    io::ErrorKind::NotFound => format!("there is no {what} {}", path.display()),
-                    _ => format!("cannot read the {what} {}: {error}", path.display()),
-                };
-                problems.error(by, problem).fix("check the path, which is relative to this file");
-                None
+        let report = |error| {
+            let problem = format!("cannot read the {what} {}: {error}", path.display());
+            problems.error(by, problem).fix("check the path, which is relative to this file");
+        };
+        Self::open(path, by.source.folder()).map_err(report).ok()
+    }
+
+    /// Reads a file that something in `folder` refers to.
+    pub(crate) fn open(path: &Path, folder: &Path) -> io::Result<Arc<Self>> {
+        let problem = if !may_read(path, folder) {
+            "this is outside the repository or folder, or a link that leads there; copy it into the folder"
+        } else if path.is_dir() {
+            "this is a folder"
+        } else if !path.is_file() {
+            "there is no file with this path"
+        } else {
+            let mut bytes = Vec::new();
+            File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+            if bytes.len() as u64 > MAX_BYTES {
+                return Err(io::Error::other(format!("larger than {}", format_size(MAX_BYTES))));
             }
-        }
+            let text = String::from_utf8(bytes).map_err(|_| io::Error::other("not encoded in UTF-8"))?;
+            return Ok(Self::new(path, &text));
+        };
+        Err(io::Error::other(problem))
     }
 
     /// The folder of the file. Paths in the file are relative to it.
@@ -90,19 +77,10 @@ impl Source {
         let line = self.text[start..].lines().next().unwrap_or_default();
         Place::new(self, start + line.len() - line.trim_start().len(), start + line.trim_end().len())
     }
-
-    pub(crate) fn shown(&self) -> &Shown {
-        &self.shown
-    }
 }
 
-/// A text with its name. Its columns are counted in characters; miette's own are counted in bytes.
-pub(crate) struct Shown {
-    name: String,
-    text: String,
-}
-
-impl SourceCode for Shown {
+/// Counts columns in characters; miette's own sources count them in bytes.
+impl SourceCode for Source {
     fn read_span<'a>(
         &'a self,
         span: &SourceSpan,
@@ -114,14 +92,8 @@ impl SourceCode for Shown {
         let line = before.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
         let column = String::from_utf8_lossy(line).chars().count();
         let (line, count) = (found.line(), found.line_count());
-        let name = self.name.clone();
+        let name = self.path.display().to_string();
         Ok(Box::new(MietteSpanContents::new_named(name, found.data(), *found.span(), line, column, count)))
-    }
-}
-
-impl fmt::Debug for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Source({})", self.path.display())
     }
 }
 
@@ -146,30 +118,6 @@ fn may_read(path: &Path, folder: &Path) -> bool {
     root.canonicalize().is_ok_and(within)
 }
 
-pub(crate) fn read_text(path: &Path) -> io::Result<String> {
-    if !std::fs::metadata(path)?.is_file() {
-        return Err(io::Error::other("not a file"));
-    }
-    let mut bytes = Vec::new();
-    File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > MAX_BYTES {
-        return Err(io::Error::other(format!("larger than {}", format_size(MAX_BYTES))));
-    }
-    String::from_utf8(bytes).map_err(|_| io::Error::other("not encoded in UTF-8"))
-}
-
-/// Replaces control characters. Each becomes as many characters as it has bytes.
-fn harmless(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for c in text.chars() {
-        match visible(c) {
-            same if same == c => shown.push(c),
-            other => (0..c.len_utf8()).for_each(|_| shown.push(other)),
-        }
-    }
-    shown
-}
-
 /// A part of a file.
 #[derive(Clone)]
 pub struct Place {
@@ -181,17 +129,12 @@ pub struct Place {
 impl Place {
     /// The text between two byte offsets, which are rounded down to the start of a character.
     pub(crate) fn new(source: &Arc<Source>, start: usize, end: usize) -> Self {
-        let floor = |mut at: usize| {
-            at = at.min(source.text.len());
-            while !source.text.is_char_boundary(at) {
-                at -= 1;
-            }
-            at
-        };
+        let floor = |at: usize| (0..=at).rfind(|at| source.text.is_char_boundary(*at)).unwrap_or(0);
         let start = floor(start);
         Self { source: Arc::clone(source), start, end: floor(end).max(start) }
     }
 
+    #[cfg(test)]
     pub(crate) fn text(&self) -> &str {
         &self.source.text[self.start..self.end]
     }
@@ -246,12 +189,5 @@ mod tests {
         assert_eq!((place.text(), place.line(), place.column()), ("b", 1, 4));
         let place = Place::new(&source, 7, 8);
         assert_eq!((place.text(), place.line(), place.column()), ("c", 2, 1));
-    }
-
-    #[test]
-    fn control_characters_are_replaced_byte_for_byte() {
-        let text = "a\u{1b}[31m\u{85}\u{202e}\r\nb";
-        assert_eq!(harmless(text).len(), text.len());
-        assert!(!harmless(text).contains('\u{1b}'));
     }
 }

@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use super::problem::{Problems, listed, nearest, quoted, suggest};
-use super::yaml::{Entry, Node, Value};
+use super::problem::{nearest, suggest};
+use super::{Entry, Node, Problems, Value, listed, quoted};
 
 /// A key of a mapping.
 #[derive(Clone, Copy)]
@@ -17,22 +17,17 @@ pub(crate) struct Field {
 }
 
 impl Field {
-    pub(crate) const fn required(
-        name: &'static str,
-        doc: &'static str,
-        example: &'static str,
-        schema: fn() -> Json,
-    ) -> Self {
-        Self { name, doc, required: true, example, schema }
+    /// A required key. The example begins with its name.
+    pub(crate) const fn required(example: &'static str, doc: &'static str, schema: fn() -> Json) -> Self {
+        let mut end = 0;
+        while example.as_bytes()[end] != b':' {
+            end += 1;
+        }
+        Self { name: example.split_at(end).0, example, doc, required: true, schema }
     }
 
-    pub(crate) const fn optional(
-        name: &'static str,
-        doc: &'static str,
-        example: &'static str,
-        schema: fn() -> Json,
-    ) -> Self {
-        Self { name, doc, required: false, example, schema }
+    pub(crate) const fn optional(example: &'static str, doc: &'static str, schema: fn() -> Json) -> Self {
+        Self { required: false, ..Self::required(example, doc, schema) }
     }
 }
 
@@ -47,61 +42,42 @@ pub(crate) struct Table {
 /// A mapping that was checked against its table.
 pub(crate) struct Fields<'a> {
     table: Table,
-    found: Vec<&'a Entry>,
+    node: &'a Node,
 }
 
 impl Table {
-    /// Checks a mapping. Reports unknown, duplicate and missing keys; the others can still be read.
+    /// Checks a mapping. Reports unknown and missing keys; the others can still be read.
     pub(crate) fn open<'a>(&self, node: &'a Node, problems: &mut Problems) -> Option<Fields<'a>> {
         self.open_part(node, true, problems)
     }
 
-    /// The same for a mapping that may be missing.
-    pub(crate) fn open_optional<'a>(&self, node: Option<&'a Node>, problems: &mut Problems) -> Option<Fields<'a>> {
-        node.map_or(Some(Fields { table: *self, found: Vec::new() }), |node| self.open(node, problems))
-    }
-
     /// The same for a mapping that may be incomplete: then no key is missing.
     pub(crate) fn open_part<'a>(&self, node: &'a Node, complete: bool, problems: &mut Problems) -> Option<Fields<'a>> {
+        let required = self.fields.iter().filter(|field| field.required);
         let Some(entries) = node.entries() else {
-            expected("a mapping", &self.example(), node, problems);
+            let mut examples: Vec<_> = required.map(|field| field.example).collect();
+            if examples.is_empty() {
+                examples.push(self.fields[0].example);
+            }
+            not_a_mapping("a mapping", &format!("{{ {} }}", examples.join(", ")), node, problems);
             return None;
         };
-        let mut found: Vec<&Entry> = Vec::new();
-        let mut missing: Vec<&Field> = self.fields.iter().filter(|field| field.required && complete).collect();
-        for entry in entries {
-            if let Some(first) = found.iter().find(|other| other.key == entry.key) {
-                duplicate_key(first, entry, problems);
-                continue;
-            }
-            let is_known = self.has(&entry.key);
-            if is_known {
-                found.push(entry);
-            } else {
-                unknown_key(entry, self.what, self.fields, problems);
-            }
-            // A misspelled key is not missing.
-            let meant = if is_known { Some(entry.key.as_str()) } else { nearest(&entry.key, self.keys()) };
-            missing.retain(|field| Some(field.name) != meant);
+        let unknown: Vec<&Entry> = entries.iter().filter(|entry| !self.has(&entry.key)).collect();
+        for entry in &unknown {
+            unknown_key(entry, self.what, self.fields, problems);
         }
+        let is_misspelled =
+            |field: &Field| unknown.iter().any(|entry| nearest(&entry.key, self.keys()) == Some(field.name));
+        let is_missing = |field: &&Field| complete && node.get(field.name).is_none() && !is_misspelled(field);
+        let missing: Vec<&Field> = required.filter(is_missing).collect();
         if !missing.is_empty() {
             let s = if missing.len() == 1 { "" } else { "s" };
             let names = listed(missing.iter().map(|field| field.name));
             let examples = listed(missing.iter().map(|field| field.example));
-            problems
-                .error(&node.place, format!("missing key{s} {names} in {}", self.what))
-                .fix(format!("add for example {examples}"));
+            let problem = format!("missing key{s} {names} in {}", self.what);
+            problems.error(&node.place, problem).fix(format!("add for example {examples}"));
         }
-        Some(Fields { table: *self, found })
-    }
-
-    /// The mapping with its required keys, or with its first key if none is required.
-    fn example(&self) -> String {
-        let required = self.fields.iter().filter(|field| field.required).count().max(1);
-        let mut fields: Vec<&Field> = self.fields.iter().collect();
-        fields.sort_by_key(|field| !field.required);
-        let examples: Vec<&str> = fields.iter().take(required).map(|field| field.example).collect();
-        format!("{{ {} }}", examples.join(", "))
+        Some(Fields { table: *self, node })
     }
 
     pub(crate) fn has(&self, key: &str) -> bool {
@@ -129,7 +105,7 @@ impl Table {
 }
 
 /// Reports another kind of value than a mapping.
-fn expected(what: &str, example: &str, node: &Node, problems: &mut Problems) {
+fn not_a_mapping(what: &str, example: &str, node: &Node, problems: &mut Problems) {
     let fix = match node.value {
         Value::Null => format!("indent the lines that belong to it, or write for example `{example}`"),
         _ => format!("for example, write `{example}`"),
@@ -139,25 +115,14 @@ fn expected(what: &str, example: &str, node: &Node, problems: &mut Problems) {
 
 /// Names the nearest known key with an example, or else all known keys.
 fn unknown_key(entry: &Entry, what: &str, known: &[Field], problems: &mut Problems) {
-    let similar = nearest(&entry.key, known.iter().map(|field| field.name));
-    let fix = match known.iter().find(|field| Some(field.name) == similar) {
+    let names = known.iter().map(|field| field.name);
+    let nearest = nearest(&entry.key, names.clone());
+    let fix = match known.iter().find(|field| Some(field.name) == nearest) {
         _ if entry.key.contains(':') => "put a space after the colon".to_owned(),
         Some(Field { name, example, .. }) => format!("did you mean `{name}`? For example, write `{example}`"),
-        None if known.len() == 1 => match (known[0].schema)()["type"] == "object" {
-            true => format!("indent it if it belongs to `{}`, or remove it", known[0].name),
-            false => format!("remove it: there is only `{}`", known[0].name),
-        },
-        None => suggest(&entry.key, known.iter().map(|field| field.name)),
+        None => suggest(&entry.key, names),
     };
     problems.error(&entry.place, format!("unknown key {} in {what}", quoted(&entry.key))).fix(fix);
-}
-
-pub(crate) fn duplicate_key(first: &Entry, entry: &Entry, problems: &mut Problems) {
-    let fix = match first.place.line() {
-        line if line == entry.place.line() => "remove one of the two".to_owned(),
-        line => format!("remove it here or on line {line}"),
-    };
-    problems.error(&entry.place, format!("duplicate key {}", quoted(&entry.key))).fix(fix);
 }
 
 impl<'a> Fields<'a> {
@@ -167,10 +132,10 @@ impl<'a> Fields<'a> {
     /// If the key is not in the table.
     pub(crate) fn get(&self, name: &'static str) -> Option<&'a Node> {
         assert!(self.table.has(name), "`{name}` is not a key of {}", self.table.what);
-        self.found.iter().find(|entry| entry.key == name).map(|entry| &entry.value)
+        self.node.get(name)
     }
 
-    /// The decoded value of a required key.
+    /// The decoded value of a key, if it is there and valid. If it is not valid, the file is rejected, whatever the caller does.
     pub(crate) fn read<T>(
         &self,
         name: &'static str,
@@ -178,20 +143,6 @@ impl<'a> Fields<'a> {
         decode: impl FnOnce(&'a Node, &mut Problems) -> Option<T>,
     ) -> Option<T> {
         decode(self.get(name)?, problems)
-    }
-
-    /// The decoded value of an optional key.
-    pub(crate) fn read_or<T>(
-        &self,
-        name: &'static str,
-        default: T,
-        problems: &mut Problems,
-        decode: impl FnOnce(&'a Node, &mut Problems) -> Option<T>,
-    ) -> Option<T> {
-        match self.get(name) {
-            Some(node) => decode(node, problems),
-            None => Some(default),
-        }
     }
 }
 
@@ -204,33 +155,25 @@ pub(crate) struct Choice {
 }
 
 impl Choice {
-    /// Finds the table of a mapping, and its key.
-    pub(crate) fn pick(&'static self, node: &Node, problems: &mut Problems) -> Option<(&'static str, &'static Table)> {
+    /// Finds the table of a mapping, and checks the mapping against it. Returns the key that tells it from the others.
+    pub(crate) fn open<'a>(&self, node: &'a Node, problems: &mut Problems) -> Option<(&'static str, Fields<'a>)> {
         let entries = node.entries().unwrap_or_default();
         let keys = self.tables.iter().map(|table| table.fields[0].name);
-        let is_used = |(key, _): &(&str, &Table)| entries.iter().any(|entry| entry.key == *key);
-        let Some((key, table)) = keys.clone().zip(&self.tables).find(is_used) else {
+        let Some((key, table)) = keys.clone().zip(&self.tables).find(|(key, _)| node.get(key).is_some()) else {
             let known: Vec<Field> = self.tables.iter().map(|table| table.fields[0]).collect();
             match entries.iter().find(|entry| nearest(&entry.key, keys.clone()).is_some()).or(entries.first()) {
                 Some(entry) => unknown_key(entry, self.what, &known, problems),
-                None => expected(self.what, self.example, node, problems),
+                None => not_a_mapping(self.what, self.example, node, problems),
             }
             return None;
         };
         let is_other = |entry: &&Entry| !table.has(&entry.key) && keys.clone().any(|other| other == entry.key);
         if let Some(other) = entries.iter().find(is_other) {
-            problems
-                .error(&other.place, format!("{} cannot have both `{key}` and `{}`", self.what, other.key))
-                .fix("split it into two");
+            let problem = format!("{} cannot have both `{key}` and `{}`", self.what, other.key);
+            problems.error(&other.place, problem).fix("split it into two");
             return None;
         }
-        Some((key, table))
-    }
-
-    /// The key of a mapping that has no other keys, and its value.
-    pub(crate) fn open<'a>(&'static self, node: &'a Node, problems: &mut Problems) -> Option<(&'static str, &'a Node)> {
-        let (key, table) = self.pick(node, problems)?;
-        Some((key, table.open(node, problems)?.get(key)?))
+        Some((key, table.open(node, problems)?))
     }
 
     pub(crate) fn schema(&self) -> Json {
@@ -245,18 +188,14 @@ pub(crate) struct Words<T: 'static> {
     pub(crate) words: &'static [(&'static str, T)],
 }
 
-impl<T: Copy> Words<T> {
-    pub(crate) fn get(&self, node: &Node) -> Option<T> {
-        self.words.iter().find(|(word, _)| node.scalar() == Some(word)).map(|(_, value)| *value)
+impl<T: Clone> Words<T> {
+    pub(crate) fn get(&self, word: &str) -> Option<T> {
+        self.words.iter().find(|(known, _)| *known == word).map(|(_, value)| value.clone())
     }
 
     pub(crate) fn decode(&self, node: &Node, problems: &mut Problems) -> Option<T> {
-        let value = self.get(node);
-        if value.is_none() {
-            let known = self.words.iter().map(|(word, _)| *word);
-            problems.expected(self.what, node).fix(suggest(node.scalar().unwrap_or_default(), known));
-        }
-        value
+        let fix = suggest(node.scalar().unwrap_or_default(), self.words.iter().map(|(word, _)| *word));
+        node.parse(self.what, &fix, problems, |word| self.get(word))
     }
 
     pub(crate) fn schema(&self) -> Json {
@@ -266,35 +205,29 @@ impl<T: Copy> Words<T> {
 
 /// Reads text that is not empty.
 pub(crate) fn text<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a str> {
-    let text = node.scalar().filter(|text| !text.trim().is_empty());
-    if text.is_none() {
-        problems.expected("text", node).fix("write it after the key");
-    }
-    text
+    node.parse("text", "write it after the key", problems, |text| Some(text).filter(|text| !text.trim().is_empty()))
 }
 
 /// Reads a whole number.
-pub(crate) fn number(node: &Node, min: u32, max: u32, problems: &mut Problems) -> Option<u32> {
-    let number = node.scalar().and_then(|text| text.parse().ok()).filter(|number| (min..=max).contains(number));
-    if number.is_none() {
-        problems.expected(&format!("a whole number from {min} to {max}"), node).fix("write a number in this range");
-    }
-    number
+pub(crate) fn number<T: TryFrom<u32>>(node: &Node, min: u32, max: u32, problems: &mut Problems) -> Option<T> {
+    let what = format!("a whole number from {min} to {max}");
+    let parse = |text: &str| text.parse().ok().filter(|number| (min..=max).contains(number))?.try_into().ok();
+    node.parse(&what, "write a number in this range", problems, parse)
 }
 
 /// The items of a list.
 pub(crate) fn list<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a [Node]> {
-    if let Value::List(items) = &node.value {
-        return Some(items);
+    if node.items().is_none() {
+        let fix = "start each item on its own line with `- `, or write `[ITEM, ITEM]`";
+        problems.expected("a list", node).fix(fix);
     }
-    let fix = match node.scalar() {
-        Some(item) => format!("write `[{item}]`"),
-        None => "start each item on its own line with `- `, or write `[ITEM, ITEM]`".to_owned(),
-    };
-    problems.expected("a list", node).fix(fix);
-    None
+    node.items()
 }
 
 pub(crate) fn text_schema() -> Json {
     json!({ "type": "string", "minLength": 1 })
+}
+
+pub(crate) fn number_schema(min: u32, max: u32) -> Json {
+    json!({ "type": "integer", "minimum": min, "maximum": max })
 }

@@ -3,11 +3,9 @@
 use indexmap::IndexMap;
 use serde_json::{Value as Json, json};
 
-use super::name;
-use super::problem::{Problems, listed, nearest, quoted};
-use super::source::Place;
-use super::yaml::{Node, Value};
-use crate::model::{MachineName, Part, Peers, Role, Service, Target, Workload};
+use super::{Node, Place, Problems, Value, did_you_mean, listed, name, quoted};
+use crate::fault::Peers;
+use crate::model::{MachineName, Part, Role, Service, Target, Workload};
 
 /// What steps can refer to. Parts of the topology that could not be read are missing; errors about them were reported already.
 #[derive(Debug, Default)]
@@ -59,21 +57,6 @@ impl Scope {
         self.choices.iter().any(|(known, _)| known == name)
     }
 
-    /// The machines of a group.
-    fn group(&self, word: &str) -> Option<Vec<MachineName>> {
-        let roles: &[Role] = match word {
-            "masters" | "all-masters" | "control-plane" => &[Role::Master],
-            "workers" => &[Role::Worker],
-            "nodes" => &[Role::Master, Role::Worker],
-            "etcd" => Service::Etcd.roles(self.external_etcd()),
-            "machines" => &Role::ALL,
-            // Unlike the other groups, this is also a common name for a machine.
-            "balancer" if !self.has_machine(word) => &[Role::Balancer],
-            _ => return None,
-        };
-        Some(self.of(roles))
-    }
-
     /// Whether the workload has an object of one of these kinds and this name, or may have it: it is only one of several things outside
     /// the `default` namespace.
     pub(crate) fn has_object(&self, kinds: &[&str], name: &str, place: &Place, problems: &mut Problems) -> bool {
@@ -82,19 +65,12 @@ impl Scope {
         if known.contains(&name) {
             return true;
         }
-        let elsewhere = known.iter().find(|known| known.ends_with(&format!("/{name}"))).copied();
-        let kinds = kinds.join(" or ");
-        let has = match known[..] {
-            [] => format!("set `workload` in the topology to a manifest with a {kinds}"),
-            _ => format!("it has {}", listed(known.clone())),
-        };
-        let fix = match elsewhere.or_else(|| nearest(name, known)) {
-            Some(meant) => format!("did you mean `{meant}`?"),
-            None => format!(
-                "{has}; for one in another namespace, write `NAMESPACE/{name}`; to test your own cluster, add the option `--cluster`"
-            ),
-        };
-        let problem = format!("the workload has no {kinds} {}", quoted(name));
+        let fix = did_you_mean(name, known).unwrap_or_else(|| {
+            format!(
+                "set `workload` in the topology to a manifest that has it, or write `NAMESPACE/{name}` if it is not in `default`"
+            )
+        });
+        let problem = format!("the workload has no {} {}", kinds.join(" or "), quoted(name));
         if self.runs { problems.warning(place, problem) } else { problems.error(place, problem) }.fix(fix);
         self.runs
     }
@@ -104,16 +80,9 @@ impl Scope {
     fn report_unknown(&self, name: &str, or_else: &str, place: &Place, problems: &mut Problems) {
         if self.complete {
             let machines = listed(self.machines.keys().map(MachineName::as_str));
-            problems
-                .error(place, format!("unknown machine {}", quoted(name)))
-                .fix(format!("write one of {machines}{or_else}"));
+            let problem = format!("unknown machine {}", quoted(name));
+            problems.error(place, problem).fix(format!("write one of {machines}{or_else}"));
         }
-    }
-
-    /// Reports a group that has no machines.
-    fn report_empty(&self, group: &str, place: &Place, problems: &mut Problems) {
-        let topology = if self.attached { "" } else { ", or a topology such as `stacked-3-workers`" };
-        problems.error(place, format!("the cluster has no {group}")).fix(format!("use another target{topology}"));
     }
 }
 
@@ -121,12 +90,22 @@ impl Scope {
 const OWNERS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 /// The latest choice.
 const CHOSEN: &str = "chosen";
-const GROUPS: [&str; 7] = ["masters", "all-masters", "control-plane", "workers", "nodes", "etcd", "machines"];
-const PEERS: [&str; 2] = ["others", "other-masters"];
+
+/// The roles of the machines in a group.
+fn group(word: &str, external_etcd: bool) -> Option<&'static [Role]> {
+    Some(match word {
+        "masters" | "all-masters" | "control-plane" => &[Role::Master],
+        "workers" => &[Role::Worker],
+        "nodes" => &[Role::Master, Role::Worker],
+        "etcd" => Service::Etcd.roles(external_etcd),
+        "machines" => &Role::ALL,
+        _ => return None,
+    })
+}
 
 /// Whether a word has a meaning as a target, so that neither a machine nor a choice can have it as its name.
 pub(crate) fn is_reserved(word: &str) -> bool {
-    word == CHOSEN || GROUPS.contains(&word) || PEERS.contains(&word) || Part::of(word).is_some()
+    matches!(word, CHOSEN | "others" | "other-masters") || group(word, false).is_some() || Part::of(word).is_some()
 }
 
 pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Target> {
@@ -142,23 +121,34 @@ pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
 }
 
 fn decode_word(word: &str, place: &Place, scope: &Scope, problems: &mut Problems) -> Option<Target> {
-    if let Some(machines) = scope.group(word) {
+    // Unlike the other groups, this is also a common name for a machine.
+    let is_balancer = word == "balancer" && !scope.has_machine(word);
+    let roles = if is_balancer { Some(&[Role::Balancer][..]) } else { group(word, scope.external_etcd()) };
+    let (choice, name) = with_name(word);
+    if let Some(roles) = roles {
+        let machines = scope.of(roles);
         if machines.is_empty() && scope.knows_roles() {
-            scope.report_empty(word, place, problems);
-            return None;
+            let fix = match scope.attached {
+                true => "use another target",
+                false => "use another target, or a topology such as `stacked-3-workers`",
+            };
+            problems.error(place, format!("the cluster has no {word}")).fix(fix);
         }
         Some(Target::Machines(machines))
     } else if word == CHOSEN {
         Some(Target::Chosen(None))
-    } else if let Some((part, of)) = part(word) {
-        let exists = of.iter().all(|of| scope.has_object(&OWNERS, of, place, problems));
-        exists.then_some(Target::Part { part, of, name: None })
     } else if scope.has_machine(word) {
         Some(Target::Machines(vec![MachineName(word.to_owned())]))
     } else if scope.has_choice(word) {
         Some(Target::Chosen(Some(word.to_owned())))
-    } else if let Some((part, name)) = word.split_once(AS) {
-        decode_choice(part.trim(), name.trim(), place, scope, problems)
+    } else if let Some((part, of)) = part(choice) {
+        let valid = of.iter().all(|of| scope.has_object(&OWNERS, of, place, problems))
+            && name.is_none_or(|name| is_free(name, place, scope, problems));
+        valid.then(|| Target::Part { part, of, name: name.map(str::to_owned) })
+    } else if name.is_some() {
+        let problem = format!("{} is not a choice, so it cannot have a name", quoted(choice));
+        problems.error(place, problem).fix(format!("choices are {}", listed(part_names())));
+        None
     } else {
         let or_else = ", a group such as `masters`, or a choice such as `one-master`";
         scope.report_unknown(word, or_else, place, problems);
@@ -180,50 +170,39 @@ pub(crate) fn decode_node(node: &Node, scope: &Scope, problems: &mut Problems) -
 
 /// Reads a choice, such as `one-master` or `worker-of web`.
 fn part(choice: &str) -> Option<(Part, Option<String>)> {
-    match choice.split_once(' ') {
-        Some((part, of)) if !of.contains(' ') => {
-            Part::of(part).filter(|part| *part == Part::WorkerOf).map(|part| (part, Some(of.to_owned())))
-        }
-        Some(_) => None,
-        None => Part::of(choice).filter(|part| *part != Part::WorkerOf).map(|part| (part, None)),
-    }
+    let (part, of) = choice.split_once(' ').map_or((choice, None), |(part, of)| (part, Some(of)));
+    let part = Part::of(part)?;
+    let valid = of.map_or(part != Part::WorkerOf, |of| part == Part::WorkerOf && !of.contains(' '));
+    valid.then(|| (part, of.map(str::to_owned)))
 }
 
 /// Separates a choice from its name: `one-master as victim`.
-const AS: &str = " as ";
+fn with_name(choice: &str) -> (&str, Option<&str>) {
+    choice.split_once(" as ").map_or((choice, None), |(choice, name)| (choice.trim(), Some(name.trim())))
+}
 
 /// The names that steps give to choices.
 pub(crate) fn choices(steps: &Node) -> Vec<(String, Place)> {
     match &steps.value {
         Value::Map(entries) => entries.iter().flat_map(|entry| choices(&entry.value)).collect(),
         Value::List(items) => items.iter().flat_map(choices).collect(),
-        Value::Scalar(text) => {
-            let choice = text.split_once(AS).filter(|(choice, _)| part(choice.trim()).is_some());
-            choice.map(|(_, name)| (name.trim().to_owned(), steps.place.clone())).into_iter().collect()
-        }
+        Value::Scalar(text) => match with_name(text) {
+            (choice, Some(name)) if part(choice).is_some() => vec![(name.to_owned(), steps.place.clone())],
+            _ => Vec::new(),
+        },
         Value::Null => Vec::new(),
     }
 }
 
-fn decode_choice(choice: &str, name: &str, place: &Place, scope: &Scope, problems: &mut Problems) -> Option<Target> {
-    let Some((part, of)) = part(choice) else {
-        problems
-            .error(place, format!("{} is not a choice, so it cannot have a name", quoted(choice)))
-            .fix(format!("choices are {}", listed(part_names())));
-        return None;
-    };
+/// Whether a choice can have this name.
+fn is_free(name: &str, place: &Place, scope: &Scope, problems: &mut Problems) -> bool {
     let is_taken = scope.choices.iter().any(|(other, first)| other == name && first.start < place.start);
     if is_taken || is_reserved(name) || scope.has_machine(name) {
-        let fix = match is_taken {
-            true => format!("write only `{name}` for the machines that already have it, or choose another name"),
-            false => "choose another name".to_owned(),
-        };
+        let fix = format!("choose another name, or write only `{name}` for the machines that already have it");
         problems.error(place, format!("the name {} is already taken", quoted(name))).fix(fix);
-        return None;
+        return false;
     }
-    let valid = of.iter().all(|of| scope.has_object(&OWNERS, of, place, problems))
-        && name::check_label(name, "a choice", place, problems);
-    valid.then(|| Target::Part { part, of, name: Some(name.to_owned()) })
+    name::check_label(name, "a choice", place, problems)
 }
 
 fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option<Vec<MachineName>> {
@@ -232,9 +211,8 @@ fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option
         let name = item.scalar().unwrap_or_default();
         if !scope.has_machine(name) {
             if is_reserved(name) || scope.has_choice(name) {
-                problems
-                    .error(&item.place, format!("{} cannot be in a list", quoted(name)))
-                    .fix("write it without a list, or list the machines");
+                let problem = format!("{} cannot be in a list", quoted(name));
+                problems.error(&item.place, problem).fix("write it without a list, or list the machines");
             } else {
                 scope.report_unknown(name, "", &item.place, problems);
             }

@@ -1,15 +1,12 @@
 //! YAML text as a tree in which every value has a position. What the values mean is decided later.
 
-use std::fmt;
+use std::collections::HashMap;
+use std::iter;
 use std::sync::Arc;
 
-use serde::de::{Deserialize, DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde_saphyr::budget::BudgetBreach;
-use serde_saphyr::options::{DuplicateKeyPolicy, MergeKeyPolicy, NonFiniteFloatPolicy};
-use serde_saphyr::{Error, MessageFormatter as _, Options, Spanned, UserMessageFormatter};
+use serde_saphyr::granit_parser::{self, ErrorKind, Event, Parser, ScalarStyle, ScanError, Span, StrInput};
 
-use super::problem::{Problems, quoted};
-use super::source::{Place, Source};
+use super::{Place, Problems, Source, quoted};
 
 /// A value with its position.
 #[derive(Debug, Clone)]
@@ -53,6 +50,11 @@ impl Node {
         if let Value::Map(entries) = &self.value { Some(entries) } else { None }
     }
 
+    /// The items of a list.
+    pub(crate) fn items(&self) -> Option<&[Self]> {
+        if let Value::List(items) = &self.value { Some(items) } else { None }
+    }
+
     /// The value of a key of a mapping.
     pub(crate) fn get(&self, key: &str) -> Option<&Node> {
         self.entries()?.iter().find(|entry| entry.key == key).map(|entry| &entry.value)
@@ -68,232 +70,169 @@ impl Node {
     pub(crate) fn scalar(&self) -> Option<&str> {
         if let Value::Scalar(text) = &self.value { Some(text) } else { None }
     }
+
+    /// The meaning of a scalar. `what` and `fix` are for the error if it has none.
+    pub(crate) fn parse<'a, T>(
+        &'a self,
+        what: &str,
+        fix: &str,
+        problems: &mut Problems,
+        parse: impl FnOnce(&'a str) -> Option<T>,
+    ) -> Option<T> {
+        let value = self.scalar().and_then(parse);
+        if value.is_none() {
+            problems.expected(what, self).fix(fix);
+        }
+        value
+    }
 }
+
+/// The largest tree. Aliases could make it far larger than its text.
+const MOST_VALUES: usize = 100_000;
 
 /// Parses a file with one document.
 pub(crate) fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
-    match serde_saphyr::from_str_with_options::<Spanned<Raw>>(&source.text, options()) {
-        Ok(raw) => {
-            let node = convert(raw, source, problems)?;
-            if matches!(node.value, Value::Null) {
-                report_empty(source, problems);
-                return None;
-            }
-            Some(node)
-        }
-        Err(error) => {
-            report(source, &error, problems);
-            None
-        }
+    let mut documents = documents(source, problems)?;
+    if let Some(second) = documents.get(1) {
+        let problem = "the file contains more than one YAML document";
+        problems.error(&second.place, problem).fix("put each scenario and each topology into its own file");
+        return None;
     }
+    let document = documents.pop();
+    if document.is_none() {
+        problems
+            .file_error(&source.path, "the file is empty")
+            .fix("start from an example: `quorate scenarios kill-one-master` prints one");
+    }
+    document
 }
 
 /// Parses a file with any number of documents, and skips empty ones.
-pub(crate) fn documents<T: DeserializeOwned>(source: &Arc<Source>, problems: &mut Problems) -> Option<Vec<T>> {
-    let options = serde_saphyr::options! { with_snippet: false };
-    match serde_saphyr::from_multiple_with_options::<Option<T>>(&source.text, options) {
-        Ok(documents) => Some(documents.into_iter().flatten().collect()),
-        Err(error) => {
-            report(source, &error, problems);
-            None
-        }
-    }
+pub(crate) fn documents(source: &Arc<Source>, problems: &mut Problems) -> Option<Vec<Node>> {
+    let parser = Parser::new_from_str_with_options(&source.text, granit_parser::options! { emit_comments: false });
+    let mut reader = Reader { source, parser, anchors: HashMap::new(), count: 0, problems };
+    let mut documents = reader.values().map_err(|error| report(source, &error, reader.problems)).ok()?;
+    documents.retain(|document| !matches!(document.value, Value::Null));
+    Some(documents)
 }
 
-/// The limits are far above what a scenario needs and far below what hurts.
-fn options() -> Options {
-    serde_saphyr::options! {
-        budget: serde_saphyr::budget! {
-            max_depth: 32,
-            max_nodes: 100_000,
-            max_events: 200_000,
-            max_aliases: 100,
-            max_anchors: 100,
-            max_documents: 1,
-        },
-        alias_limits: serde_saphyr::alias_limits! {
-            max_total_replayed_events: 10_000,
-            max_replay_stack_depth: 8,
-        },
-        duplicate_keys: DuplicateKeyPolicy::PassThrough,
-        merge_keys: MergeKeyPolicy::AsOrdinary,
-        non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
-        strict_booleans: true,
-        with_snippet: false,
-    }
-}
-
-fn report(source: &Arc<Source>, error: &Error, problems: &mut Problems) {
-    let (start, end) = error.location().and_then(|location| bytes_of(location, source)).unwrap_or((0, 0));
-    let place = Place::new(source, start, end);
-    if let Some(tab) = indenting_tab(source, place.line() + 1) {
-        problems.error(&tab, "YAML cannot be indented with tabs").fix("replace the tab with spaces");
+fn report(source: &Arc<Source>, error: &ScanError, problems: &mut Problems) {
+    let place = place(source, Span::empty(*error.marker()));
+    let has_tab = |line: &str| line.trim_start_matches(' ').starts_with('\t') && !line.trim().is_empty();
+    if let Some(line) = source.text.lines().take(place.line() + 1).position(has_tab) {
+        problems.error(&source.line(line), "YAML cannot be indented with tabs").fix("replace the tabs with spaces");
         return;
     }
-    let mut error = error.without_snippet();
-    while let Error::AliasError { error: inner, .. } = error {
-        error = inner.without_snippet();
-    }
-    match error {
-        Error::Eof { .. } => report_empty(source, problems),
-        Error::MultipleDocuments { .. } | Error::Budget { breach: BudgetBreach::Documents { .. }, .. } => {
-            problems
-                .error(&place, "the file contains more than one YAML document")
-                .fix("put each scenario and each topology into its own file");
+    let (problem, fix) = match error.kind() {
+        ErrorKind::Custom(problem) => (problem.clone(), "check whether this is the right file"),
+        ErrorKind::RecursionLimitExceeded => {
+            ("the YAML is too deeply nested".to_owned(), "check whether this is the right file")
         }
-        Error::Budget { .. }
-        | Error::AliasReplayLimitExceeded { .. }
-        | Error::AliasExpansionLimitExceeded { .. }
-        | Error::AliasReplayStackDepthExceeded { .. } => {
-            problems
-                .error(&place, "the YAML is too large or too deeply nested")
-                .fix("check whether this is the right file");
+        ErrorKind::UnknownAnchor => {
+            ("this alias is not defined".to_owned(), "put `&NAME` in front of the value that you want to repeat")
         }
-        error => {
-            let message = UserMessageFormatter.format_message(error);
-            let fix = "check the indentation, the colons, the brackets and the quotes here and in the line before";
-            problems.error(&place, format!("invalid YAML: {message}")).fix(fix);
-        }
-    }
+        problem => (
+            format!("invalid YAML: {problem}"),
+            "check the indentation, the colons, the brackets and the quotes here and in the line before",
+        ),
+    };
+    problems.error(&place, problem).fix(fix);
 }
 
-fn report_empty(source: &Source, problems: &mut Problems) {
-    problems
-        .file_error(&source.path, "the file is empty")
-        .fix("start from an example: `quorate scenarios kill-one-master` prints one");
+fn place(source: &Arc<Source>, span: Span) -> Place {
+    let range = span.byte_range().unwrap_or_default();
+    Place::new(source, range.start, range.end)
 }
 
-/// The first tab that indents one of the first lines.
-fn indenting_tab(source: &Arc<Source>, lines: usize) -> Option<Place> {
-    let mut start = 0;
-    for line in source.text.split_inclusive('\n').take(lines) {
-        let text = line.trim_start_matches([' ', '\t']);
-        if let Some(tab) = line[..line.len() - text.len()].find('\t')
-            && !text.trim().is_empty()
-        {
-            return Some(Place::new(source, start + tab, start + tab + 1));
-        }
-        start += line.len();
-    }
-    None
+/// Builds trees from the events of the parser.
+struct Reader<'a> {
+    source: &'a Arc<Source>,
+    parser: Parser<'a, StrInput<'a>>,
+    /// The values that aliases can stand for, each with the number of values in it.
+    anchors: HashMap<usize, (Node, usize)>,
+    /// The number of values so far.
+    count: usize,
+    problems: &'a mut Problems,
 }
 
-fn bytes_of(location: serde_saphyr::Location, source: &Source) -> Option<(usize, usize)> {
-    if let Some(start) = location.span().byte_offset() {
-        let start = usize::try_from(start).ok()?;
-        let len = usize::try_from(location.span().byte_len().unwrap_or(0)).ok()?;
-        return Some((start, start + len));
-    }
-    let line = usize::try_from(location.line()).ok()?.checked_sub(1)?;
-    let column = usize::try_from(location.column()).ok()?.saturating_sub(1);
-    let start: usize = source.text.split_inclusive('\n').take(line).map(str::len).sum();
-    let text = &source.text[start..];
-    let start = start + text.chars().take(column).map(char::len_utf8).sum::<usize>();
-    Some((start, start))
-}
-
-/// What the deserializer returns.
-enum Raw {
-    Null,
-    /// A number or boolean. Its text is taken from the file.
-    Plain,
-    Text(String),
-    List(Vec<Spanned<Raw>>),
-    Map(Vec<(Spanned<Raw>, Spanned<Raw>)>),
-}
-
-impl<'de> Deserialize<'de> for Raw {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(RawVisitor)
-    }
-}
-
-struct RawVisitor;
-
-impl<'de> Visitor<'de> for RawVisitor {
-    type Value = Raw;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a scalar, a list or a mapping")
+impl Reader<'_> {
+    /// All values until the list or the file ends.
+    fn values(&mut self) -> Result<Vec<Node>, ScanError> {
+        iter::from_fn(|| self.value().transpose()).collect()
     }
 
-    fn visit_unit<E>(self) -> Result<Raw, E> {
-        Ok(Raw::Null)
-    }
-
-    fn visit_bool<E>(self, _: bool) -> Result<Raw, E> {
-        Ok(Raw::Plain)
-    }
-
-    fn visit_i64<E>(self, _: i64) -> Result<Raw, E> {
-        Ok(Raw::Plain)
-    }
-
-    fn visit_u64<E>(self, _: u64) -> Result<Raw, E> {
-        Ok(Raw::Plain)
-    }
-
-    fn visit_f64<E>(self, _: f64) -> Result<Raw, E> {
-        Ok(Raw::Plain)
-    }
-
-    fn visit_str<E>(self, text: &str) -> Result<Raw, E> {
-        Ok(Raw::Text(text.to_owned()))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Raw, A::Error> {
-        let mut items = Vec::new();
-        while let Some(item) = list.next_element()? {
-            items.push(item);
-        }
-        Ok(Raw::List(items))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Raw, A::Error> {
-        let mut entries = Vec::new();
-        while let Some(entry) = map.next_entry()? {
-            entries.push(entry);
-        }
-        Ok(Raw::Map(entries))
-    }
-}
-
-fn convert(raw: Spanned<Raw>, source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
-    let (start, end) = bytes_of(raw.defined, source).unwrap_or((0, 0));
-    let mut place = Place::new(source, start, end);
-    let value = match raw.value {
-        Raw::Null => Value::Null,
-        Raw::Plain => Value::Scalar(place.text().trim().to_owned()),
-        Raw::Text(text) => Value::Scalar(text),
-        Raw::List(items) => Value::List(items.into_iter().filter_map(|item| convert(item, source, problems)).collect()),
-        Raw::Map(entries) => {
-            let entries = entries.into_iter().filter_map(|entry| convert_entry(entry, source, problems));
-            let entries: Vec<_> = entries.collect();
-            if let Some(first) = entries.first() {
-                place = first.place.clone();
+    /// The next value, unless the list, the mapping or the file ends.
+    fn value(&mut self) -> Result<Option<Node>, ScanError> {
+        while let Some((event, span)) = self.parser.next().transpose()? {
+            let before = self.count;
+            self.count += 1;
+            let mut place = place(self.source, span);
+            let (value, anchor) = match event {
+                Event::Scalar(text, style, anchor, _) => {
+                    let is_null = style == ScalarStyle::Plain && ["", "~", "null", "Null", "NULL"].contains(&&*text);
+                    (if is_null { Value::Null } else { Value::Scalar(text.into_owned()) }, anchor)
+                }
+                Event::SequenceStart(_, anchor, _) => (Value::List(self.values()?), anchor),
+                Event::MappingStart(_, anchor, _) => {
+                    let entries = self.entries()?;
+                    place = entries.first().map_or(place, |first| first.place.clone());
+                    (Value::Map(entries), anchor)
+                }
+                Event::Alias(anchor) => {
+                    let known = self.anchors.get(&anchor);
+                    let (node, count) = known
+                        .ok_or_else(|| ScanError::new(span.start, "this alias stands for a value that contains it"))?;
+                    self.count += count;
+                    self.check_size(span)?;
+                    return Ok(Some(node.clone()));
+                }
+                Event::SequenceEnd | Event::MappingEnd => return Ok(None),
+                _ => continue,
+            };
+            self.check_size(span)?;
+            let node = Node { place, value };
+            // Values without an anchor have the number 0.
+            if anchor > 0 {
+                let count = self.count - before;
+                // The copy takes memory too.
+                self.count += count;
+                self.check_size(span)?;
+                self.anchors.insert(anchor, (node.clone(), count));
             }
-            Value::Map(entries)
+            return Ok(Some(node));
         }
-    };
-    Some(Node { place, value })
-}
-
-fn convert_entry(
-    (key, value): (Spanned<Raw>, Spanned<Raw>),
-    source: &Arc<Source>,
-    problems: &mut Problems,
-) -> Option<Entry> {
-    let Node { place, value: key } = convert(key, source, problems)?;
-    let mut value = convert(value, source, problems)?;
-    let Value::Scalar(key) = key else {
-        problems.error(&place, "a key must be a word").fix("put the key in quotes if it starts with a bracket");
-        return None;
-    };
-    // An error about a missing value or about a whole mapping is easier to find at its key.
-    if matches!(value.value, Value::Null | Value::Map(_)) {
-        value.place = place.clone();
+        Ok(None)
     }
-    Some(Entry { key, place, value })
+
+    fn check_size(&self, span: Span) -> Result<(), ScanError> {
+        let is_small = self.count <= MOST_VALUES;
+        is_small.then_some(()).ok_or_else(|| ScanError::new(span.start, "the YAML is too large"))
+    }
+
+    /// The entries of the mapping that has begun.
+    fn entries(&mut self) -> Result<Vec<Entry>, ScanError> {
+        let mut entries: Vec<Entry> = Vec::new();
+        while let Some(Node { place, value: key }) = self.value()?
+            && let Some(mut value) = self.value()?
+        {
+            let Value::Scalar(key) = key else {
+                let fix = "put the key in quotes if it starts with a bracket";
+                self.problems.error(&place, "a key must be a word").fix(fix);
+                continue;
+            };
+            if let Some(first) = entries.iter().find(|other| other.key == key) {
+                let problem = format!("duplicate key {}: the first is on line {}", quoted(&key), first.place.line());
+                self.problems.error(&place, problem).fix("remove one of the two");
+                continue;
+            }
+            // An error about a missing value or about a whole mapping is easier to find at its key.
+            if matches!(value.value, Value::Null | Value::Map(_)) {
+                value.place = place.clone();
+            }
+            entries.push(Entry { key, place, value });
+        }
+        Ok(entries)
+    }
 }
 
 #[cfg(test)]

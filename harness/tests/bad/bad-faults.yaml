@@ -23,3 +23,4 @@ steps:
   - expire: { on: master1, certificate: kubelet }
   - run: { command: "true", within: 1m, while: { reboot: master1 } }
   - run: { command: "true", within: 1m, while: master1 }
+  - eat-memory: { on: master1, leave: 32MiB }

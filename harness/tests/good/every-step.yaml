@@ -62,7 +62,7 @@ steps:
   - start-unit: { on: balancer, unit: keepalived.service }
   - expire: { on: master2, certificate: etcd-peer }
   - restore: master2
-  - run: { command: "true", within: 1m, while: { isolate: master2 } }
+  - run: { command: "true", within: 1m, snapshot: saved, while: { isolate: master2 } }
   - partition: { on: master1 }
   - partition: { on: [balancer, master2], from: other-masters, direction: in }
   - partition: { on: minority, from: [master3, balancer], direction: out }
@@ -80,3 +80,6 @@ steps:
   - expect: { node: victim, is: not-ready, within: 90s }
   - expect: { api: unreachable, on: victim, within: 30s }
   - start: victim
+  - eat-memory: { on: [balancer, master2], leave: 100MiB }
+  - expect: { certificates: valid, for: 300d, within: 1m }
+  - hold: { certificates: valid, for: 30s }

@@ -22,12 +22,12 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let subject = rig.subject();
     rig.wait_for_reachable(true, EFFECT_TIMEOUT).await?;
     findings.add(Point::CableReported, reported(rig, true).await);
-    rig.fleet.set_link(subject, false, &rig.cancel).await.map_err(message)?;
+    rig.fleet.set_link(subject, false).await.map_err(message)?;
     let cut = rig.wait_for_reachable(false, EFFECT_TIMEOUT).await;
     findings.add(Point::CableCuts, cut.map(|_| format!("{} cannot reach it", rig.witness())));
     findings.add(Point::CableReported, reported(rig, false).await);
     findings.add(Point::CableKeepsSsh, ssh_works(rig).await);
-    rig.fleet.set_link(subject, true, &rig.cancel).await.map_err(message)?;
+    rig.fleet.set_link(subject, true).await.map_err(message)?;
     findings.add(Point::CableReported, reported(rig, true).await);
     let restored = rig.wait_for_reachable(true, EFFECT_TIMEOUT).await;
     findings.add(Point::CableRestores, restored.map(|_| format!("{} reaches it again", rig.witness())));

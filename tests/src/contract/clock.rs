@@ -3,10 +3,11 @@
 use jiff::{SignedDuration, Timestamp};
 use quorate::cluster::Access;
 use quorate::fault::FaultContext;
+use quorate::fault::Verb;
 use quorate::fault::active::Active;
 use quorate::machine::capability::Capability;
+use quorate::model::Layout;
 use quorate::record::Recorder;
-use quorate::scenario::{Layout, Verb};
 
 use super::findings::{Finding, Findings, Point};
 use super::rig::{Rig, message};
@@ -17,7 +18,7 @@ const SKEW: Verb = Verb::SkewClock { by: SignedDuration::from_mins(-10) };
 const SLACK: f64 = 10.0;
 
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) {
-    if let Some(impossible) = rig.provider().lacks(Capability::OwnClock, &rig.cancel).await {
+    if let Some(impossible) = rig.provider().lacks(Capability::OwnClock).await {
         POINTS.into_iter().for_each(|point| findings.record(point, Finding::NotOffered(impossible.reason.clone())));
     } else if let Err(reason) = observe(rig, findings).await {
         findings.not_reached(&POINTS, &reason);

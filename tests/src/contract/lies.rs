@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use quorate::artifact::{Form, NodeImage};
+use quorate::artifact::Form;
+use quorate::machine::MachineError;
 use quorate::machine::capability::{Capability, Unsupported};
 use quorate::machine::finding::Finding;
 use quorate::machine::host::Host;
-use quorate::machine::power::{Link, Observed, Power, State};
-use quorate::machine::provider::{Provider, ProviderError};
+use quorate::machine::power::{Link, Observed, Power, State, Switch};
+use quorate::machine::provider::Provider;
 use quorate::machine::site::Site;
-use quorate::machine::vagrant::{Rendering, Vagrant};
+use quorate::machine::vagrant::Vagrant;
+use quorate::model::{Machine, Topology};
 use quorate::process::Command;
-use quorate::scenario::{Machine, Topology};
 use tokio_util::sync::CancellationToken;
 
 use super::findings::{self, Findings, Point};
@@ -144,13 +145,13 @@ async fn test_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(),
 /// Repairs the machine after a lie. `reconnect` asks for a new ssh connection.
 async fn repair(rig: &Rig, reconnect: bool) -> Result<(), String> {
     let (id, cancel) = (rig.id()?, &rig.cancel);
-    if rig.real_provider.state(&id, cancel).await.map_err(message)?.state == State::Paused {
-        rig.real_provider.resume(&id, cancel).await.map_err(message)?;
+    if rig.real_provider.state(&id).await.map_err(message)?.state == State::Paused {
+        rig.real_provider.switch(&id, Switch::Resume).await.map_err(message)?;
     }
     if reconnect || rig.run(rig.subject(), &["true"]).await.is_err() {
         rig.fleet.start(rig.subject(), cancel).await.map_err(message)?;
     }
-    rig.real_provider.set_link(&id, rig.site.network, true, cancel).await.map_err(message)?;
+    rig.real_provider.set_link(&id, rig.site.network, true).await.map_err(message)?;
     let mut findings = Findings::of(rig.real_provider.name());
     findings.add(Point::Address, start::address(rig, rig.subject()).await);
     match findings.about(Point::Address) {
@@ -203,66 +204,55 @@ impl Liar {
     }
 }
 
-async fn docker(args: &[&str]) -> Result<(), ProviderError> {
+async fn docker(args: &[&str]) -> Result<(), MachineError> {
     Command::new("docker").args(args).run_async(&CancellationToken::new()).await?;
     Ok(())
 }
 
 #[async_trait]
 impl Power for Liar {
-    async fn kill(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        if self.tells(Lie::IgnoresKill) {
+    async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
+        let is_ignored = match to {
+            Switch::On => false,
+            Switch::Off => self.tells(Lie::IgnoresKill),
+            Switch::Pause => self.tells(Lie::IgnoresPause),
+            Switch::Resume => self.tells(Lie::IgnoresResume) || self.tells(Lie::IgnoresPause),
+        };
+        if is_ignored {
             return Ok(());
         }
-        if self.tells(Lie::KillsLate) {
+        if to == Switch::Off && self.tells(Lie::KillsLate) {
             let (honest, id) = (named(self.name()), id.to_owned());
             tokio::spawn(async move {
                 tokio::time::sleep(LATE).await;
-                honest.kill(&id, &CancellationToken::new()).await
+                honest.switch(&id, Switch::Off).await
             });
             return Ok(());
         }
-        if self.tells(Lie::KillsCleanly) {
+        if to == Switch::Off && self.tells(Lie::KillsCleanly) {
             return docker(&["stop", "--time", "30", id]).await;
         }
-        if self.tells(Lie::LosesSyncedFiles) {
+        if to == Switch::Off && self.tells(Lie::LosesSyncedFiles) {
             docker(&["exec", id, "rm", "--recursive", "/var/lib/quorate-contract"]).await?;
         }
-        self.honest.kill(id, cancel).await
+        self.honest.switch(id, to).await
     }
 
-    async fn pause(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        if self.tells(Lie::IgnoresPause) { Ok(()) } else { self.honest.pause(id, cancel).await }
+    async fn set_link(&self, id: &str, network: Ipv4Net, up: bool) -> Result<(), MachineError> {
+        if self.tells(Lie::IgnoresCable) { Ok(()) } else { self.honest.set_link(id, network, up).await }
     }
 
-    async fn resume(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        if self.tells(Lie::IgnoresResume) || self.tells(Lie::IgnoresPause) {
-            return Ok(());
-        }
-        self.honest.resume(id, cancel).await
-    }
-
-    async fn set_link(
-        &self,
-        id: &str,
-        network: Ipv4Net,
-        up: bool,
-        cancel: &CancellationToken,
-    ) -> Result<(), ProviderError> {
-        if self.tells(Lie::IgnoresCable) { Ok(()) } else { self.honest.set_link(id, network, up, cancel).await }
-    }
-
-    async fn link(&self, id: &str, network: Ipv4Net, cancel: &CancellationToken) -> Result<Link, ProviderError> {
-        let link = self.honest.link(id, network, cancel).await?;
+    async fn link(&self, id: &str, network: Ipv4Net) -> Result<Link, MachineError> {
+        let link = self.honest.link(id, network).await?;
         Ok(if self.tells(Lie::ReportsCableUp) { Link { up: true, ..link } } else { link })
     }
 
-    async fn lacks(&self, capability: Capability, cancel: &CancellationToken) -> Option<Unsupported> {
-        self.honest.lacks(capability, cancel).await
+    async fn lacks(&self, capability: Capability) -> Option<Unsupported> {
+        self.honest.lacks(capability).await
     }
 
-    async fn state(&self, id: &str, cancel: &CancellationToken) -> Result<Observed, ProviderError> {
-        let observed = self.honest.state(id, cancel).await?;
+    async fn state(&self, id: &str) -> Result<Observed, MachineError> {
+        let observed = self.honest.state(id).await?;
         Ok(if self.tells(Lie::ReportsRunning) {
             Observed { state: State::Running, since: None, ..observed }
         } else if self.tells(Lie::HidesRestarts) {
@@ -270,10 +260,6 @@ impl Power for Liar {
         } else {
             observed
         })
-    }
-
-    async fn start(&self, id: &str, cancel: &CancellationToken) -> Result<(), ProviderError> {
-        self.honest.start(id, cancel).await
     }
 }
 
@@ -283,40 +269,30 @@ impl Provider for Liar {
         self.honest.name()
     }
 
-    async fn findings(&self, host: &Host, topology: Option<&Topology>, cancel: &CancellationToken) -> Vec<Finding> {
-        self.honest.findings(host, topology, cancel).await
+    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
+        self.honest.findings(host, topology).await
     }
 
     fn form(&self, own_box: bool) -> Form {
         self.honest.form(own_box)
     }
 
-    fn rendering(&self, topology: &Topology, site: &Site, image: Option<&NodeImage>) -> Rendering {
-        self.honest.rendering(topology, site, image)
-    }
-
-    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, ProviderError> {
+    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, MachineError> {
         self.honest.prepare(site, cancel).await
     }
 
-    async fn ssh_config(
-        &self,
-        vagrant: &Vagrant,
-        site: &Site,
-        machine: &Machine,
-        cancel: &CancellationToken,
-    ) -> Result<String, ProviderError> {
-        let config = self.honest.ssh_config(vagrant, site, machine, cancel).await?;
+    async fn ssh_config(&self, vagrant: &Vagrant, site: &Site, machine: &Machine) -> Result<String, MachineError> {
+        let config = self.honest.ssh_config(vagrant, site, machine).await?;
         // OpenSSH uses the first value that it finds for an option.
         let private = if self.tells(Lie::LogsInByCable) { format!("HostName {}\n", machine.ip) } else { String::new() };
         Ok(private + &config)
     }
 
-    async fn list(&self, prefix: &str) -> Result<Vec<String>, ProviderError> {
+    async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
         if self.tells(Lie::ListsNothing) { Ok(Vec::new()) } else { self.honest.list(prefix).await }
     }
 
-    async fn remove(&self, prefix: &str) -> Result<(), ProviderError> {
+    async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
         if self.tells(Lie::RemovesNothing) { Ok(()) } else { self.honest.remove(prefix).await }
     }
 }

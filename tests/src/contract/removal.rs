@@ -31,7 +31,7 @@ async fn destroyed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let removed = rig.remove_with(rig.provider()).await;
     findings.add(Point::DestroyLeavesNothing, removed.map(|()| "it was removed").map_err(message));
     findings.add(Point::DestroyLeavesNothing, nothing_left(rig, &resources).await);
-    let observed = rig.provider().state(&id, &rig.cancel).await.map_err(message)?;
+    let observed = rig.provider().state(&id).await.map_err(message)?;
     findings.add(
         Point::DestroyReported,
         match observed.state {

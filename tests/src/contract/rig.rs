@@ -10,14 +10,15 @@ use quorate::event::REMOVAL_LOG;
 use quorate::machine::host::Host;
 use quorate::machine::network::{self, Reservation};
 use quorate::machine::power::State;
-use quorate::machine::provider::{Provider, ProviderError};
+use quorate::machine::provider::Provider;
 use quorate::machine::site::{Site, VmBox};
 use quorate::machine::ssh::Ssh;
-use quorate::machine::{Fleet, vagrant};
+use quorate::machine::{Fleet, MachineError, vagrant};
+use quorate::model::{MachineName, Topology};
 use quorate::process::{Command, ProcessError};
 use quorate::record::Recorder;
 use quorate::run::store::{Alive, Entry, Folder};
-use quorate::scenario::{self, LoadOptions, MachineName, Rendering, Topology};
+use quorate::scenario::{self, LoadOptions, Rendering};
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
@@ -61,7 +62,7 @@ impl Rig {
         let folder = run.path();
         let sockets = tempfile::Builder::new().prefix("quorate-ssh-").tempdir().map_err(message)?;
         let mut topology = topology();
-        let reservation = network::reserve(&Host::here(), real_provider.as_ref(), &mut topology, cancel).await;
+        let reservation = network::reserve(&Host::here(), real_provider.as_ref(), &mut topology).await;
         let recorder = Recorder::unwritten();
         let (form, request) = (real_provider.form(false), Request::default());
         let image = artifact::node_image(form, &request, &recorder, cancel).await.map_err(message)?;
@@ -72,8 +73,7 @@ impl Rig {
             network: topology.network,
             vm_box: VmBox::new(None, &image),
         };
-        let rendering = real_provider.rendering(&topology, &site, Some(&image));
-        let vagrantfile = vagrant::render(&topology, &site, real_provider.name(), rendering).map_err(message)?;
+        let vagrantfile = vagrant::render(&topology, &site, real_provider.name()).map_err(message)?;
         std::fs::write(folder.join("vagrant/Vagrantfile"), vagrantfile).map_err(message)?;
         let tested = match lies {
             Some(lies) => Box::new(Liar::new(named(provider), lies)),
@@ -185,7 +185,7 @@ impl Rig {
     }
 
     /// Removes the machines like a run does, with the given provider.
-    pub(super) async fn remove_with(&self, provider: &dyn Provider) -> Result<(), ProviderError> {
+    pub(super) async fn remove_with(&self, provider: &dyn Provider) -> Result<(), MachineError> {
         let log = self.site.folder.join(REMOVAL_LOG);
         quorate::machine::remove(provider, &self.site.run, &self.site.folder, &log).await
     }
@@ -193,7 +193,7 @@ impl Rig {
     /// Removes the machines and stops everything.
     pub(super) async fn remove(&self) {
         self.fleet.close().await;
-        let removed = self.run.remove(None).await;
+        let removed = self.run.remove().await;
         if let Err(error) =
             removed.map_err(message).and_then(|_| std::fs::remove_dir_all(self.run.path()).map_err(message))
         {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::machine::power::State;
-use quorate::scenario::MachineName;
+use quorate::model::MachineName;
 
 use super::findings::{Findings, Point};
 use super::rig::{Rig, message};

@@ -3,7 +3,8 @@ use flate2::write::GzEncoder;
 use sha2::{Digest, Sha256};
 
 use super::*;
-use crate::artifact::download::site::Site;
+use crate::artifact::cache::{Cache, create_folder};
+use crate::artifact::download::testing::Site;
 use crate::artifact::hex;
 use crate::artifact::kubernetes::tests::kubernetes;
 use crate::artifact::source::tests::{obtain_from, refusal};
@@ -69,16 +70,19 @@ async fn a_release_is_downloaded_once_and_only_the_images_of_its_manifest_are_ke
     let (url, site) = site.serve();
     let sources = [Source::Cache, Source::Mirror(url)];
     let calico = obtain_from(&sources, &wanted(None), &cache).await.unwrap();
-    assert_eq!((calico.version.as_str(), &calico.sha256), (VERSION, &[(archive_name(VERSION), sum.clone())].into()));
+    assert_eq!(
+        (calico.programs.version.to_string().as_str(), &calico.programs.sha256),
+        (VERSION, &[(archive_name(VERSION), sum.clone())].into())
+    );
+    let folder = calico.programs.folder.clone().unwrap();
     let names: Vec<_> = calico.images.iter().map(|image| (image.named.clone(), image.imported.clone())).collect();
     let image = |name| (format!("quay.io/calico/{name}:v{VERSION}"), format!("docker.io/calico/{name}:v{VERSION}"));
     assert_eq!(names, [image("cni"), image("node")]);
     assert_eq!(std::fs::read_to_string(&calico.manifest).unwrap(), MANIFEST_TEXT);
-    let mut left: Vec<_> =
-        std::fs::read_dir(calico.folder.join(IMAGES)).unwrap().map(|it| it.unwrap().file_name()).collect();
+    let mut left: Vec<_> = std::fs::read_dir(folder.join(IMAGES)).unwrap().map(|it| it.unwrap().file_name()).collect();
     left.sort();
     assert_eq!(left, ["calico-cni.tar", "calico-node.tar"]);
-    assert!(!calico.folder.join(archive_name(VERSION)).exists());
+    assert!(!folder.join(archive_name(VERSION)).exists());
     for release in [wanted(None), wanted(Some(&sum))] {
         assert_eq!(obtain_from(&sources, &release, &cache).await.unwrap(), calico);
     }
@@ -102,7 +106,7 @@ async fn a_damaged_download_is_not_kept() {
     let (mut site, _) = site(&["cni", "node"]);
     site.files.get_mut(&format!("/v{VERSION}/{}", archive_name(VERSION))).unwrap().push(0);
     let error = obtain_from(&[Source::Mirror(site.serve().0)], &wanted(None), &cache).await.unwrap_err();
-    assert!(matches!(error, ArtifactError::Checksum { .. }), "{error}");
+    assert!(error.to_string().contains("has the wrong checksum"), "{error}");
     assert_eq!(refusal(Source::Cache, &wanted(None), &cache).await, format!("does not have {VERSION}"));
 }
 
@@ -111,7 +115,7 @@ async fn damaged_folders_in_the_cache_are_replaced() {
     let (_temp, cache) = cache();
     let (site, sum) = site(&["cni", "node"]);
     let (url, site) = site.serve();
-    let (name, folder) = (format!("{}-v{VERSION}", cache::site_name(&url)), cache.calico());
+    let (name, folder) = (format!("{}-v{VERSION}", cache::site_name(&url)), cache.folder("calico"));
     // An interrupted attempt left another archive, and the release lacks its images.
     create_folder(&folder.join(format!("{name}.part"))).unwrap();
     std::fs::write(folder.join(format!("{name}.part")).join(archive_name(VERSION)), "another").unwrap();
@@ -120,7 +124,7 @@ async fn damaged_folders_in_the_cache_are_replaced() {
         std::fs::write(folder.join(&name).join(file), text).unwrap();
     }
     let calico = obtain_from(&[Source::Mirror(url)], &wanted(Some(&sum)), &cache).await.unwrap();
-    assert_eq!((calico.images.len(), calico.folder), (2, folder.join(name)));
+    assert_eq!((calico.images.len(), calico.programs.folder), (2, Some(folder.join(name))));
     assert_eq!(site.asked_for(".tgz").len(), 1);
 }
 
@@ -144,7 +148,7 @@ async fn an_unpacked_release_is_used_where_it_is() {
         std::fs::write(file, content).unwrap();
     }
     let calico = obtain_from(std::slice::from_ref(&source), &wanted(None), &cache).await.unwrap();
-    assert_eq!(calico.sha256.keys().collect::<Vec<_>>(), ["calico-cni.tar", "calico-node.tar", "calico.yaml"]);
+    assert_eq!(calico.programs.sha256.keys().collect::<Vec<_>>(), ["calico-cni.tar", "calico-node.tar", "calico.yaml"]);
     let pinned = wanted(Some(&"0".repeat(64)));
     assert!(refusal(source.clone(), &pinned, &cache).await.starts_with("is unpacked"));
     let other = CalicoRelease { version: "3.31.0".into(), sha256: None };

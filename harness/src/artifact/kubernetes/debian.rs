@@ -10,10 +10,11 @@ use sha2::{Digest, Sha256};
 use super::{Wanted, is_wanted};
 use crate::artifact::apt::Apt;
 use crate::artifact::cache::lock;
-use crate::artifact::error::ArtifactError;
-use crate::artifact::script::{Script, as_user};
+use crate::artifact::error::{ArtifactError, Result};
+use crate::artifact::script::{self, as_user};
 use crate::artifact::source::Context;
 use crate::artifact::{hex, tools};
+use crate::process::Command;
 
 /// The script that builds the package.
 const SCRIPT: &str = include_str!("build.sh");
@@ -24,20 +25,19 @@ pub(super) const VERSION: Version = Version::new(1, 20, 2);
 const SPACE: u64 = 3 << 30;
 const WHAT: &str = "build Kubernetes from Debian's source package";
 
-/// The prefix of the folder's name in the cache. It changes with the script.
-pub(super) fn name() -> String {
-    format!("debian-{}", &hex(&Sha256::digest(SCRIPT))[..8])
-}
-
 /// Builds the package if it has the wanted version, and returns its folder in the cache.
-pub(super) async fn build(wanted: &Wanted, context: &Context) -> Result<PathBuf, ArtifactError> {
-    let Context { cache, span, cancel } = context;
+pub(super) async fn build(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
+    let Context { cache, cancel, .. } = context;
     if !is_wanted(wanted, &VERSION) {
         return Err(ArtifactError::Unavailable(format!("has {VERSION}")));
     }
-    let (folder, name) = (cache.kubernetes(), name());
+    // The name of the folder changes with the script.
+    let (folder, name) = (cache.folder("kubernetes"), format!("debian-{}", &hex(&Sha256::digest(SCRIPT))[..8]));
     let (work, out) = (folder.join(format!("{name}.work")), folder.join(format!("{name}-v{VERSION}")));
-    let apt = Apt::derive(cache, SUITE, cancel).await?;
+    if out.is_dir() {
+        return Ok(out);
+    }
+    let apt = Apt::derive(cache, SUITE)?;
     let is_downloaded = work.join("downloads/complete").exists();
     if !is_downloaded {
         update_lists(&apt, context).await?;
@@ -46,19 +46,21 @@ pub(super) async fn build(wanted: &Wanted, context: &Context) -> Result<PathBuf,
     cache.require_space(WHAT, SPACE)?;
     let script = folder.join(format!("{name}.sh"));
     std::fs::write(&script, SCRIPT).map_err(ArtifactError::file("write", &script))?;
-    let command = as_user(&script, &apt.config, cancel).await.arg(&work).arg(&out).arg(VERSION.to_string());
-    Script { what: WHAT, name: "build.sh", command, log: cache.log("kubernetes") }.run(span, cancel).await?;
+    let script = as_user(&script, &apt.config, cancel).await.arg(&work).arg(&out).arg(VERSION.to_string());
+    script::run(WHAT, script, "kubernetes", context).await?;
     Ok(out)
 }
 
-async fn update_lists(apt: &Apt, Context { cache, span, cancel }: &Context) -> Result<(), ArtifactError> {
-    if !apt.has_sources() {
+async fn update_lists(apt: &Apt, context: &Context) -> Result<()> {
+    if std::fs::metadata(&apt.sources).is_ok_and(|file| file.len() == 0) {
         return Err(ArtifactError::Unavailable(format!("this host's apt has no source for Debian {SUITE}")));
     }
-    let _lock = lock(&cache.apt(SUITE).join("lock"), span, cancel).await?;
-    span.progress("downloading Debian's package lists");
-    let update = apt.program("apt-get").args(["--quiet", "update"]).deadline(Duration::from_secs(300));
-    match update.log(cache.log("kubernetes")).run_async(cancel).await {
+    let wait = || context.span().progress("waiting for another quorate process that is downloading the same lists");
+    let _lock = lock(&apt.config.with_file_name("lock"), &context.cancel, wait).await?;
+    context.span().progress("downloading Debian's package lists");
+    let update = Command::new("apt-get").args(["--quiet", "update"]).deadline(Duration::from_secs(300));
+    let update = update.env("APT_CONFIG", &apt.config).env("LC_ALL", "C.UTF-8");
+    match update.log(context.cache.log("kubernetes")).run_async(&context.cancel).await {
         Ok(_) => Ok(()),
         Err(error) if error.is_cancelled() => Err(ArtifactError::Cancelled),
         Err(error) => {

@@ -2,17 +2,19 @@
 //! can be used. These are the project's own site, conda-forge and Debian.
 
 use schemars::JsonSchema;
+use semver::Version;
 use serde::{Serialize, Serializer};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use super::{Kubernetes, UPSTREAM, debian, release};
 use crate::artifact::cache::{self, Cache};
-use crate::artifact::error::ArtifactError;
-use crate::artifact::packaged::{ETCD, Needed};
-use crate::artifact::source::{Component, Source, upstream_url};
+use crate::artifact::error::{ArtifactError, Result};
+use crate::artifact::programs::{ETCD, Needed};
+use crate::artifact::source::{Context, Source, obtain, upstream_url};
 use crate::artifact::{conda, download};
 use crate::model::{KubernetesVersion, Release};
+use crate::record::Recorder;
 
 /// The default version of Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -35,12 +37,12 @@ fn display<S: Serializer>(value: &impl std::fmt::Display, serializer: S) -> Resu
 
 impl DefaultKubernetes {
     /// Decides once, so that all runs of one command use the same version.
-    pub async fn get(cancel: &CancellationToken) -> Result<Self, ArtifactError> {
+    pub async fn get(cancel: &CancellationToken) -> Result<Self> {
         static DECIDED: OnceCell<DefaultKubernetes> = OnceCell::const_new();
         let decide = || async {
             let (kubernetes, etcd) = (upstream_url(UPSTREAM), upstream_url(ETCD.upstream));
             let sources = Sources { kubernetes, etcd, has_conda: conda::client().is_ok() };
-            sources.decide(&Cache::of_user()?, cancel).await
+            sources.decide(&Context::new(Cache::of_user()?, &Recorder::unwritten(), cancel)).await
         };
         DECIDED.get_or_try_init(decide).await.cloned()
     }
@@ -63,23 +65,23 @@ struct Sources<'a> {
 }
 
 impl Sources<'_> {
-    async fn decide(&self, cache: &Cache, cancel: &CancellationToken) -> Result<DefaultKubernetes, ArtifactError> {
+    async fn decide(&self, context: &Context) -> Result<DefaultKubernetes> {
         let (newest, on_conda) = (Release::newest(|_| true), Release::newest(|release| release.conda_forge));
         let site = cache::site_name(self.kubernetes);
         for (source, folder, release) in
             [(Source::Upstream, site.as_str(), newest), (Source::CondaForge, conda::CHANNEL, on_conda)]
         {
             let wanted = KubernetesVersion { release, exact: None };
-            if let Some(version) = downloaded(&wanted, folder, cache, cancel).await? {
+            if let Some(version) = downloaded(&wanted, folder, context).await? {
                 let reason = format!(
                     "downloaded earlier from {source}. To look for a newer one, run `quorate fetch --kubernetes-from upstream`"
                 );
                 return Ok(DefaultKubernetes { version, source, reason });
             }
         }
-        let unavailable = match self.newest_patch(newest, cancel).await {
+        let unavailable = match self.newest_patch(newest, &context.cancel).await {
             Ok(version) => {
-                let reason = format!("the default version, from {}", self.kubernetes);
+                let (version, reason) = (version.into(), format!("the default version, from {}", self.kubernetes));
                 return Ok(DefaultKubernetes { version, source: Source::Upstream, reason });
             }
             Err(ArtifactError::Unavailable(error)) => format!("{newest} cannot be downloaded ({error})"),
@@ -97,38 +99,24 @@ impl Sources<'_> {
         Ok(DefaultKubernetes { version: debian::VERSION.into(), source: Source::Debian, reason })
     }
 
-    /// The newest patch release on the download site.
-    async fn newest_patch(
-        &self,
-        release: &'static Release,
-        cancel: &CancellationToken,
-    ) -> Result<KubernetesVersion, ArtifactError> {
+    /// The newest patch release on the download site. Fails if the etcd that it needs cannot be downloaded.
+    async fn newest_patch(&self, release: &Release, cancel: &CancellationToken) -> Result<Version> {
         let version = release::newest_patch(self.kubernetes, release, cancel).await?;
         download::text(format!("{}/v{}/SHA256SUMS", self.etcd, release.etcd), cancel).await?;
-        Ok(version.into())
+        Ok(version)
     }
 }
 
 /// The newest patch release in the cache, if the etcd that it needs can be had without a download.
-async fn downloaded(
-    wanted: &KubernetesVersion,
-    origin: &str,
-    cache: &Cache,
-    cancel: &CancellationToken,
-) -> Result<Option<KubernetesVersion>, ArtifactError> {
-    let releases = cache::releases(&cache.kubernetes(), origin);
-    let Some((version, folder)) = releases.into_iter().rev().find(|(version, _)| wanted.accepts(version)) else {
-        return Ok(None);
-    };
-    let etcd = Needed::etcd(&Kubernetes::in_cache(&folder, cancel).await?);
-    for source in [Source::Debian, Source::Cache] {
-        match etcd.find(&source, cache, cancel).await {
-            Ok(_) => return Ok(Some(version.into())),
-            Err(ArtifactError::Unavailable(_)) => {}
-            Err(error) => return Err(error),
-        }
+async fn downloaded(wanted: &KubernetesVersion, origin: &str, context: &Context) -> Result<Option<KubernetesVersion>> {
+    let newest = context.cache.newest("kubernetes", origin, |version| wanted.accepts(version));
+    let Some(folder) = newest else { return Ok(None) };
+    let kubernetes = Kubernetes::in_cache(&folder, &context.cancel).await?;
+    match obtain(&Needed::etcd(&kubernetes), &[Source::Debian, Source::Cache], context).await {
+        Ok(_) => Ok(Some(kubernetes.programs.version.into())),
+        Err(ArtifactError::Unavailable(_)) => Ok(None),
+        Err(error) => Err(error),
     }
-    Ok(None)
 }
 
 #[cfg(test)]

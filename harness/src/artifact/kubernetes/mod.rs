@@ -4,22 +4,17 @@ mod debian;
 mod default;
 mod release;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
 
-use async_trait::async_trait;
 use semver::Version;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use super::cache::{self, Cache};
-use super::conda;
 use super::download::checksums;
-use super::error::ArtifactError;
-use super::source::{Component, Context, Source};
-use super::{hex, parse_version};
+use super::error::{ArtifactError, Result};
+use super::programs::Programs;
+use super::source::{Component, Context, Source, upstream_url, user_folder};
+use super::{cache, conda, parse_version};
 use crate::model::{BadVersion, KubernetesVersion, Release};
 use crate::process::Command;
 
@@ -38,25 +33,10 @@ const WORKLOAD_IMAGE: &str = "docker.io/hectorvido/sh-cgi:latest";
 /// A Kubernetes release that machines can run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kubernetes {
-    /// Its version, e.g. `1.20.2`.
-    pub version: Version,
-    /// Where it came from, as reports show it.
-    pub source: String,
-    /// The folder with its programs.
-    #[serde(skip)]
-    pub folder: PathBuf,
-    /// The SHA-256 sums of its programs in lower-case hexadecimal, by name.
-    pub sha256: BTreeMap<String, String>,
+    /// Its programs.
+    pub programs: Programs,
     /// The container images that kubeadm needs, and that of the workload.
     pub images: Vec<String>,
-}
-
-/// The cached result of inspecting a folder, which takes seconds.
-#[derive(Debug, Serialize, Deserialize)]
-struct Record {
-    /// Size and modification time of each program.
-    programs: BTreeMap<String, (u64, u128)>,
-    kubernetes: Kubernetes,
 }
 
 /// The version that the user asks for, if any.
@@ -67,7 +47,6 @@ fn is_wanted(wanted: &Wanted, version: &Version) -> bool {
     wanted.as_ref().map_or_else(|| Release::of(version).is_some(), |wanted| wanted.accepts(version))
 }
 
-#[async_trait]
 impl Component for Wanted {
     type Found = Kubernetes;
 
@@ -79,86 +58,59 @@ impl Component for Wanted {
         self.as_ref().map_or_else(|| "Kubernetes".to_owned(), |version| format!("Kubernetes {version}"))
     }
 
-    fn fix(&self) -> String {
-        "check the connection to the internet, or add a source that has it: `--kubernetes-from mirror:URL`".into()
-    }
-
-    async fn find(
-        &self,
-        source: &Source,
-        cache: &Cache,
-        cancel: &CancellationToken,
-    ) -> Result<Option<Kubernetes>, ArtifactError> {
-        let origin = match source {
-            Source::Folder(path) => return in_folder(path, self, cache, cancel).await.map(Some),
-            Source::Cache => String::new(),
-            Source::Debian => debian::name(),
-            // There may be a newer release than in the cache.
-            Source::Mirror(_) | Source::Upstream | Source::CondaForge
-                if self.as_ref().is_none_or(|version| version.exact.is_none()) =>
-            {
-                return Ok(None);
-            }
-            Source::CondaForge => conda::CHANNEL.to_owned(),
-            Source::Mirror(_) | Source::Upstream => source.url(UPSTREAM).map(cache::site_name).unwrap_or_default(),
-        };
-        let releases = cache::releases(&cache.kubernetes(), &origin);
-        if let Some((_, folder)) = releases.iter().rev().find(|(version, _)| is_wanted(self, version)) {
-            return Kubernetes::in_cache(folder, cancel).await.map(Some);
-        }
-        if *source != Source::Cache {
-            return Ok(None);
-        }
-        let versions: Vec<String> = releases.iter().map(|(version, _)| version.to_string()).collect();
-        let versions = if versions.is_empty() { "nothing".to_owned() } else { versions.join(", ") };
-        Err(ArtifactError::Unavailable(format!("has {versions}")))
-    }
-
-    async fn make(&self, source: &Source, context: &Context) -> Result<Kubernetes, ArtifactError> {
-        let folder = match (source, source.url(UPSTREAM)) {
-            (_, Some(url)) => release::download(url, self, context).await?,
-            (Source::CondaForge, _) => from_conda(self, context).await?,
-            _ => debian::build(self, context).await?,
+    async fn get(&self, source: &Source, context: &Context) -> Result<Kubernetes> {
+        let folder = match source {
+            Source::Folder(path) => return in_folder(path, self, context).await,
+            Source::Cache => in_cache(self, context)?,
+            Source::Mirror(url) => release::download(url, self, context).await?,
+            Source::Upstream => release::download(upstream_url(UPSTREAM), self, context).await?,
+            Source::CondaForge => from_conda(self, context).await?,
+            Source::Debian => debian::build(self, context).await?,
         };
         Kubernetes::in_cache(&folder, &context.cancel).await
     }
 }
 
 /// Uses a folder of the user, without copying it.
-async fn in_folder(
-    path: &Path,
-    wanted: &Wanted,
-    cache: &Cache,
-    cancel: &CancellationToken,
-) -> Result<Kubernetes, ArtifactError> {
+async fn in_folder(path: &Path, wanted: &Wanted, context: &Context) -> Result<Kubernetes> {
     require_files(path, &PROGRAMS)?;
-    let path = std::path::absolute(path).map_err(ArtifactError::file("find", path))?;
-    let name = hex(&Sha256::digest(path.display().to_string()));
-    let record = cache.kubernetes().join(format!("folder-{}.json", &name[..16]));
-    let kubernetes = Kubernetes::inspect(&path, format!("folder {}", path.display()), &record, cancel).await?;
-    match wanted {
-        Some(wanted) if !wanted.accepts(&kubernetes.version) => {
-            Err(ArtifactError::Unavailable(format!("has {}", kubernetes.version)))
-        }
-        _ => Ok(kubernetes),
+    let (path, source) = user_folder(path)?;
+    let kubernetes = Kubernetes::inspect(&path, source, &context.cancel).await?;
+    match &kubernetes.programs.version {
+        version if is_wanted(wanted, version) => Ok(kubernetes),
+        version => Err(ArtifactError::Unavailable(format!("has {version}"))),
     }
 }
 
+/// The newest release in the cache.
+fn in_cache(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
+    context.cache.newest("kubernetes", "", |version| is_wanted(wanted, version)).ok_or_else(|| {
+        let releases = cache::releases(&context.cache.folder("kubernetes"), "");
+        let versions: Vec<String> = releases.iter().map(|(version, _)| version.to_string()).collect();
+        let versions = if versions.is_empty() { "nothing".to_owned() } else { versions.join(", ") };
+        ArtifactError::Unavailable(format!("has {versions}"))
+    })
+}
+
 /// Gets a release from conda-forge.
-async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf, ArtifactError> {
+async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
     let newest = Release::newest(|release| release.conda_forge);
     let version = wanted.clone().unwrap_or(KubernetesVersion { release: newest, exact: None });
     if !version.release.conda_forge {
         return Err(ArtifactError::Unavailable(format!("has no {version}, only releases up to {newest}")));
     }
+    // There may be a newer patch release than in the cache.
+    let is_exact = |found: &Version| version.exact.as_ref() == Some(found);
+    if let Some(release) = context.cache.newest("kubernetes", conda::CHANNEL, is_exact) {
+        return Ok(release);
+    }
     let packages = ["kubernetes-server", "kubernetes-client"].map(|name| format!("{name}={version}"));
-    let installed = conda::install(&packages, &PROGRAMS, &context.cache.kubernetes(), context).await?;
-    let version = ask_version(&installed.bin(), &context.cancel).await?;
-    installed.keep(&version)
+    let version = |programs: PathBuf| async move { ask_version(&programs, &context.cancel).await };
+    conda::install("kubernetes", &packages, &PROGRAMS, context, version).await
 }
 
 /// Fails unless a user's folder has these files.
-pub(super) fn require_files(folder: &Path, names: &[&str]) -> Result<(), ArtifactError> {
+pub(super) fn require_files(folder: &Path, names: &[&str]) -> Result<()> {
     if !folder.is_dir() {
         return Err(ArtifactError::Unavailable("is not a folder".into()));
     }
@@ -169,7 +121,7 @@ pub(super) fn require_files(folder: &Path, names: &[&str]) -> Result<(), Artifac
 impl Kubernetes {
     /// What its minor release needs.
     pub(crate) fn release(&self) -> &'static Release {
-        Release::of(&self.version).expect("other versions are refused when they are found")
+        Release::of(&self.programs.version).expect("other versions are refused when they are found")
     }
 
     /// The version of an image that kubeadm needs. Tags of etcd also have a build number, as in `3.6.8-0`.
@@ -178,69 +130,49 @@ impl Kubernetes {
         parse_version(self.images.iter().find_map(tag)?.split('-').next()?)
     }
 
-    /// A release in the cache.
-    async fn in_cache(folder: &Path, cancel: &CancellationToken) -> Result<Self, ArtifactError> {
-        Self::inspect(folder, cache::origin(folder)?, &folder.join("kubernetes.json"), cancel).await
+    /// A release in the cache. Inspecting it takes seconds, so the result is kept beside the programs, which never change.
+    async fn in_cache(folder: &Path, cancel: &CancellationToken) -> Result<Self> {
+        let record = folder.join("kubernetes.json");
+        let known = std::fs::read(&record).ok().and_then(|text| serde_json::from_slice::<Self>(&text).ok());
+        if let Some(mut kubernetes) = known {
+            kubernetes.programs.folder = Some(folder.to_owned());
+            return Ok(kubernetes);
+        }
+        let kubernetes = Self::inspect(folder, cache::origin(folder)?, cancel).await?;
+        let write = || std::fs::write(&record, serde_json::to_vec_pretty(&kubernetes)?);
+        write().map_err(ArtifactError::file("write", &record))?;
+        Ok(kubernetes)
     }
 
-    /// Inspects a folder with programs. The result is kept in the file `record` and used until a program changes.
-    async fn inspect(
-        folder: &Path,
-        source: String,
-        record: &Path,
-        cancel: &CancellationToken,
-    ) -> Result<Self, ArtifactError> {
-        let stamps = stamps(folder)?;
-        let known = std::fs::read(record).ok().and_then(|text| serde_json::from_slice::<Record>(&text).ok());
-        if let Some(known) = known.filter(|known| known.programs == stamps) {
-            return Ok(Self { folder: folder.to_owned(), ..known.kubernetes });
-        }
+    /// Asks the programs in a folder.
+    async fn inspect(folder: &Path, source: String, cancel: &CancellationToken) -> Result<Self> {
         let version = ask_version(folder, cancel).await?;
-        Release::of(&version).ok_or_else(|| BadVersion::unsupported(&version))?;
+        if Release::of(&version).is_none() {
+            return Err(ArtifactError::Failed(BadVersion::unsupported(&version).to_string()));
+        }
         let images = ask_images(folder, &version, cancel).await?;
         let sha256 = checksums(&PROGRAMS.map(|name| folder.join(name)), cancel).await?;
-        let kubernetes = Self { version, source, folder: folder.to_owned(), sha256, images };
-        let known = Record { programs: stamps, kubernetes };
-        let text =
-            serde_json::to_vec_pretty(&known).map_err(|error| ArtifactError::file("write", record)(error.into()))?;
-        let part = record.with_extension(format!("{}.part", std::process::id()));
-        std::fs::write(&part, text).map_err(ArtifactError::file("write", &part))?;
-        std::fs::rename(&part, record).map_err(ArtifactError::file("write", record))?;
-        Ok(known.kubernetes)
+        Ok(Self { programs: Programs { version, source, folder: Some(folder.to_owned()), sha256 }, images })
     }
 }
 
-fn stamps(folder: &Path) -> Result<BTreeMap<String, (u64, u128)>, ArtifactError> {
-    let stamp = |name: &&str| {
-        let path = folder.join(name);
-        let file = std::fs::metadata(&path).map_err(ArtifactError::file("read", &path))?;
-        let changed = file.modified().map_err(ArtifactError::file("read", &path))?;
-        Ok(((*name).to_owned(), (file.len(), changed.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos())))
-    };
-    PROGRAMS.iter().map(stamp).collect()
-}
-
-async fn ask_version(folder: &Path, cancel: &CancellationToken) -> Result<Version, ArtifactError> {
+async fn ask_version(folder: &Path, cancel: &CancellationToken) -> Result<Version> {
     let kubeadm = Command::new(folder.join("kubeadm")).args(["version", "--output", "short"]).run_async(cancel).await;
     let kubeadm = kubeadm.map_err(ArtifactError::command("get the version of kubeadm"))?.stdout;
     let kubelet = Command::new(folder.join("kubelet")).arg("--version").run_async(cancel).await;
     let kubelet = kubelet.map_err(ArtifactError::command("get the version of kubelet"))?.stdout;
     let (kubeadm, kubelet) = (kubeadm.trim(), kubelet.trim());
     let same = kubelet.strip_prefix("Kubernetes ") == Some(kubeadm);
-    parse_version(kubeadm).filter(|_| same).ok_or_else(|| ArtifactError::Host {
-        problem: format!(
+    parse_version(kubeadm).filter(|_| same).ok_or_else(|| {
+        let problem = format!(
             "the programs in {} come from different releases: kubeadm reports `{kubeadm}`, kubelet `{kubelet}`",
             folder.display()
-        ),
-        fix: "take all of them from the same release".into(),
+        );
+        ArtifactError::new(problem, "take all of them from the same release")
     })
 }
 
-async fn ask_images(
-    folder: &Path,
-    version: &Version,
-    cancel: &CancellationToken,
-) -> Result<Vec<String>, ArtifactError> {
+async fn ask_images(folder: &Path, version: &Version, cancel: &CancellationToken) -> Result<Vec<String>> {
     let version = format!("v{version}");
     let list =
         Command::new(folder.join("kubeadm")).args(["config", "images", "list", "--kubernetes-version", &version]);
@@ -252,6 +184,7 @@ async fn ask_images(
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
+    use crate::artifact::cache::Cache;
     use crate::artifact::source::tests::{obtain_from, refusal};
 
     /// Creates scripts that answer like the programs of a release.
@@ -280,13 +213,13 @@ pub(super) mod tests {
     }
 
     pub(in crate::artifact) fn kubernetes(version: &str, images: &[&str]) -> Kubernetes {
-        Kubernetes {
+        let programs = Programs {
             version: version.parse().unwrap(),
             source: "test".into(),
-            folder: "/k".into(),
+            folder: Some("/k".into()),
             sha256: [("kubelet".to_owned(), "aa".to_owned())].into(),
-            images: images.iter().map(|&image| image.to_owned()).collect(),
-        }
+        };
+        Kubernetes { programs, images: images.iter().map(|&image| image.to_owned()).collect() }
     }
 
     /// The version that a user asks for.
@@ -295,20 +228,20 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_folder_is_inspected_again_only_when_it_changes() {
+    async fn a_release_in_the_cache_is_inspected_once_and_a_folder_every_time() {
         let folder = tempfile::tempdir().unwrap();
-        let (bin, record) = (folder.path().join("bin"), folder.path().join("kubernetes.json"));
+        let (bin, cancel) = (folder.path().join("bin"), CancellationToken::new());
         fake_programs(&bin, "1.20.2");
-        let cancel = CancellationToken::new();
-        let inspect = async |source: &str| Kubernetes::inspect(&bin, source.into(), &record, &cancel).await.unwrap();
-        let first = inspect("first").await;
-        assert_eq!(first.version.to_string(), "1.20.2");
+        let first = Kubernetes::in_cache(&bin, &cancel).await.unwrap();
+        assert_eq!(first.programs.version.to_string(), "1.20.2");
         let images = ["r.k8s.io/pause:3.2", "r.k8s.io/coredns:1.7.0", "r.k8s.io/etcd:3.6.8-0", WORKLOAD_IMAGE];
         assert_eq!(first.images, images);
-        assert_eq!(first.sha256.len(), PROGRAMS.len());
-        assert_eq!(inspect("second").await, first);
+        assert_eq!(first.programs.sha256.len(), PROGRAMS.len());
         fake_programs(&bin, "1.20.15");
-        assert_eq!(inspect("third").await.version.to_string(), "1.20.15");
+        assert_eq!(Kubernetes::in_cache(&bin, &cancel).await.unwrap(), first);
+        let cache = Cache::at(folder.path());
+        let changed = obtain_from(&[Source::Folder(bin)], &None, &cache).await.unwrap();
+        assert_eq!(changed.programs.version.to_string(), "1.20.15");
     }
 
     #[tokio::test]
@@ -338,9 +271,9 @@ pub(super) mod tests {
         let cache = Cache::at(temp.path());
         assert_eq!(refusal(Source::Cache, &None, &cache).await, "has nothing");
         for version in ["1.31.9", "1.31.10", "1.99.0"] {
-            fake_programs(&cache.kubernetes().join(format!("mirror-b-v{version}")), version);
+            fake_programs(&cache.folder("kubernetes").join(format!("mirror-b-v{version}")), version);
         }
-        assert_eq!(obtain_from(&[Source::Cache], &None, &cache).await.unwrap().version.to_string(), "1.31.10");
+        assert_eq!(obtain_from(&[Source::Cache], &None, &cache).await.unwrap().programs.version.to_string(), "1.31.10");
         assert_eq!(refusal(Source::Cache, &wanted("1.32"), &cache).await, "has 1.31.9, 1.31.10, 1.99.0");
     }
 }

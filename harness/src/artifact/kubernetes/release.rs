@@ -7,46 +7,45 @@ use std::path::PathBuf;
 use semver::Version;
 use tokio_util::sync::CancellationToken;
 
-use super::{PROGRAMS, Wanted};
-use crate::artifact::cache::{NewRelease, create_folder};
+use super::{PROGRAMS, Wanted, require_files};
+use crate::artifact::cache::Remote;
 use crate::artifact::download::{self, architecture};
-use crate::artifact::error::ArtifactError;
+use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::parse_version;
 use crate::artifact::source::Context;
-use crate::model::{KubernetesVersion, Release};
+use crate::model::Release;
 
 /// The space that a release needs, rounded up.
 const SPACE: u64 = 1 << 30;
 
 /// Downloads the wanted release, and returns its folder in the cache.
-pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> Result<PathBuf, ArtifactError> {
-    let version = match wanted {
-        Some(KubernetesVersion { exact: Some(version), .. }) => version.clone(),
-        Some(KubernetesVersion { release, .. }) => newest_patch(url, release, &context.cancel).await?,
-        None => newest_patch(url, Release::newest(|_| true), &context.cancel).await?,
+pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> Result<PathBuf> {
+    let release = wanted.as_ref().map_or_else(|| Release::newest(|_| true), |wanted| wanted.release);
+    let version = match wanted.as_ref().and_then(|wanted| wanted.exact.clone()) {
+        Some(version) => version,
+        None => {
+            context.span().progress(format!("looking for the newest Kubernetes {release}"));
+            newest_patch(url, release, &context.cancel).await?
+        }
     };
-    let release = NewRelease::begin(&context.cache.kubernetes(), url, &version, context).await?;
-    if release.path.is_dir() {
-        return Ok(release.path);
-    }
-    context.cache.require_space(&format!("download Kubernetes {version}"), SPACE)?;
-    create_folder(&release.part)?;
-    for name in PROGRAMS {
-        let from = format!("{url}/release/v{version}/bin/linux/{}/{name}", architecture());
-        let sha256 = download::text(format!("{from}.sha256"), &context.cancel).await?;
-        let sha256 = sha256.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
-        download::fetch(&from, &release.part.join(name), &sha256, 0o755, context).await?;
-    }
-    release.finish(url)?;
-    Ok(release.path)
+    let fill = |part: PathBuf| {
+        let version = &version;
+        async move {
+            for name in PROGRAMS {
+                let from = format!("{url}/release/v{version}/bin/linux/{}/{name}", architecture());
+                let sha256 = download::text(format!("{from}.sha256"), &context.cancel).await?;
+                let sha256 = sha256.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
+                download::fetch(&from, &part.join(name), &sha256, context).await?;
+            }
+            Ok(())
+        }
+    };
+    let release = Remote { component: "Kubernetes", url, version: &version, space: SPACE };
+    release.get(context, |folder| require_files(folder, &PROGRAMS).is_ok(), fill).await
 }
 
 /// The newest patch release of a minor release.
-pub(super) async fn newest_patch(
-    url: &str,
-    release: &Release,
-    cancel: &CancellationToken,
-) -> Result<Version, ArtifactError> {
+pub(super) async fn newest_patch(url: &str, release: &Release, cancel: &CancellationToken) -> Result<Version> {
     let url = format!("{url}/release/stable-{release}.txt");
     let text = download::text(url.clone(), cancel).await?;
     parse_version(&text).ok_or_else(|| ArtifactError::Unavailable(format!("{url} does not contain a version")))

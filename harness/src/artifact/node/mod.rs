@@ -9,14 +9,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
+use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
 use super::apt::{self, Apt};
-use super::cache::{Cache, require_space};
+use super::cache::{Cache, NODE, require_space};
 use super::error::ArtifactError;
-use super::script::{Script, as_root};
+use super::script::{self, as_root};
 use super::source::Context;
-use super::{Form, Parts, hex, tools};
+use super::{Software, hex, tools};
 use crate::process::{Command, ProcessError};
 
 /// The space that the Debian tree and its packages need, rounded up.
@@ -93,63 +94,104 @@ fn key<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     hex(&digest.finalize())[..KEY].to_owned()
 }
 
-/// The names of the cached folders that a build uses.
-pub(super) fn build_inputs() -> [String; 2] {
-    [tree_name(), scripts_name()]
-}
-
-fn tree_name() -> String {
+/// The name of the Debian tree in the cache.
+pub(super) fn tree_name() -> String {
     format!("tree-{}", tree_key())
-}
-
-fn scripts_name() -> String {
-    format!("tools-{}", key(script_files()))
-}
-
-fn script_files() -> impl Iterator<Item = (&'static str, &'static str)> {
-    [TREE_FILES, IMAGE_FILES, VM_FILES, BOX_FILES, BUNDLE_FILES].into_iter().flatten().copied()
 }
 
 fn tree_key() -> String {
     key(TREE_FILES.iter().copied().chain([("suite", apt::MACHINES), ("architecture", std::env::consts::ARCH)]))
 }
 
-/// The name of the image with these parts.
-pub(super) fn image_reference(parts: &Parts) -> String {
-    format!("{REPOSITORY}{}", key_with([], parts))
+/// How the software gets onto machines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Form {
+    /// A container image.
+    Image,
+    /// A Vagrant box for this provider.
+    Box(&'static str),
+    /// An archive of packages, programs and container images, which a virtual machine from another box installs without a network.
+    Bundle,
 }
 
-/// The name of the box with these parts.
-pub(super) fn box_reference(provider: &str, parts: &Parts) -> String {
-    format!("{BOX}{}-{provider}", key_with([VM_FILES, BOX_FILES], parts))
-}
+impl Form {
+    pub(super) fn title(self) -> &'static str {
+        match self {
+            Self::Image => "node image",
+            Self::Box(_) => "Vagrant box",
+            Self::Bundle => "bundle of virtual machines",
+        }
+    }
 
-/// The name of the bundle with these parts.
-pub(super) fn bundle_reference(parts: &Parts) -> String {
-    format!("bundle-{}", key_with([VM_FILES, BUNDLE_FILES], parts))
-}
+    /// The name of the image, box or bundle with this software.
+    pub(super) fn reference(self, software: &Software) -> String {
+        let own: &[&[(&str, &str)]] = match self {
+            Self::Image => &[],
+            Self::Box(_) => &[VM_FILES, BOX_FILES],
+            Self::Bundle => &[VM_FILES, BUNDLE_FILES],
+        };
+        let files = IMAGE_FILES.iter().chain(own.iter().copied().flatten()).copied();
+        let (tree, images) = (tree_key(), software.images().join("\n"));
+        let sums = software.programs().flat_map(|(_, programs)| &programs.sha256);
+        let sums = sums.map(|(name, sum)| (name.as_str(), sum.as_str()));
+        let key = key(files.chain([("tree", tree.as_str()), ("images", images.as_str())]).chain(sums));
+        match self {
+            Self::Image => format!("{REPOSITORY}{key}"),
+            Self::Box(provider) => format!("{BOX}{key}-{provider}"),
+            Self::Bundle => format!("bundle-{key}"),
+        }
+    }
 
-fn key_with<const N: usize>(files: [&[(&str, &str)]; N], parts: &Parts) -> String {
-    let tree = tree_key();
-    let images = parts.images().join("\n");
-    let sums = parts.kubernetes.sha256.iter().chain(&parts.etcd.sha256).chain(&parts.containerd.sha256);
-    let sums = sums.chain(parts.coredns.iter().flat_map(|coredns| &coredns.sha256));
-    let sums = sums.chain(parts.calico.iter().flat_map(|calico| &calico.sha256));
-    let sums = sums.map(|(name, sum)| (name.as_str(), sum.as_str()));
-    let files = IMAGE_FILES.iter().chain(files.into_iter().flatten()).copied();
-    key(files.chain([("tree", tree.as_str()), ("images", images.as_str())]).chain(sums))
-}
+    /// The file of the box or bundle with this name.
+    pub(super) fn file(self, reference: &str, cache: &Cache) -> PathBuf {
+        let extension = if self == Self::Bundle { "tar.gz" } else { "tar" };
+        cache.folder(NODE).join(format!("{reference}.{extension}"))
+    }
 
-/// The file of the box or bundle with this name.
-pub(super) fn file(cache: &Cache, form: Form, reference: &str) -> PathBuf {
-    let extension = if form == Form::Bundle { "tar.gz" } else { "tar" };
-    cache.node().join(format!("{reference}.{extension}"))
-}
+    /// The SHA-256 sum of the image, box or bundle with this name, if it exists.
+    pub(super) async fn checksum(self, reference: &str, context: &Context) -> Result<Option<String>, ArtifactError> {
+        if self == Self::Image {
+            let id = image_id(reference, &context.cancel).await?;
+            return Ok(id.map(|id| id.trim_start_matches("sha256:").to_owned()));
+        }
+        let file = self.file(reference, &context.cache);
+        let sum = std::fs::read_to_string(format!("{}.sha256", file.display())).ok().filter(|_| file.is_file());
+        Ok(sum.and_then(|sum| sum.split_whitespace().next().map(str::to_owned)))
+    }
 
-/// The SHA-256 sum of a box or bundle, if it exists.
-pub(super) fn checksum(file: &Path) -> Option<String> {
-    let sum = std::fs::read_to_string(format!("{}.sha256", file.display())).ok().filter(|_| file.is_file())?;
-    sum.split_whitespace().next().map(str::to_owned)
+    /// Builds it from the Debian tree.
+    pub(super) async fn build(
+        self,
+        reference: &str,
+        tree: &Path,
+        software: &Software,
+        apt: &Apt,
+        context: &Context,
+    ) -> Result<(), ArtifactError> {
+        let archives: Vec<&Path> =
+            software.calico.iter().flat_map(|calico| &calico.images).map(|image| image.archive.as_path()).collect();
+        let size: u64 = archives.iter().filter_map(|archive| Some(std::fs::metadata(archive).ok()?.len())).sum();
+        let file = self.file(reference, &context.cache).into_os_string();
+        // The arguments are the provider, if the script has several, and the place of the result.
+        let (script, tools, space, out): (_, _, _, Vec<OsString>) = match self {
+            Self::Image => ("image", &[][..], IMAGE_SPACE + size, vec!["docker".into(), reference.into()]),
+            Self::Box(name) => ("image", tools::BOX, IMAGE_SPACE + BOX_SPACE + size, vec![name.into(), file]),
+            Self::Bundle => ("bundle", tools::BUNDLE, BUNDLE_SPACE + 2 * size, vec![file]),
+        };
+        let what = format!("build the {}", self.title());
+        tools::require(&what, &[tools::IMAGE, tools].concat())?;
+        context.cache.require_space(&what, space)?;
+        if self == Self::Image
+            && let Some(root) = docker_root(&context.cancel).await?
+        {
+            require_space(&root, "store the node image in Docker", space)?;
+        }
+        let work = context.cache.folder(NODE).join(format!("{}.work", reference.replace(['/', ':'], "-")));
+        let scripts = write_scripts(&context.cache)?;
+        let command = as_root(&scripts.path().join(format!("{script}.sh")), &apt.config, &context.cancel).await?;
+        let command = command.arg(work).arg(tree).args(program_folders(software)).arg(scripts.path()).args(out);
+        script::run(&what, command.args(software.images()).args(archives), script, context).await
+    }
 }
 
 /// The id of the image with this name, if it exists.
@@ -158,101 +200,41 @@ pub(super) async fn image_id(reference: &str, cancel: &CancellationToken) -> Res
     match inspect.deadline(Duration::from_secs(20)).run_async(cancel).await {
         Ok(output) => Ok(Some(output.stdout.trim().to_owned())),
         Err(error) if error.tail().iter().any(|line| line.contains("No such image")) => Ok(None),
-        Err(ProcessError::Start { .. }) => Err(ArtifactError::Host {
-            problem: "docker is not on the PATH".into(),
-            fix: "install it, for example with `apt-get install --no-install-recommends docker.io`".into(),
-        }),
+        Err(ProcessError::Start { .. }) => Err(ArtifactError::new(
+            "docker is not on the PATH",
+            "install it, for example with `apt-get install --no-install-recommends docker.io`",
+        )),
         Err(error) => Err(ArtifactError::command("find the node image")(error)),
     }
 }
 
 /// Builds the Debian tree that images are made from, unless it is in the cache.
-pub(super) async fn tree(apt: &Apt, Context { cache, span, cancel }: &Context) -> Result<PathBuf, ArtifactError> {
-    let name = tree_name();
-    let (out, work) = (cache.node().join(&name), cache.node().join(format!("{name}.work")));
+pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, ArtifactError> {
+    let (folder, name) = (context.cache.folder(NODE), tree_name());
+    let (out, work) = (folder.join(&name), folder.join(format!("{name}.work")));
     if out.is_dir() {
         return Ok(out);
     }
     let what = "build the Debian tree of the node image";
     tools::require(what, tools::TREE)?;
-    cache.require_space(what, TREE_SPACE)?;
-    let scripts = write_scripts(cache)?;
-    let command = as_root(&scripts.join("tree.sh"), &apt.config, cancel).await?;
-    let command = command.arg(&work).arg(&out).arg(apt::MACHINES).arg(&scripts).arg(&apt.sources);
-    Script { what, name: "tree.sh", command, log: cache.log("tree") }.run(span, cancel).await?;
+    context.cache.require_space(what, TREE_SPACE)?;
+    let scripts = write_scripts(&context.cache)?;
+    let command = as_root(&scripts.path().join("tree.sh"), &apt.config, &context.cancel).await?;
+    let command = command.arg(&work).arg(&out).arg(apt::MACHINES).arg(scripts.path()).arg(&apt.sources);
+    script::run(what, command, "tree", context).await?;
     Ok(out)
-}
-
-/// Builds the node image, or the box.
-pub(super) async fn image(
-    form: Form,
-    reference: &str,
-    tree: &Path,
-    parts: &Parts,
-    apt: &Apt,
-    Context { cache, span, cancel }: &Context,
-) -> Result<(), ArtifactError> {
-    let space = IMAGE_SPACE + archives_size(parts);
-    let (what, provider, out) = match form {
-        Form::Box(provider) => {
-            let what = "build the Vagrant box";
-            tools::require(what, tools::BOX)?;
-            cache.require_space(what, space + BOX_SPACE)?;
-            (what, provider, file(cache, form, reference).into_os_string())
-        }
-        _ => {
-            if let Some(root) = docker_root(cancel).await? {
-                require_space(&root, "store the node image in Docker", space)?;
-            }
-            ("build the node image", "docker", reference.into())
-        }
-    };
-    tools::require(what, tools::IMAGE)?;
-    cache.require_space(what, space)?;
-    let scripts = write_scripts(cache)?;
-    let work = cache.node().join(format!("{}.work", reference.replace(['/', ':'], "-")));
-    let command = as_root(&scripts.join("image.sh"), &apt.config, cancel).await?;
-    let command = command.arg(&work).arg(tree).args(program_folders(parts)).arg(&scripts).arg(provider).arg(out);
-    let command = command.args(container_images(parts));
-    Script { what, name: "image.sh", command, log: cache.log("node-image") }.run(span, cancel).await
-}
-
-pub(super) async fn bundle(
-    reference: &str,
-    tree: &Path,
-    parts: &Parts,
-    apt: &Apt,
-    Context { cache, span, cancel }: &Context,
-) -> Result<(), ArtifactError> {
-    let what = "build the bundle of virtual machines";
-    tools::require(what, tools::BUNDLE)?;
-    cache.require_space(what, BUNDLE_SPACE + 2 * archives_size(parts))?;
-    let scripts = write_scripts(cache)?;
-    let work = cache.node().join(format!("{reference}.work"));
-    let command = as_root(&scripts.join("bundle.sh"), &apt.config, cancel).await?;
-    let command = command.arg(&work).arg(tree).args(program_folders(parts)).arg(&scripts);
-    let command = command.arg(file(cache, Form::Bundle, reference)).args(container_images(parts));
-    Script { what, name: "bundle.sh", command, log: cache.log("bundle") }.run(span, cancel).await
 }
 
 /// The folders with the programs of Kubernetes, containerd, etcd and CoreDNS. Empty for Debian's programs, which are in the tree, and
 /// without CoreDNS.
-fn program_folders(parts: &Parts) -> [&Path; 4] {
-    let programs = [Some(&parts.containerd), Some(&parts.etcd), parts.coredns.as_ref()];
-    let [containerd, etcd, coredns] =
-        programs.map(|it| it.and_then(|programs| programs.folder.as_deref()).unwrap_or(Path::new("")));
-    [&parts.kubernetes.folder, containerd, etcd, coredns]
-}
-
-/// The arguments of `images.sh`: the names of images to build, and the archives of existing images.
-fn container_images(parts: &Parts) -> impl Iterator<Item = OsString> {
-    let archives = parts.calico.iter().flat_map(|calico| &calico.images).map(|image| image.archive.clone().into());
-    parts.images().into_iter().map(OsString::from).chain(archives)
-}
-
-fn archives_size(parts: &Parts) -> u64 {
-    let archives = parts.calico.iter().flat_map(|calico| &calico.images);
-    archives.filter_map(|image| Some(std::fs::metadata(&image.archive).ok()?.len())).sum()
+fn program_folders(software: &Software) -> [&Path; 4] {
+    let programs = [
+        Some(&software.kubernetes.programs),
+        Some(&software.containerd),
+        Some(&software.etcd),
+        software.coredns.as_ref(),
+    ];
+    programs.map(|it| it.and_then(|programs| programs.folder.as_deref()).unwrap_or(Path::new("")))
 }
 
 /// The folder where the docker engine keeps its images, if it is on this host.
@@ -263,25 +245,18 @@ async fn docker_root(cancel: &CancellationToken) -> Result<Option<PathBuf>, Arti
     Ok(Some(PathBuf::from(info.stdout.trim())).filter(|root| root.is_dir()))
 }
 
-/// Writes the scripts to a folder in the cache. Its name contains their hash, so a running script never changes.
-fn write_scripts(cache: &Cache) -> Result<PathBuf, ArtifactError> {
-    let folder = cache.node().join(scripts_name());
-    if folder.is_dir() {
-        return Ok(folder);
-    }
-    let part = tempfile::Builder::new().prefix("tools-").suffix(".part").tempdir_in(cache.node());
-    let part = part.map_err(ArtifactError::file("create a folder in", &cache.node()))?;
-    for (name, content) in script_files() {
-        let path = part.path().join(name);
-        std::fs::write(&path, content).map_err(ArtifactError::file("write", &path))?;
-    }
-    let readable = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(part.path(), readable).map_err(ArtifactError::file("set the mode of", part.path()))?;
-    match std::fs::rename(part.path(), &folder) {
-        Ok(()) => Ok(folder),
-        Err(_) if folder.is_dir() => Ok(folder),
-        Err(error) => Err(ArtifactError::file("rename", part.path())(error)),
-    }
+/// Writes the scripts to a temporary folder in the cache.
+fn write_scripts(cache: &Cache) -> Result<TempDir, ArtifactError> {
+    let folder = tempfile::Builder::new().prefix("scripts-").suffix(".part").tempdir_in(cache.folder(NODE));
+    let folder = folder.map_err(ArtifactError::file("create a folder in", &cache.folder(NODE)))?;
+    let write = || {
+        for (name, content) in [TREE_FILES, IMAGE_FILES, VM_FILES, BOX_FILES, BUNDLE_FILES].into_iter().flatten() {
+            std::fs::write(folder.path().join(name), content)?;
+        }
+        std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))
+    };
+    write().map_err(ArtifactError::file("write to", folder.path()))?;
+    Ok(folder)
 }
 
 #[cfg(test)]
@@ -294,26 +269,27 @@ mod tests {
     use crate::artifact::Programs;
     use crate::artifact::kubernetes::tests::kubernetes;
 
-    fn parts(change: impl FnOnce(&mut Parts)) -> Parts {
+    fn software(change: impl FnOnce(&mut Software)) -> Software {
         let kubernetes = kubernetes("1.20.2", &["r/pause:3.2"]);
         let etcd =
             Programs { version: Version::new(3, 5, 16), source: "test".into(), folder: None, sha256: BTreeMap::new() };
-        let mut parts = Parts { kubernetes, containerd: etcd.clone(), etcd, coredns: None, calico: None };
-        change(&mut parts);
-        parts
+        let mut software = Software { kubernetes, containerd: etcd.clone(), etcd, coredns: None, calico: None };
+        change(&mut software);
+        software
     }
 
     #[test]
     fn the_name_of_an_image_depends_only_on_its_content() {
-        let name = image_reference(&parts(|_| {}));
+        let name = Form::Image.reference(&software(|_| {}));
         assert!(name.starts_with("quorate/node:") && name.len() == "quorate/node:".len() + KEY, "{name}");
-        let elsewhere = parts(|it| {
-            (it.kubernetes.folder, it.kubernetes.source) = ("/other".into(), "elsewhere".into());
+        let elsewhere = software(|it| {
+            it.kubernetes.programs.folder = Some("/other".into());
+            it.kubernetes.programs.source = "elsewhere".into();
             it.etcd.folder = Some("/e".into());
         });
-        assert_eq!(image_reference(&elsewhere), name);
+        assert_eq!(Form::Image.reference(&elsewhere), name);
         let coredns = |version| {
-            parts(|it| {
+            software(|it| {
                 it.kubernetes.images.push("r/coredns/coredns:v1.12.1".into());
                 it.coredns = Some(Programs { version, ..it.etcd.clone() });
             })
@@ -321,12 +297,12 @@ mod tests {
         assert_eq!(coredns(Version::new(1, 8, 4)).images(), ["r/pause:3.2", "r/coredns/coredns:1.8.4"]);
         let others = [
             coredns(Version::new(1, 8, 4)),
-            parts(|it| it.kubernetes.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into()),
-            parts(|it| it.kubernetes.images = vec!["r/pause:3.6".into()]),
-            parts(|it| it.etcd.sha256 = [("etcd".to_owned(), "ac".to_owned())].into()),
-            parts(|it| it.containerd.sha256 = [("ctr".to_owned(), "ad".to_owned())].into()),
+            software(|it| it.kubernetes.programs.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into()),
+            software(|it| it.kubernetes.images = vec!["r/pause:3.6".into()]),
+            software(|it| it.etcd.sha256 = [("etcd".to_owned(), "ac".to_owned())].into()),
+            software(|it| it.containerd.sha256 = [("ctr".to_owned(), "ad".to_owned())].into()),
         ];
-        assert!(others.iter().all(|other| image_reference(other) != name));
+        assert!(others.iter().all(|other| Form::Image.reference(other) != name));
     }
 
     #[test]

@@ -1,11 +1,14 @@
 //! Checks of data from the writer, the long watch, and the observers that query members and API servers directly.
 
+use serde_json::json;
+
 use super::*;
-use crate::check::{began, final_violation};
+use crate::check::PodsConnected;
+use crate::check::Share;
 use crate::event::StreamState::{self, Cut, Delivers};
-use crate::event::{Controllers, Dns, Etcd, Reach, Readyz, WritesAudit};
-use crate::model::Verb;
-use crate::scenario::{App, Service, Share};
+use crate::event::{Etcd, Readyz, Test, WritesAudit};
+use crate::fault::Verb;
+use crate::model::{App, Service};
 
 impl Story {
     fn write(self, seq: u64, sent: f64, done: f64, acknowledged: bool) -> Self {
@@ -14,9 +17,10 @@ impl Story {
         self.add(done, What::Write { seq, object, acknowledged, revision, latency_ms, error })
     }
 
-    fn audit(self, at: f64, acknowledged: usize, lost: usize, disordered: usize) -> Self {
+    fn audit(self, at: f64, acknowledged: usize, [lost, disordered, leftover]: [usize; 3]) -> Self {
         let (server, last, examples) = ("master1".to_owned(), 9, vec!["write 3".to_owned()]);
-        self.add(at, What::WritesAudit(WritesAudit { server, acknowledged, last, lost, disordered, examples }))
+        let audit = WritesAudit { server, acknowledged, last, lost, disordered, leftover, examples };
+        self.add(at, What::WritesAudit(audit))
     }
 
     fn stream(self, at: f64, state: StreamState, gap: f64, missed: u64, repeated: u64) -> Self {
@@ -32,12 +36,6 @@ impl Story {
     fn leads(self, at: f64, component: &str, machine: Option<&str>) -> Self {
         let (component, machine) = (component.to_owned(), machine.map(str::to_owned));
         self.add(at, What::ComponentLease { component, machine, holder: String::new(), transitions: 1, acquired: None })
-    }
-
-    fn reach(self, at: f64, machines: &[&str], failed: &[&str]) -> Self {
-        let owned = |words: &[&str]| words.iter().map(ToString::to_string).collect();
-        let (of, machines, failed) = ("sh-cgi".to_owned(), owned(machines), owned(failed));
-        self.add(at, What::Reach(Reach { of, port: 8080, machines, failed }))
     }
 
     fn alarm(self, at: f64, machine: &str, alarm: &str) -> Self {
@@ -62,7 +60,7 @@ fn violated(invariant: &Invariant, story: &Story, since: f64) -> Option<String> 
 
 #[test]
 fn members_agree_when_their_data_is_the_same_at_one_revision() {
-    let check = Check::EtcdHealthy { members: 3 };
+    let check = Check::Etcd(EtcdIs::Healthy { members: 3 });
     let looked = |story: Story, at| MASTERS.iter().fold(story, |story, name| story.etcd(at, name, Ok(("1", 3))));
     let story = looked(Story::healthy(), 11.0);
     story.unknown(&check, 10.5, "has not been compared since the step began");
@@ -82,7 +80,7 @@ fn members_agree_when_their_data_is_the_same_at_one_revision() {
 
 #[test]
 fn etcd_is_leaderless_when_no_member_follows_a_leader() {
-    let check = Check::EtcdLeaderless;
+    let check = Check::Etcd(EtcdIs::Leaderless);
     Story::healthy().misses(&check, 10.0, &["the etcd member on master1 follows the unknown member 1", "master3"]);
     let mut story = Story::healthy();
     for (at, master) in [(11.0, "master1"), (12.0, "master2"), (13.0, "master3")] {
@@ -99,7 +97,7 @@ fn etcd_is_leaderless_when_no_member_follows_a_leader() {
 
 #[test]
 fn etcd_is_alarmed_when_one_member_says_so() {
-    let check = Check::EtcdAlarmed;
+    let check = Check::Etcd(EtcdIs::Alarmed);
     Story::healthy().misses(&check, 10.0, &["no etcd member has raised an alarm"]);
     Story::healthy().unknown(&check, 10.5, "has not been checked");
     Story::healthy().alarm(11.0, "master3", "NOSPACE").holds(&check, 10.5);
@@ -110,7 +108,7 @@ fn etcd_is_alarmed_when_one_member_says_so() {
 
 #[test]
 fn an_api_server_is_ready_if_it_says_so() {
-    let is = |ready| Check::ServerReady { on: Target::Machines(vec![name("master1"), name("master2")]), ready };
+    let is = |ready| Check::Api(ApiIs::Ready { on: Target::Machines(vec![name("master1"), name("master2")]), ready });
     let story = Story::default().readyz(10.0, "master1", None);
     story.unknown(&is(true), 9.0, "the API server on master2 has not been checked");
     let story = story.readyz(11.0, "master2", Some("HTTP status 500: etcd"));
@@ -119,14 +117,19 @@ fn an_api_server_is_ready_if_it_says_so() {
     story.clone().readyz(12.0, "master2", None).holds(&is(true), 9.0);
     let fault = story.clone().fault(11.5, 11.5, Verb::Kill, "master3").readyz(12.0, "master2", None);
     fault.unknown(&is(true), 9.0, "the API server on master1 may repeat what it knew before the last fault");
+    fault.misses(&is(false), 9.0, &["the API server on master1 is ready"]);
     fault.write(1, 17.0, 17.1, true).holds(&is(true), 9.0);
     story.clone().readyz(12.0, "master1", Some("refused")).holds(&is(false), 9.0);
-    story.unknown(&Check::ServerReady { on: Target::Chosen(None), ready: true }, 9.0, "no machine has been chosen");
+    story.unknown(
+        &Check::Api(ApiIs::Ready { on: Target::Chosen(None), ready: true }),
+        9.0,
+        "no machine has been chosen",
+    );
 }
 
 #[test]
 fn the_latest_write_since_the_step_began_decides_whether_writes_are_acknowledged() {
-    let check = Check::WritesAcknowledged;
+    let check = Check::Writes(WritesAre::Acknowledged);
     let story = Story::default().write(1, 9.0, 11.0, true);
     story.unknown(&check, 10.0, "no write has finished since the step began");
     let story = story.write(2, 11.0, 11.5, true);
@@ -136,7 +139,7 @@ fn the_latest_write_since_the_step_began_decides_whether_writes_are_acknowledged
 
 #[test]
 fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
-    let check = Check::WritesStopped;
+    let check = Check::Writes(WritesAre::Stopped);
     let story = Story::default().write(1, 9.0, 10.5, true);
     story.unknown(&check, 10.0, "tried for only 0.0 s");
     let story = story.write(2, 10.5, 12.0, false);
@@ -144,35 +147,37 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
     let story = story.write(3, 12.0, 12.6, false);
     story.holds(&check, 10.0);
     let acknowledged = story.write(4, 13.0, 13.1, true).write(5, 13.2, 20.0, false);
-    acknowledged.misses(&check, 10.0, &["write 4, sent at 13.0 s, was acknowledged"]);
+    acknowledged.misses(&check, 10.0, &["a write that was sent at 13.0 s was acknowledged"]);
     acknowledged.holds(&check, 13.1);
 }
 
 #[test]
-fn writes_are_present_if_an_audit_since_the_step_began_found_them() {
-    let check = Check::WritesPresent;
+fn no_write_is_lost_if_an_audit_of_all_found_them() {
     let none_lost = Invariant::WritesNoneLost;
     let judged = |story: &Story| is_judged(&none_lost, &topology(), &story.0, 0.0);
     let story = Story::default().write(1, 9.0, 9.1, true).write(2, 9.5, 9.6, true);
-    story.unknown(&check, 10.0, "not been read back since the step began");
     assert!(!judged(&story));
-    let part = story.clone().audit(11.0, 1, 0, 0);
-    part.holds(&check, 10.0);
+    let part = story.clone().audit(11.0, 1, [0; 3]);
     assert!(!judged(&part), "the audit did not cover all acknowledged writes");
-    let all = part.audit(12.0, 2, 0, 0);
-    assert!(judged(&all) && violated(&none_lost, &all, 0.0).is_none());
-    for (lost, disordered, words) in
-        [(1, 0, "1 lost of"), (0, 2, "2 out of order of"), (1, 2, "1 lost, 2 out of order of")]
-    {
-        let wrong = story.clone().audit(12.0, 2, lost, disordered);
-        wrong.misses(&check, 10.0, &["of 2 acknowledged writes, read back at 12.0 s (write 3)", words]);
-        assert!(violated(&none_lost, &wrong, 0.0).unwrap().contains(words));
+    let all = part.audit(12.0, 2, [0; 3]);
+    assert!(judged(&all) && final_violation(&none_lost, &topology(), &all.0, 0.0).is_none());
+    for (wrong, words) in [
+        ([1, 0, 0], "1 lost of 2 acknowledged writes"),
+        ([0, 2, 0], "2 out of order of 2 acknowledged writes"),
+        ([1, 2, 0], "1 lost, 2 out of order of 2 acknowledged writes"),
+        ([0, 0, 1], "1 write from after the snapshot is still there"),
+        ([1, 0, 3], "1 lost of 2 acknowledged writes; 3 writes from after the snapshot are still there"),
+    ] {
+        let story = story.clone().audit(12.0, 2, wrong);
+        assert_eq!(violated(&none_lost, &story, 0.0), None, "a step may wait for the writes");
+        let message = final_violation(&none_lost, &topology(), &story.0, 0.0).unwrap();
+        assert_eq!(message, format!("{words} (write 3)"));
     }
 }
 
 #[test]
 fn a_lease_has_moved_when_a_different_machine_holds_it_than_before_the_fault() {
-    let check = Check::LeaseMoved { component: Service::KubeScheduler };
+    let check = Check::LeaseMoved(LeaseMoved { component: Service::KubeScheduler });
     let story = Story::healthy().leads(10.0, "kube-scheduler", Some("master2"));
     story.unknown(&check, 10.0, "no fault has been injected yet");
     story.unknown(&check, 10.5, "has not listed component leases");
@@ -193,52 +198,19 @@ fn a_lease_has_moved_when_a_different_machine_holds_it_than_before_the_fault() {
 }
 
 #[test]
-fn controllers_work_when_a_new_service_got_its_endpoints() {
-    let trial = |story: Story, at, working, stale: &[&str], error: Option<&str>| {
-        let stale = stale.iter().map(ToString::to_string).collect();
-        story.add(at, What::Controllers(Controllers { working, took: 1.0, stale, error: error.map(str::to_owned) }))
+fn the_latest_test_decides_if_it_began_after_the_step() {
+    let connected = |port| Check::PodsConnected(PodsConnected { of: "sh-cgi".into(), port });
+    let test = |story: Story, began, judgement| {
+        let (check, found) = (connected(8080).to_string(), json!({ "machines": ["master1"] }));
+        story.add(began + 3.0, What::Test(Test { check, began, judgement, found }))
     };
-    let check = Check::ControllersWorking;
-    let story = trial(Story::default(), 10.5, Some(true), &[], None);
-    story.unknown(&check, 10.0, "have not reacted to a new Service yet");
-    story.holds(&check, 9.5);
-
-    let ignored = ["no controller manager holds the lease"];
-    trial(story.clone(), 20.0, Some(false), &[], None).misses(&check, 10.0, &ignored);
-    let led = story.leads(11.0, "kube-controller-manager", Some("master2"));
-    let ignored = "the controller manager on master2 holds the lease, but ignores a new Service";
-    trial(led.clone(), 20.0, Some(false), &[], None).misses(&check, 10.0, &[ignored]);
-    let stale = [ignored, "the watch cache of the API server is stale on master2"];
-    trial(led.clone(), 20.0, Some(false), &["master2"], None).misses(&check, 10.0, &stale);
-    trial(led, 20.0, None, &[], Some("connection refused")).unknown(&check, 10.0, "connection refused");
-}
-
-#[test]
-fn pods_are_connected_when_all_pairs_across_machines_are() {
-    let check = Check::PodsConnected { of: "sh-cgi".into(), port: 8080 };
-    let story = Story::default().reach(9.0, &["master1", "master2"], &[]);
-    story.unknown(&check, 10.0, "the connections between the pods of sh-cgi have not been tested since the step began");
-    story.holds(&check, 9.0);
-    story.unknown(&Check::PodsConnected { of: "sh-cgi".into(), port: 80 }, 9.0, "have not been tested");
-    let pair = "the pod on master1 does not reach the pod on master2 (10.244.1.5): timed out";
-    story.clone().reach(11.0, &["master1", "master2"], &[pair]).misses(&check, 10.0, &[pair]);
-    for machines in [&[][..], &["master1"]] {
-        story.clone().reach(11.0, machines, &[]).misses(&check, 10.0, &["on two machines, but has them on"]);
-    }
-}
-
-#[test]
-fn the_dns_works_when_lookups_on_all_nodes_succeed() {
-    let lookups = |at, machines: &[&str], failed: &[&str]| {
-        let owned = |words: &[&str]| words.iter().map(ToString::to_string).collect();
-        Story::default().add(at, What::Dns(Dns { machines: owned(machines), failed: owned(failed) }))
-    };
-    let check = Check::DnsResolves;
-    lookups(9.0, &["master1"], &[]).unknown(&check, 10.0, "has not been tested since the step began");
-    lookups(11.0, &[], &[]).unknown(&check, 10.0, "no running node has a pod that uses the cluster's DNS");
-    lookups(11.0, &["master1"], &[]).holds(&check, 10.0);
-    let failed = "a pod on master1 cannot look up kubernetes.default.svc: no answer";
-    lookups(11.0, &["master1"], &[failed]).misses(&check, 10.0, &[failed]);
+    let story = test(Story::default(), 9.0, Judgement::Holds);
+    story.holds(&connected(8080), 9.0);
+    story.unknown(&connected(8080), 10.0, "no test has ended since the step began");
+    story.unknown(&connected(80), 9.0, "no test has ended since the step began");
+    test(story.clone(), 11.0, Judgement::NotYet("timed out".into())).misses(&connected(8080), 10.0, &["timed out"]);
+    let unknown = test(story, 11.0, Judgement::Unknown("no answer".into()));
+    unknown.unknown(&Check::Not(Box::new(connected(8080))), 10.0, "no answer");
 }
 
 #[test]
@@ -254,7 +226,7 @@ fn missed_and_repeated_changes_of_a_watch_are_violations() {
 
 #[test]
 fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
-    let below = |seconds| Invariant::WatchGapBelow(Duration::from_secs(seconds));
+    let below = |seconds| Invariant::OutageBelow(Traffic::Watch, Duration::from_secs(seconds));
     let cut = Story::default().stream(5.0, Delivers, 0.4, 0, 0).stream(12.0, Cut, 2.0, 0, 0);
     let later = cut.clone().sample(29.9, 30.0, true);
     assert_eq!(violated(&below(21), &later, 0.0), None);
@@ -268,7 +240,7 @@ fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
 
 #[test]
 fn a_pause_between_writes_counts_from_the_time_the_invariants_apply() {
-    let below = |seconds| Invariant::WritesPauseBelow(Duration::from_secs(seconds));
+    let below = |seconds| Invariant::OutageBelow(Traffic::Writes, Duration::from_secs(seconds));
     let story = Story::default().write(1, 9.9, 10.0, true).write(2, 10.2, 14.2, false).sample(17.9, 18.0, true);
     assert_eq!(violated(&below(9), &story, 0.0), None);
     assert!(violated(&below(8), &story, 0.0).unwrap().starts_with("no write was acknowledged for 8.0 s (limit 8s)"));
@@ -281,6 +253,21 @@ fn a_pause_between_writes_counts_from_the_time_the_invariants_apply() {
 }
 
 #[test]
+fn a_reused_connection_has_its_own_outages() {
+    let app = App::ReusedConnection;
+    let story = (0..100).fold(Story::default(), |story, index| {
+        let (sent, error) = (10.0 + f64::from(index) * 0.25, Some("no answer within 4s".to_owned()));
+        let what = What::AppSample { app: app.to_string(), ok: false, latency_ms: 4000.0, error };
+        story.sample(sent, sent + 0.01, true).add(sent + 4.0, what)
+    });
+    let below = |on| Invariant::OutageBelow(on, Duration::from_secs(20));
+    assert_eq!(violated(&below(Traffic::Api), &story, 0.0), None);
+    let message = violated(&below(Traffic::App(app)), &story, 0.0).unwrap();
+    assert!(message.starts_with("the API over a reused connection did not work for 28."), "{message}");
+    assert!(message.ends_with("(limit 20s); last error: no answer within 4s"), "{message}");
+}
+
+#[test]
 fn slow_writes_are_judged_at_the_end() {
     let story = |slow: u32| {
         (0..50).fold(Story::default(), |story, seq| {
@@ -288,7 +275,7 @@ fn slow_writes_are_judged_at_the_end() {
             story.write(seq.into(), sent, sent + if seq < slow { 0.75 } else { 0.01 }, true)
         })
     };
-    let limit = Invariant::WritesLatencyBelow(Duration::from_millis(500));
+    let limit = Invariant::LatencyBelow(Traffic::Writes, Duration::from_millis(500));
     let last = |slow| final_violation(&limit, &topology(), &story(slow).0, 10.0);
     assert_eq!(last(0), None);
     assert!(last(2).unwrap().contains("p99 latency of writes was 750 ms"), "{:?}", last(2));
@@ -302,23 +289,23 @@ fn a_violation_began_with_the_first_request_that_counts() {
     let story = story.sample(10.25, 14.25, false).sample(10.5, 10.75, false);
     let when = |invariant: &Invariant| began(invariant, &story.0, 9.25).map(|at| format!("{at:.2}"));
     for (invariant, expected) in [
-        (Invariant::ApiErrorShareBelow(Share(5.0)), Some("10.25")),
-        (Invariant::ApiOutageBelow(Duration::from_secs(1)), Some("10.25")),
-        (Invariant::ApiLatencyBelow(Duration::from_millis(500)), Some("10.00")),
-        (Invariant::ApiLatencyBelow(Duration::from_secs(2)), None),
+        (Invariant::ErrorShareBelow(Traffic::Api, Share(5.0)), Some("10.25")),
+        (Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)), Some("10.25")),
+        (Invariant::LatencyBelow(Traffic::Api, Duration::from_millis(500)), Some("10.00")),
+        (Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2)), None),
         (Invariant::WritesNoneLost, None),
     ] {
         assert_eq!(when(&invariant).as_deref(), expected, "{invariant}");
     }
     let away = Story::default().stream(10.0, Delivers, 0.0, 0, 0).stream(20.0, Delivers, 6.0, 0, 0);
-    let gap = |seconds| began(&Invariant::WatchGapBelow(Duration::from_secs(seconds)), &away.0, 9.0);
+    let gap = |seconds| began(&Invariant::OutageBelow(Traffic::Watch, Duration::from_secs(seconds)), &away.0, 9.0);
     assert_eq!((gap(5), gap(7)), (Some(14.0), None));
 }
 
 #[test]
 fn error_share_and_latency_are_judged_at_the_end_if_there_were_enough_requests() {
-    let share = Invariant::ApiErrorShareBelow(Share(5.0));
-    let latency = Invariant::ApiLatencyBelow(Duration::from_secs(2));
+    let share = Invariant::ErrorShareBelow(Traffic::Api, Share(5.0));
+    let latency = Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2));
     let story = |requests: usize, failed: usize, slow: usize| {
         (0..requests).fold(Story::default(), |story, index| {
             let sent = 10.0 + index as f64 * 0.25;
@@ -340,13 +327,13 @@ fn error_share_and_latency_are_judged_at_the_end_if_there_were_enough_requests()
     assert_eq!(last(&latency, &story(200, 0, 2)), None);
     let message = last(&latency, &story(200, 0, 3)).unwrap();
     assert!(message.contains("was 3000 ms") && message.contains("limit 2s"), "{message}");
-    assert!(last(&Invariant::ApiOutageBelow(Duration::from_secs(1)), &story(200, 0, 0)).is_none());
+    assert!(last(&Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)), &story(200, 0, 0)).is_none());
 }
 
 #[test]
 fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
     let app = App::Http("http://master1:30081/".to_owned());
-    let share = Invariant::AppErrorShareBelow(app.clone(), Share(1.0));
+    let share = Invariant::ErrorShareBelow(Traffic::App(app.clone()), Share(1.0));
     let mut story = Story::healthy().owned_pod("deployment/web", 10.0, "web-a", Some("master2"), 8.0);
     story = story.owned_pod("deployment/web", 10.0, "web-b", Some("master1"), 8.0);
     story = story.fault(20.0, 20.0, Verb::Kill, "master2");
@@ -360,7 +347,10 @@ fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
     let expected = "25.00 % of the attempts to use http://master1:30081/ failed (limit 1 %): 20 of 80; last error: no answer; during \
                     `kill master2`, 20 of 41 (1 of 2 pods of deployment/web are on master2)";
     assert_eq!(message, expected);
-    assert_eq!(final_violation(&Invariant::AppErrorShareBelow(app, Share(30.0)), &topology(), &story.0, 10.0), None);
+    assert_eq!(
+        final_violation(&Invariant::ErrorShareBelow(Traffic::App(app), Share(30.0)), &topology(), &story.0, 10.0),
+        None
+    );
 }
 
 #[test]
@@ -371,7 +361,7 @@ fn the_api_is_balanced_when_each_master_has_answered_since_the_step_began() {
     };
     let of = |names: &[&str]| {
         let machines = names.iter().map(|name| MachineName((*name).to_owned())).collect();
-        Check::ApiBalanced { on: Target::Machines(machines) }
+        Check::Api(ApiIs::Balanced { on: Target::Machines(machines) })
     };
     let story = answer(answer(Story::default(), 10.05, true, Some("master1")), 11.0, true, None);
     story.unknown(&of(&MASTERS), 10.0, "it is unknown which API server answered");

@@ -4,12 +4,14 @@ use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::check::{Judgement, judge, names};
+use crate::check::{self, DaemonSet, Judgement, judge, names};
+use crate::check::{Check, Invariant, Placement};
 use crate::event::{Etcd, EtcdHash, Event, Pod, Ready, What};
+use crate::fault::Verb;
 use crate::fault::reverts;
 use crate::history::History;
-use crate::model::Verb;
-use crate::scenario::{Check, LoadOptions, MachineName, Placement, Topology, load_topology};
+use crate::model::{MachineName, Topology};
+use crate::scenario::{LoadOptions, load_topology};
 
 pub(super) const MASTERS: [&str; 3] = ["master1", "master2", "master3"];
 
@@ -25,6 +27,26 @@ pub(super) fn topology() -> Topology {
 
 pub(super) fn name(name: &str) -> MachineName {
     MachineName(name.to_owned())
+}
+
+/// The message of a violation.
+pub(super) fn violation(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> Option<String> {
+    check::violation(invariant, topology, history, since).map(|violation| violation.message)
+}
+
+/// The same at the end of the run.
+pub(super) fn final_violation(
+    invariant: &Invariant,
+    topology: &Topology,
+    history: &History,
+    since: f64,
+) -> Option<String> {
+    check::final_violation(invariant, topology, history, since).map(|violation| violation.message)
+}
+
+/// When a violation began.
+pub(super) fn began(invariant: &Invariant, history: &History, since: f64) -> Option<f64> {
+    check::final_violation(invariant, &topology(), history, since)?.began
 }
 
 /// Builds a history.
@@ -191,4 +213,5 @@ impl Story {
     }
 }
 
-pub(super) const PODS: fn() -> Check = || Check::DaemonSet { name: "sh-cgi".into(), pods: Placement::OnePerMaster };
+pub(super) const PODS: fn() -> Check =
+    || Check::DaemonSet(DaemonSet { name: "sh-cgi".into(), pods: Placement::OnePerMaster });

@@ -1,18 +1,17 @@
 //! Comparisons raise few false alarms, detect real changes, and decide nothing from too few runs.
 
 use super::*;
-use crate::compare::support::{Noise, of_rows, samples};
-use crate::comparison::Unit;
+use crate::compare::Unit;
+use crate::compare::testing::{Noise, baseline, of_rows};
 
 const IDS: [&str; 10] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
 
 fn of(rows: &[Vec<f64>], series: usize) -> Baseline {
-    Baseline::of(&of_rows(&IDS, rows, series)).unwrap()
+    of_rows(&IDS, rows, series)
 }
 
 fn judged(before: &[f64], after: &[f64]) -> Finding {
-    let side = |values, series| Baseline::of(&samples(values, series)).unwrap();
-    compare(&side(before, 1), None, &side(after, 2)).unwrap().findings.remove(0)
+    compare(&baseline(before, 1), None, &baseline(after, 2)).unwrap().findings.remove(0)
 }
 
 /// The share of random comparisons for which `condition` holds.
@@ -108,6 +107,17 @@ fn direction_and_limit_decide_what_a_change_means() {
 }
 
 #[test]
+fn an_outlier_does_not_move_the_estimate() {
+    let before = [10.0, 11.0, 12.0, 13.0, 14.0];
+    let after = before.map(|value| value + 3.0);
+    assert!((change(&before, &after).unwrap() - 3.0).abs() < 1e-9);
+    let mut wild = after;
+    wild[4] = 1e6;
+    assert!((change(&before, &wild).unwrap() - 3.0).abs() < 1.0);
+    assert_eq!(change(&[], &after), None);
+}
+
+#[test]
 fn a_finding_has_the_size_of_the_change() {
     let found = judged(&[10.0, 10.1, 9.9, 10.2, 9.8], &[15.0, 15.1, 14.9, 15.2, 14.8]);
     assert_eq!((found.unit, found.judgement), (Unit::Seconds, Judgement::Regressed));
@@ -116,21 +126,23 @@ fn a_finding_has_the_size_of_the_change() {
 
 #[test]
 fn a_figure_that_one_side_lacks_is_absent() {
-    let mut before = Baseline::of(&samples(&[1.0, 2.0], 1)).unwrap();
+    let mut before = baseline(&[1.0, 2.0], 1);
     let gone = before.figures[0].clone();
     before.figures.insert("gone".to_owned(), gone);
-    let found = compare(&before, None, &Baseline::of(&samples(&[1.0, 2.0], 2)).unwrap()).unwrap();
+    let found = compare(&before, None, &baseline(&[1.0, 2.0], 2)).unwrap();
     let judgements: Vec<_> = found.findings.iter().map(|finding| finding.judgement).collect();
     assert_eq!(judgements, [Judgement::Same, Judgement::Absent]);
 }
 
 #[test]
 fn another_scenario_is_an_error_and_different_settings_are_listed() {
-    let before = Baseline::of(&samples(&[1.0, 2.0], 1)).unwrap();
+    let before = baseline(&[1.0, 2.0], 1);
     let mut after = before.clone();
     after.made_of.insert("load-balancer.fall".to_owned(), "10".to_owned());
     let found = compare(&before, Some("b.yaml".to_owned()), &after).unwrap();
     assert_eq!(found.differences[0].to_string(), "load-balancer.fall: 3 → 10");
     after.scenario = "other".to_owned();
-    assert!(matches!(compare(&before, None, &after), Err(Error::Scenarios { .. })));
+    assert!(
+        compare(&before, None, &after).unwrap_err().starts_with("cannot compare scenario other with scenario kill")
+    );
 }

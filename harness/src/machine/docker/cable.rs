@@ -4,66 +4,55 @@
 
 use ipnet::Ipv4Net;
 use serde::Deserialize;
-use tokio_util::sync::CancellationToken;
 
 use super::docker;
-use crate::machine::{power::Link, provider::ProviderError};
+use crate::machine::{MachineError, power::Link};
 use crate::process::Command;
 
 /// An interface as `ip -json` prints it.
-#[derive(Debug, Deserialize)]
-struct Interface {
-    #[serde(default)]
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Interface {
     ifindex: u32,
-    #[serde(default)]
     ifname: String,
     /// The `ifindex` of the other end of a veth pair.
-    #[serde(default)]
     link_index: u32,
-    #[serde(default)]
     operstate: String,
-    #[serde(default)]
     flags: Vec<String>,
 }
 
-/// Finds the host's interface that connects a container to a network.
-pub(super) async fn find(id: &str, network: Ipv4Net, cancel: &CancellationToken) -> Result<String, ProviderError> {
-    let network = network.to_string();
-    let show = ["exec", id, "ip", "-json", "-4", "address", "show", "to", &network];
-    let inside = interfaces(docker(show), cancel).await?;
-    let end = inside.iter().map(|interface| interface.link_index).find(|index| *index != 0);
-    let host = interfaces(Command::new("ip").args(["-json", "link", "show"]), cancel).await?;
-    let name = end.and_then(|end| host.into_iter().find(|interface| interface.ifindex == end));
-    name.map(|interface| interface.ifname).ok_or_else(|| {
-        let problem = format!("no interface of this host connects container {id} to {network}");
-        ProviderError::new(
-            problem,
-            "make sure that the Docker daemon runs on this host, not in a container or a virtual machine",
-        )
+impl Interface {
+    /// Finds the host's interface that connects a container to a network.
+    pub(super) async fn find(id: &str, network: Ipv4Net) -> Result<Self, MachineError> {
+        let network = network.to_string();
+        let show = ["exec", id, "ip", "-json", "-4", "address", "show", "to", &network];
+        let inside = interfaces(docker(show)).await?;
+        let end = inside.iter().map(|interface| interface.link_index).find(|index| *index != 0);
+        let mut host = interfaces(Command::new("ip").args(["-json", "link", "show"])).await?.into_iter();
+        host.find(|interface| Some(interface.ifindex) == end).ok_or_else(|| {
+            let fix = "make sure that the Docker daemon runs on this host, not in a container or a virtual machine";
+            MachineError::new(format!("no interface of this host connects container {id} to {network}"), fix)
+        })
+    }
+
+    /// Plugs in or pulls the cable.
+    pub(super) async fn set(&self, up: bool) -> Result<(), MachineError> {
+        let state = if up { "up" } else { "down" };
+        Command::as_root("ip").args(["link", "set", "dev", &self.ifname, state]).output().await?;
+        Ok(())
+    }
+
+    /// Whether the cable is plugged in.
+    pub(super) fn link(&self) -> Link {
+        let Self { ifname, operstate, flags, .. } = self;
+        let proof = format!("the host's {ifname} is {operstate} ({})", flags.join(","));
+        Link { up: flags.iter().any(|flag| flag == "UP"), proof }
+    }
+}
+
+async fn interfaces(command: Command) -> Result<Vec<Interface>, MachineError> {
+    let output = command.output().await?;
+    serde_json::from_str(&output.stdout).map_err(|error| {
+        MachineError::new(format!("cannot read the network interfaces: {error}"), "check the output of `ip -json link`")
     })
-}
-
-/// Plugs in or pulls a cable.
-pub(super) async fn set(cable: &str, up: bool, cancel: &CancellationToken) -> Result<(), ProviderError> {
-    let state = if up { "up" } else { "down" };
-    Command::as_root("ip").args(["link", "set", "dev", cable, state]).run_async(cancel).await?;
-    Ok(())
-}
-
-/// Reads whether a cable is plugged in.
-pub(super) async fn read(cable: &str, cancel: &CancellationToken) -> Result<Link, ProviderError> {
-    let found = interfaces(Command::new("ip").args(["-json", "link", "show", "dev", cable]), cancel).await?;
-    let interface = found.into_iter().next().ok_or_else(|| unreadable("no output"))?;
-    let up = interface.flags.iter().any(|flag| flag == "UP");
-    let Interface { ifname, operstate, flags, .. } = interface;
-    Ok(Link { up, proof: format!("the host's {ifname} is {operstate} ({})", flags.join(",")) })
-}
-
-async fn interfaces(command: Command, cancel: &CancellationToken) -> Result<Vec<Interface>, ProviderError> {
-    let output = command.run_async(cancel).await?;
-    serde_json::from_str(&output.stdout).map_err(unreadable)
-}
-
-fn unreadable(error: impl std::fmt::Display) -> ProviderError {
-    ProviderError::new(format!("cannot read the network interfaces: {error}"), "check the output of `ip -json link`")
 }

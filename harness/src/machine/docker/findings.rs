@@ -1,16 +1,16 @@
 //! Checks whether Docker can be used on a host (daemon, control groups, memory), and which faults containers do not support.
 
-use tokio_util::sync::CancellationToken;
+use semver::Version;
 
 use super::kernel;
 use crate::machine::capability::Capability;
 use crate::machine::finding::{Finding, Status};
-use crate::machine::host::{Host, Release};
+use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
 use crate::model::Topology;
 
 /// The first Docker with `--cgroupns`.
-const OLDEST: Release = Release(20, 10, 0);
+const OLDEST: Version = Version::new(20, 10, 0);
 /// kubelet does not start without these controllers.
 const CONTROLLERS: &[&str] = &["cpu", "cpuset", "memory", "pids"];
 /// The faults that need an optional capability.
@@ -22,8 +22,8 @@ const FAULTS: [(&str, Capability); 5] = [
     ("skew-clock", Capability::OwnClock),
 ];
 
-pub(super) async fn all(host: &Host, topology: Option<&Topology>, cancel: &CancellationToken) -> Vec<Finding> {
-    let mut findings = vec![daemon(host, cancel).await];
+pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
+    let mut findings = vec![daemon(host).await];
     if host.has("docker") {
         findings.extend(control_groups(host));
         findings.extend(topology.and_then(|topology| memory::findings(host, topology, Status::Limited)));
@@ -31,13 +31,13 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>, cancel: &Cance
     findings
 }
 
-async fn daemon(host: &Host, cancel: &CancellationToken) -> Finding {
+async fn daemon(host: &Host) -> Finding {
     let problem = |status, found: &str, fix: &str| Finding::new("docker", status, found, fix);
     if !host.has("docker") {
         let fix = format!("{}, or run `./quickstart setup`", tools::install("docker.io"));
         return problem(Status::Missing, "docker is not on the PATH", &fix);
     }
-    let version = match host.run("docker", &["info", "--format", "{{.ServerVersion}}"], cancel).await {
+    let version = match host.run("docker", &["info", "--format", "{{.ServerVersion}}"]).await {
         Ok(output) => output.stdout.trim().to_owned(),
         Err(error) if error.tail().iter().any(|line| line.contains("permission denied")) => {
             let fix = "join the group docker and log in again: `sudo usermod -aG docker $USER`. Members of this group can become root";
@@ -45,7 +45,7 @@ async fn daemon(host: &Host, cancel: &CancellationToken) -> Finding {
         }
         Err(_) => String::new(),
     };
-    match Release::parse(&version) {
+    match parse_version(&version) {
         _ if version.is_empty() => {
             let fix = "start it, for example with `sudo systemctl start docker`, or run `./quickstart setup`";
             problem(Status::Unusable, "the Docker daemon does not answer", fix)
@@ -79,10 +79,10 @@ fn control_groups(host: &Host) -> Option<Finding> {
 }
 
 /// Checks what only some runs need: tools to build the node image, and kernel features for faults.
-pub(super) async fn limits(host: &Host, cancel: &CancellationToken) -> Vec<Finding> {
+pub(super) async fn limits(host: &Host) -> Vec<Finding> {
     let mut findings = vec![tools::build(host, &[])];
     for (fault, capability) in FAULTS {
-        findings.push(match kernel::lacks(capability, host, cancel).await {
+        findings.push(match kernel::lacks(capability, host).await {
             None => Finding::ok(fault, "available"),
             Some(unsupported) => Finding::new(fault, Status::Limited, unsupported.reason, unsupported.alternative),
         });

@@ -2,25 +2,23 @@
 
 use std::path::{Path, PathBuf};
 
-use tokio_util::sync::CancellationToken;
-
 use crate::machine::capability::{Capability, Unsupported};
 use crate::machine::host::Host;
 
 /// Why containers on a host lack a capability, if they do.
-pub(super) async fn lacks(capability: Capability, host: &Host, cancel: &CancellationToken) -> Option<Unsupported> {
+pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Unsupported> {
     let (reason, alternative) = match capability {
         Capability::OwnClock => {
             ("containers share the host's clock".to_owned(), "use virtual machines, for example `--provider libvirt`")
         }
         Capability::NetworkDelay => {
-            let error = try_queue(host, &["netem", "delay", "1ms"], cancel).await?;
+            let error = try_queue(host, &["netem", "delay", "1ms"]).await?;
             let reason = format!("this kernel cannot delay or drop packets: {error}");
             (reason, "use only `rate`, load the kernel module sch_netem, or use virtual machines")
         }
         Capability::NetworkRate => {
             let queue = ["tbf", "rate", "1mbit", "burst", "16kb", "latency", "400ms"];
-            let error = try_queue(host, &queue, cancel).await?;
+            let error = try_queue(host, &queue).await?;
             let reason = format!("this kernel cannot limit network traffic: {error}");
             (reason, "load the kernel module sch_tbf, or use virtual machines")
         }
@@ -32,24 +30,17 @@ pub(super) async fn lacks(capability: Capability, host: &Host, cancel: &Cancella
             "the control groups of this host cannot limit disk writes".to_owned(),
             "boot the host with the cgroup controller `io` (or `blkio`), or use virtual machines",
         ),
-        Capability::SeparateDisk
-        | Capability::DiskRate
-        | Capability::Power
-        | Capability::Restart
-        | Capability::Pause
-        | Capability::Cable => {
-            return None;
-        }
+        _ => return None,
     };
     Some(Unsupported::new(reason, alternative))
 }
 
 /// Tries a queueing discipline in a temporary network namespace. Returns the error if it fails.
-async fn try_queue(host: &Host, queue: &[&str], cancel: &CancellationToken) -> Option<String> {
+async fn try_queue(host: &Host, queue: &[&str]) -> Option<String> {
     // Without root, this needs a user namespace.
     let add = ["--user", "--map-root-user", "--net", "tc", "qdisc", "add", "dev", "lo", "root"];
     let add = if rustix::process::geteuid().is_root() { &add[2..] } else { &add[..] };
-    let error = host.run("unshare", &[add, queue].concat(), cancel).await.err()?;
+    let error = host.run("unshare", &[add, queue].concat()).await.err()?;
     let why = error.tail().first().cloned().unwrap_or_else(|| error.to_string());
     Some(format!("`tc qdisc add … {}` failed: {why}", queue[0]))
 }
@@ -88,7 +79,7 @@ mod tests {
 
     #[tokio::test]
     async fn containers_have_no_clock_of_their_own() {
-        let refused = lacks(Capability::OwnClock, &Host::here(), &CancellationToken::new()).await.unwrap();
+        let refused = lacks(Capability::OwnClock, &Host::here()).await.unwrap();
         assert!(refused.reason.contains("clock") && refused.alternative.contains("virtual machines"), "{refused:?}");
     }
 }

@@ -6,13 +6,12 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
-use rustix::fs::{FlockOperation, flock};
 use tokio_util::sync::CancellationToken;
 
-use super::has_machines;
-use crate::machine::provider::ProviderError;
+use super::objects;
+use crate::artifact::{ArtifactError, cache};
+use crate::machine::{MachineError, site};
 use crate::paths;
 use crate::process::Command;
 
@@ -43,27 +42,17 @@ fn path() -> PathBuf {
     folder.join("quorate-host-sysctls.json")
 }
 
-/// Every process with machines holds the lock, so that no other run restores the settings.
-static LOCK: Mutex<Option<File>> = Mutex::new(None);
-
-fn lock(operation: FlockOperation) -> std::io::Result<Option<File>> {
-    let file = File::options().create(true).append(true).open(path().with_extension("lock"))?;
-    match flock(&file, operation) {
-        Ok(()) => Ok(Some(file)),
-        Err(rustix::io::Errno::WOULDBLOCK) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
+/// Keeps other processes from saving and restoring settings until the file is dropped. A run creates its network meanwhile: as long as
+/// any run has one, nothing is restored.
+pub(super) async fn lock(cancel: &CancellationToken) -> Result<File, ArtifactError> {
+    cache::lock(&path().with_extension("lock"), cancel, || {}).await
 }
 
-fn hold(file: Option<File>) {
-    *LOCK.lock().unwrap_or_else(PoisonError::into_inner) = file;
-}
-
-/// Saves the settings, unless another active run has already saved them.
-pub(super) fn save() -> Result<(), ProviderError> {
+/// Saves the settings. Those that an earlier run has saved stay as they are.
+pub(super) fn save() -> Result<(), MachineError> {
     try_save().map_err(|error| {
         let problem = format!("cannot save the kernel settings of this host in {}: {error}", path().display());
-        ProviderError::new(problem, "make the file writable, or delete it if it is damaged")
+        MachineError::new(problem, "make the file writable, or delete it if it is damaged")
     })
 }
 
@@ -72,25 +61,25 @@ fn try_save() -> std::io::Result<()> {
     for name in CHANGED.iter().filter(|name| !values.contains_key(**name)).collect::<Vec<_>>() {
         values.extend(value(name).map(|value| ((*name).to_owned(), value)));
     }
-    if let Some(folder) = path().parent() {
-        std::fs::create_dir_all(folder)?;
-    }
-    // This waits while another process is restoring the settings.
-    hold(lock(FlockOperation::LockShared)?);
     // The file stays intact if this process is killed.
-    let new = path().with_extension(format!("{}.new", std::process::id()));
+    let new = path().with_extension("new");
     std::fs::write(&new, serde_json::to_vec(&values)?)?;
     std::fs::rename(new, path())
 }
 
+/// The settings that still have to be restored. None while any run has machines or creates some.
+async fn unrestored() -> std::io::Result<Option<Settings>> {
+    let [_, networks] = objects();
+    // If Docker does not answer, its containers may still run.
+    let is_unused = path().exists() && matches!(networks.names(&site::prefix("")).await.as_deref(), Ok([]));
+    is_unused.then(changed).transpose()
+}
+
 /// Restores the settings if no machine of any run is left. [`pending`] lists those that could not be written.
 pub(super) async fn restore_if_unused() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    hold(None);
-    if !path().exists() || has_machines().await? {
-        return Ok(());
-    }
-    let Some(_lock) = lock(FlockOperation::NonBlockingLockExclusive)? else { return Ok(()) };
-    for (name, value) in changed()? {
+    let _lock = lock(&CancellationToken::new()).await?;
+    let Some(settings) = unrestored().await? else { return Ok(()) };
+    for (name, value) in settings {
         if !write(&name, &value).await {
             tracing::debug!(name, "this kernel setting cannot be written");
         }
@@ -99,6 +88,12 @@ pub(super) async fn restore_if_unused() -> Result<(), Box<dyn std::error::Error 
         std::fs::remove_file(path())?;
     }
     Ok(())
+}
+
+/// The settings that still have to be restored, as `name=value` with the old value.
+pub(super) async fn pending() -> std::io::Result<Vec<String>> {
+    let settings = unrestored().await?.unwrap_or_default();
+    Ok(settings.into_iter().map(|(name, value)| format!("{name}={value}")).collect())
 }
 
 /// Raises the limit of inotify instances. Returns a warning if that fails.
@@ -115,17 +110,7 @@ pub(super) async fn raise_inotify() -> Option<String> {
 
 async fn write(name: &str, value: &str) -> bool {
     let setting = format!("{name}={value}");
-    Command::as_root("sysctl").args(["-qw", &setting]).run_async(&CancellationToken::new()).await.is_ok()
-}
-
-/// The settings that still have to be restored, as `name=value` with the old value. Empty while any run has machines.
-pub(super) async fn pending() -> std::io::Result<Vec<String>> {
-    // Without a Docker daemon, there are no machines.
-    if !path().exists() || has_machines().await.unwrap_or(false) {
-        return Ok(Vec::new());
-    }
-    let Some(_lock) = lock(FlockOperation::NonBlockingLockExclusive)? else { return Ok(Vec::new()) };
-    Ok(changed()?.into_iter().map(|(name, value)| format!("{name}={value}")).collect())
+    Command::as_root("sysctl").args(["-qw", &setting]).output().await.is_ok()
 }
 
 fn saved() -> std::io::Result<Settings> {

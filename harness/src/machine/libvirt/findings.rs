@@ -1,8 +1,6 @@
 //! Whether libvirt can be used on a host: its tool and daemon, the storage pool, Vagrant's plugin, KVM and memory.
 
-use tokio_util::sync::CancellationToken;
-
-use super::virsh::{URI, has_kvm, run};
+use super::URI;
 use crate::machine::finding::{Finding, Status};
 use crate::machine::host::Host;
 use crate::machine::{memory, tools};
@@ -10,26 +8,26 @@ use crate::model::Topology;
 
 const PLUGIN: &str = "vagrant-libvirt";
 
-pub(super) async fn all(host: &Host, topology: Option<&Topology>, cancel: &CancellationToken) -> Vec<Finding> {
+pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("virsh") {
         let fix = tools::install("libvirt-daemon-system libvirt-clients qemu-system-x86 vagrant-libvirt");
         return vec![Finding::new("libvirt", Status::Missing, "virsh is not on the PATH", fix)];
     }
-    let mut findings = vec![daemon(host, cancel).await];
+    let mut findings = vec![daemon(host).await];
     if !findings[0].blocks() {
-        findings.extend(pool(host, cancel).await);
+        findings.extend(pool(host).await);
         findings.push(kvm(host));
     }
     if host.has("vagrant") {
-        findings.push(plugin(host, cancel).await);
+        findings.push(plugin(host).await);
     }
     findings.extend(topology.and_then(|topology| memory::findings(host, topology, Status::Unusable)));
     findings
 }
 
-async fn daemon(host: &Host, cancel: &CancellationToken) -> Finding {
+async fn daemon(host: &Host) -> Finding {
     let part = "libvirt";
-    let Err(error) = run(host, &["version", "--daemon"], cancel).await else {
+    let Err(error) = host.run("virsh", &["--connect", URI, "version", "--daemon"]).await else {
         return Finding::ok(part, format!("the daemon answers at {URI}"));
     };
     let message = error.tail().join(" ");
@@ -44,9 +42,9 @@ async fn daemon(host: &Host, cancel: &CancellationToken) -> Finding {
 }
 
 /// Vagrant's plugin creates the pool `default` if it is missing, but does not start it.
-async fn pool(host: &Host, cancel: &CancellationToken) -> Option<Finding> {
+async fn pool(host: &Host) -> Option<Finding> {
     let part = "storage pool";
-    let output = run(host, &["pool-info", "default"], cancel).await.ok()?;
+    let output = host.run("virsh", &["--connect", URI, "pool-info", "default"]).await.ok()?;
     let state = output.stdout.lines().find_map(|line| line.trim().strip_prefix("State:"))?.trim();
     if state == "running" {
         return Some(Finding::ok(part, "the pool `default` is active"));
@@ -55,8 +53,8 @@ async fn pool(host: &Host, cancel: &CancellationToken) -> Option<Finding> {
     Some(Finding::new(part, Status::Unusable, format!("the storage pool `default` is {state}"), fix))
 }
 
-async fn plugin(host: &Host, cancel: &CancellationToken) -> Finding {
-    let plugins = host.run("vagrant", &["plugin", "list"], cancel).await.map(|output| output.stdout);
+async fn plugin(host: &Host) -> Finding {
+    let plugins = host.run("vagrant", &["plugin", "list"]).await.map(|output| output.stdout);
     if plugins.is_ok_and(|plugins| plugins.lines().any(|line| line.trim().starts_with(PLUGIN))) {
         return Finding::ok(PLUGIN, "installed");
     }
@@ -64,12 +62,13 @@ async fn plugin(host: &Host, cancel: &CancellationToken) -> Finding {
     Finding::new(PLUGIN, Status::Missing, format!("Vagrant has no plugin {PLUGIN}"), fix)
 }
 
+/// KVM needs its device and a processor that supports it. Some hosts have only one of them.
 fn kvm(host: &Host) -> Finding {
-    let part = "KVM";
-    if has_kvm(host) {
-        return Finding::ok(part, "available");
+    let disabled = tools::virtualization(host).filter(Finding::blocks);
+    if host.has_file("/dev/kvm") && disabled.is_none() {
+        return Finding::ok("KVM", "available");
     }
-    let disabled = tools::virtualization(host).filter(Finding::blocks).and_then(|finding| finding.fix);
-    let fix = disabled.unwrap_or_else(|| "`sudo modprobe kvm_intel` (or `kvm_amd`)".to_owned());
-    Finding::new(part, Status::Unusable, "KVM is not available", fix)
+    let fix =
+        disabled.and_then(|finding| finding.fix).unwrap_or_else(|| "`sudo modprobe kvm_intel` (or `kvm_amd`)".into());
+    Finding::new("KVM", Status::Unusable, "KVM is not available", fix)
 }

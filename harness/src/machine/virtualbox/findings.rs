@@ -1,67 +1,63 @@
 //! Whether VirtualBox can be used on a host: versions, kernel modules, processor, host-only network and memory.
 
-use tokio_util::sync::CancellationToken;
+use semver::Version;
 
 use super::networks;
 use crate::machine::finding::{Finding, Status};
-use crate::machine::host::{Host, Release};
+use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
 use crate::model::Topology;
 
 /// The oldest and newest versions of VirtualBox that Quorate knows.
-const KNOWN: (Release, Release) = (Release(6, 1, 0), Release(7, 2, u32::MAX));
+const KNOWN: (Version, Version) = (Version::new(6, 1, 0), Version::new(7, 2, u64::MAX));
 
 /// The first version of Vagrant that supports each version of VirtualBox, according to Vagrant's changelog.
-const VAGRANTS: &[(Release, Release)] = &[
-    (Release(7, 2, 0), Release(2, 4, 9)),
-    (Release(7, 1, 0), Release(2, 4, 2)),
-    (Release(7, 0, 0), Release(2, 3, 2)),
-    (Release(6, 1, 0), Release(2, 2, 7)),
+const VAGRANTS: &[(Version, Version)] = &[
+    (Version::new(7, 2, 0), Version::new(2, 4, 9)),
+    (Version::new(7, 1, 0), Version::new(2, 4, 2)),
+    (Version::new(7, 0, 0), Version::new(2, 3, 2)),
+    (Version::new(6, 1, 0), Version::new(2, 2, 7)),
 ];
 
 /// From this kernel on, KVM takes over the processor's virtualization when its module is loaded, not when its first machine
 /// starts. See `kvm.enable_virt_at_load` in <https://docs.kernel.org/admin-guide/kernel-parameters.html>.
-const KVM_AT_LOAD: Release = Release(6, 12, 0);
+const KVM_AT_LOAD: Version = Version::new(6, 12, 0);
 /// From these versions of VirtualBox and Linux on, VirtualBox can share virtualization with KVM (`SUPDrv-linux.c`).
-const SHARED: (Release, Release) = (Release(7, 2, 0), Release(6, 16, 0));
+const SHARED: (Version, Version) = (Version::new(7, 2, 0), Version::new(6, 16, 0));
 
-pub(super) async fn all(host: &Host, topology: Option<&Topology>, cancel: &CancellationToken) -> Vec<Finding> {
+pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("VBoxManage") {
         let fix = "install VirtualBox from https://www.virtualbox.org/wiki/Linux_Downloads";
         return vec![Finding::new("VirtualBox", Status::Missing, "VBoxManage is not on the PATH", fix)];
     }
-    let output = host.run("VBoxManage", &["--version"], cancel).await.map(|output| output.stdout).unwrap_or_default();
-    let Some(version) = parse_version(&output) else {
+    let output = host.run("VBoxManage", &["--version"]).await.map(|output| output.stdout).unwrap_or_default();
+    let Some(version) = version_in(&output) else {
         let found = "`VBoxManage --version` does not print a version";
         return vec![Finding::new("VirtualBox", Status::Unusable, found, "install VirtualBox again")];
     };
-    let mut findings = vec![known(version)];
-    findings.extend(vagrant(host, version, cancel).await);
+    let mut findings = vec![known(&version)];
+    findings.extend(vagrant(host, &version).await);
     findings.extend([("/dev/vboxdrv", "vboxdrv"), ("/dev/vboxnetctl", "vboxnetadp")].map(|it| module(host, it)));
     findings.extend(tools::virtualization(host));
-    findings.extend(kvm(host, version));
+    findings.extend(kvm(host, &version));
     if let Some(topology) = topology {
-        findings.push(networks::finding(host, version, topology.network));
+        findings.push(networks::finding(host, &version, topology.network));
         findings.extend(memory::findings(host, topology, Status::Unusable));
     }
     findings
 }
 
 /// Finds the version on the last line that starts with one, for example `7.0.20r163906`. Warnings may come first.
-fn parse_version(output: &str) -> Option<Release> {
-    output.lines().rev().find_map(|line| Release::parse(line.trim()))
+fn version_in(output: &str) -> Option<Version> {
+    output.lines().rev().find_map(|line| parse_version(line.trim()))
 }
 
-fn known(version: Release) -> Finding {
+fn known(version: &Version) -> Finding {
     let (part, (oldest, newest)) = ("VirtualBox", KNOWN);
-    if version < oldest {
-        Finding::new(
-            part,
-            Status::TooOld,
-            format!("VirtualBox {version} is too old"),
-            "install VirtualBox 6.1 or newer",
-        )
-    } else if version > newest {
+    if *version < oldest {
+        let found = format!("VirtualBox {version} is too old");
+        Finding::new(part, Status::TooOld, found, "install VirtualBox 6.1 or newer")
+    } else if *version > newest {
         let found = format!("this version of Quorate does not know VirtualBox {version}, only 6.1 to 7.2");
         Finding::new(part, Status::Limited, found, "if machines do not start, look for a newer version of Quorate")
     } else {
@@ -70,10 +66,10 @@ fn known(version: Release) -> Finding {
 }
 
 /// Whether Vagrant supports this VirtualBox.
-async fn vagrant(host: &Host, virtualbox: Release, cancel: &CancellationToken) -> Option<Finding> {
-    let output = host.run("vagrant", &["--version"], cancel).await.ok()?.stdout;
-    let vagrant = output.lines().find_map(|line| Release::parse(line.trim().strip_prefix("Vagrant ")?))?;
-    let (_, needed) = VAGRANTS.iter().find(|(since, _)| virtualbox >= *since)?;
+async fn vagrant(host: &Host, virtualbox: &Version) -> Option<Finding> {
+    let output = host.run("vagrant", &["--version"]).await.ok()?.stdout;
+    let vagrant = output.lines().find_map(|line| parse_version(line.trim().strip_prefix("Vagrant ")?))?;
+    let (_, needed) = VAGRANTS.iter().find(|(since, _)| virtualbox >= since)?;
     if vagrant >= *needed {
         return Some(Finding::ok("Vagrant", format!("Vagrant {vagrant} supports VirtualBox {virtualbox}")));
     }
@@ -91,13 +87,13 @@ fn module(host: &Host, (device, module): (&str, &str)) -> Finding {
 }
 
 /// Whether KVM uses the processor's virtualization, so that VirtualBox cannot.
-fn kvm(host: &Host, virtualbox: Release) -> Option<Finding> {
+fn kvm(host: &Host, virtualbox: &Version) -> Option<Finding> {
     let module = ["kvm_intel", "kvm_amd"].into_iter().find(|module| host.has_file(&format!("/sys/module/{module}")))?;
     let kernel = host.kernel()?;
     let machines = host.read(&format!("/sys/module/{module}/refcnt")).is_some_and(|count| count.trim() != "0");
     let at_load = kernel >= KVM_AT_LOAD
         && host.read("/sys/module/kvm/parameters/enable_virt_at_load").is_none_or(|set| set.trim() != "N");
-    let shared = virtualbox >= SHARED.0 && kernel >= SHARED.1;
+    let shared = *virtualbox >= SHARED.0 && kernel >= SHARED.1;
     if shared || !(machines || at_load) {
         return Some(Finding::ok("KVM", "does not block VirtualBox"));
     }
@@ -122,16 +118,16 @@ mod tests {
         let other_user =
             "WARNING: Environment variable LOGNAME or USER does not correspond to effective user id.\n7.1.4r165100\n";
         for (output, expected) in [
-            ("6.1.22r144080\n", Some(Release(6, 1, 22))),
-            ("6.1.50_Ubuntur161033\n", Some(Release(6, 1, 50))),
-            ("7.0.14r161095\n", Some(Release(7, 0, 14))),
-            ("7.0.16_Ubuntur162802\n", Some(Release(7, 0, 16))),
-            (other_user, Some(Release(7, 1, 4))),
-            ("7.2.0r170228\n", Some(Release(7, 2, 0))),
-            (warned, Some(Release(7, 2, 22))),
+            ("6.1.22r144080\n", Some(Version::new(6, 1, 22))),
+            ("6.1.50_Ubuntur161033\n", Some(Version::new(6, 1, 50))),
+            ("7.0.14r161095\n", Some(Version::new(7, 0, 14))),
+            ("7.0.16_Ubuntur162802\n", Some(Version::new(7, 0, 16))),
+            (other_user, Some(Version::new(7, 1, 4))),
+            ("7.2.0r170228\n", Some(Version::new(7, 2, 0))),
+            (warned, Some(Version::new(7, 2, 22))),
             ("command not found\n", None),
         ] {
-            assert_eq!(parse_version(output), expected, "{output}");
+            assert_eq!(version_in(output), expected, "{output}");
         }
     }
 }

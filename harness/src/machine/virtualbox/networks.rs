@@ -2,19 +2,20 @@
 //! <https://www.virtualbox.org/manual/topics/networkingdetails.html#network_hostonly>. This parser matches VBoxNetAdpCtl 7.2.22.
 
 use ipnet::Ipv4Net;
+use semver::Version;
 
 use crate::machine::finding::{Finding, Status};
-use crate::machine::host::{Host, Release};
+use crate::machine::host::Host;
 
 const FILE: &str = "/etc/vbox/networks.conf";
 /// Older versions allow all networks.
-const SINCE: Release = Release(6, 1, 28);
+const SINCE: Version = Version::new(6, 1, 28);
 /// The allowed network if there is no file.
 const DEFAULT: &str = "192.168.56.0/21";
 
-pub(super) fn finding(host: &Host, version: Release, network: Ipv4Net) -> Finding {
+pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> Finding {
     let (part, allowed) = ("host-only network", allowed(host));
-    if version < SINCE || allowed.iter().any(|range| range.contains(&network)) {
+    if *version < SINCE || allowed.iter().any(|range| range.contains(&network)) {
         return Finding::ok(part, format!("{network} is allowed"));
     }
     let ranges = allowed.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
@@ -49,7 +50,7 @@ fn network(word: &str) -> Option<Ipv4Net> {
 mod tests {
     use super::*;
 
-    fn finding_with(written: Option<&str>, version: Release) -> Finding {
+    fn finding_with(written: Option<&str>, version: &Version) -> Finding {
         let folder = tempfile::tempdir().unwrap();
         if let Some(text) = written {
             std::fs::create_dir_all(folder.path().join("etc/vbox")).unwrap();
@@ -60,21 +61,21 @@ mod tests {
 
     #[test]
     fn a_line_with_an_asterisk_allows_a_network() {
-        let new = Release(6, 1, 28);
+        let new = Version::new(6, 1, 28);
         for (written, version, allowed) in [
-            (None, Release(6, 1, 26), true),
-            (None, new, false),
-            (Some("* 172.27.11.0/24\n"), new, true),
-            (Some("* 10.0.0.0/8 172.16.0.0/12\n* 2001::/64\n"), new, true),
-            (Some("* 0.0.0.0/0 ::/0\n"), Release(7, 2, 0), true),
-            (Some("  *\t172.27.11.5/24 # ours\n"), new, true),
-            (Some("* nonsense 172.27.11.0/255.255.255.0\n"), new, true),
-            (Some("*172.27.11.0/24\n"), new, false),
-            (Some("* 172.27.11.0/24,10.0.0.0/8\n"), new, false),
-            (Some("172.27.11.0/24\n"), new, false),
-            (Some("# * 172.27.11.0/24\n"), new, false),
-            (Some("* 172.27.11.0/25\n"), new, false),
-            (Some(""), new, false),
+            (None, &Version::new(6, 1, 26), true),
+            (None, &new, false),
+            (Some("* 172.27.11.0/24\n"), &new, true),
+            (Some("* 10.0.0.0/8 172.16.0.0/12\n* 2001::/64\n"), &new, true),
+            (Some("* 0.0.0.0/0 ::/0\n"), &Version::new(7, 2, 0), true),
+            (Some("  *\t172.27.11.5/24 # ours\n"), &new, true),
+            (Some("* nonsense 172.27.11.0/255.255.255.0\n"), &new, true),
+            (Some("*172.27.11.0/24\n"), &new, false),
+            (Some("* 172.27.11.0/24,10.0.0.0/8\n"), &new, false),
+            (Some("172.27.11.0/24\n"), &new, false),
+            (Some("# * 172.27.11.0/24\n"), &new, false),
+            (Some("* 172.27.11.0/25\n"), &new, false),
+            (Some(""), &new, false),
         ] {
             assert_eq!(finding_with(written, version).blocks(), !allowed, "{written:?} {version}");
         }
@@ -82,7 +83,7 @@ mod tests {
 
     #[test]
     fn the_fix_keeps_the_default_network() {
-        let fix = |written| finding_with(written, Release(7, 0, 0)).fix.unwrap();
+        let fix = |written| finding_with(written, &Version::new(7, 0, 0)).fix.unwrap();
         assert!(fix(None).contains("`* 192.168.56.0/21` and `* 172.27.11.0/24`"));
         assert!(fix(Some("* 10.0.0.0/8\n")).starts_with("add the line `* 172.27.11.0/24`"));
     }

@@ -8,8 +8,6 @@ mod files;
 mod tests;
 mod timeline;
 
-use std::path::Path;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
@@ -24,7 +22,6 @@ use super::describe::story;
 use super::failure::{explanation, next_steps};
 use super::regression;
 use super::rows::{about, numbers};
-use super::span::Outcome;
 use super::words::{moment, time, wall};
 use crate::event::What;
 use crate::history::{History, Log};
@@ -35,8 +32,8 @@ const TEMPLATE: &str = include_str!("report.html");
 const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
 
-/// The page of a run. If its folder `evidence` is known, links also work for compressed files.
-pub fn html(log: &Log, evidence: Option<&Path>) -> Result<String, minijinja::Error> {
+/// The page of a run.
+pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let (summary, history) = (log.summary(), History::of(&log.events));
     let (started, end) = (summary.run.started, summary.run.seconds.max(f64::EPSILON));
     let requests = history.requests.iter();
@@ -60,18 +57,19 @@ pub fn html(log: &Log, evidence: Option<&Path>) -> Result<String, minijinja::Err
         numbers => value(&numbers(&summary)),
         comparisons => summary.comparisons.iter().map(|it| regression::lines(it).join("\n")).collect::<Vec<_>>(),
         end,
-        ticks => ticks(end),
+        // The axis, until the script draws it.
+        ticks => (0..10).map(|tick| end * f64::from(tick) / 10.0).collect::<Vec<_>>(),
         // From the first step to the last, in seconds.
         steps => value(&steps.reduce(|(from, _), (_, to)| (from, to))),
         overview => value(&timeline::overview(&summary, &faults)),
         faults => value(&faults),
-        outages => value(&timeline::outages(&summary)),
+        outages => value(&summary.api.iter().flat_map(|api| timeline::outages(api, "outage", "")).collect::<Vec<_>>()),
         lanes => value(&timeline::lanes(&log.events, &history, &summary.spans, end)),
         scenario => value(&scenario.lines().collect::<Vec<_>>()),
         story => value(&story),
         complete,
-        event_log => value(&files::link("events.jsonl", evidence)),
-        files => value(&files::files(&log.events, summary.failure.as_ref(), evidence)),
+        event_log => "events.jsonl",
+        files => value(&files::files(&log.events, summary.failure.as_ref())),
         style => Value::from_safe_string(STYLE.to_owned()),
         script => Value::from_safe_string(SCRIPT.to_owned()),
         // Without `<`, it cannot end the script element.
@@ -109,16 +107,4 @@ fn policy() -> String {
     format!(
         "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-{script}'; base-uri 'none'; form-action 'none'"
     )
-}
-
-/// The CSS class of an outcome.
-fn class(outcome: Outcome) -> String {
-    outcome.to_string().replace(' ', "-")
-}
-
-/// At most eleven round times, for the axis before the script draws it.
-fn ticks(end: f64) -> Vec<f64> {
-    const STEPS: [f64; 12] = [0.1, 0.5, 1.0, 5.0, 10.0, 20.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0];
-    let step = STEPS.into_iter().find(|step| end / step <= 10.0).unwrap_or(end);
-    (0..=(end / step) as u32).map(|tick| f64::from(tick) * step).collect()
 }

@@ -1,23 +1,26 @@
 //! The page as a whole.
 
+use std::path::Path;
+
 use super::*;
-use crate::event::{Event, FileRole, Phase, Verdict};
+use crate::event::{Artifact, Event, FileRole, Phase, Provider, Verdict};
+use crate::fault::Verb;
 use crate::history::log;
-use crate::model::{State, Verb};
-use crate::report::support::{self, LogBuilder};
+use crate::model::State;
+use crate::report::testing::{self, LogBuilder};
 
 fn page(events: Vec<Event>) -> String {
-    html(&Log { events, cut: None }, None).unwrap()
+    html(&Log { events }).unwrap()
 }
 
 #[test]
 fn every_verdict_is_at_the_top_with_its_reason() {
     for (events, verdict, reason) in [
-        (support::passed(), "PASSED", "36 of 543 requests to the API failed"),
-        (support::failed(), "FAILED", "etcd healthy with 3 members within 20s (step 5, line 11)"),
-        (support::broken(), "BROKEN", "master1 is stopped, but not by this scenario"),
-        (support::interrupted(), "INTERRUPTED", "the run was interrupted"),
-        (vec![support::passed().remove(0)], "INTERRUPTED", "the log ends after 0.0 s"),
+        (testing::passed(), "PASSED", "36 of 543 requests to the API failed"),
+        (testing::failed(), "FAILED", "etcd healthy with 3 members within 20s (step 5, line 11)"),
+        (testing::broken(), "BROKEN", "master1 is stopped, but not by this scenario"),
+        (testing::interrupted(), "INTERRUPTED", "the run was interrupted"),
+        (vec![testing::passed().remove(0)], "INTERRUPTED", "the log ends after 0.0 s"),
     ] {
         let page = page(events);
         let (head, _) = page.split_once("<main").unwrap();
@@ -27,7 +30,7 @@ fn every_verdict_is_at_the_top_with_its_reason() {
 
 #[test]
 fn each_result_is_next_to_its_line() {
-    let page = page(support::violated());
+    let page = page(testing::violated());
     let (_, table) = page.split_once("<table class=\"scenario\"").unwrap();
     let row = |line: &str| {
         let (_, row) = table.split_once(&format!(">{line}</th>")).unwrap();
@@ -42,12 +45,11 @@ fn each_result_is_next_to_its_line() {
 
 #[test]
 fn the_page_of_a_truncated_log_says_where_it_ends() {
-    let whole = support::jsonl(&support::failed());
+    let whole = testing::jsonl(&testing::failed());
     // In the middle of the last line, of a line in the middle, and of the second line.
     for end in [whole.len() - 20, whole.len() / 2, whole.iter().position(|byte| *byte == b'\n').unwrap() + 9] {
         let log = log::parse(&whole[..end], Path::new("events.jsonl")).unwrap();
-        assert!(log.cut.is_some(), "not truncated at {end}");
-        let page = html(&log, None).unwrap();
+        let page = html(&log).unwrap();
         assert!(page.contains("The event log ends here"), "{end}");
     }
 }
@@ -62,15 +64,16 @@ fn text_from_events_cannot_become_markup() {
     log.add(1.0, What::StepPlanned { step: 0, title: evil(), line: 1 });
     log.add(1.0, What::Machine { machine: evil(), state: State::Running, proof: evil(), since: None });
     log.add(1.0, What::Watch { of: evil(), connected: false, error: Some(evil()) });
-    log.add(1.0, What::Artifact { name: evil(), version: evil(), source: evil(), sha256: [(evil(), evil())].into() });
-    log.add(1.0, What::Provider { name: evil(), reason: evil() });
+    let sha256 = [(evil(), evil())].into();
+    log.add(1.0, What::Artifact(Artifact { name: evil(), version: evil(), source: evil(), sha256 }));
+    log.add(1.0, What::Provider(Provider { name: evil(), reason: evil() }));
     log.add(1.0, What::Violation { invariant: evil(), message: evil(), since: None });
     log.add(1.0, What::Notice { message: evil() });
     log.file(1.0, EVIL, FileRole::Log, Some(EVIL), None);
     log.file(1.0, EVIL, FileRole::Config, Some(EVIL), Some(EVIL));
     log.file(1.0, "javascript:alert(3)", FileRole::Journal, Some(EVIL), None);
     log.fault(1.5, Verb::Kill, EVIL);
-    log.work(&support::work(Phase::Scenario, EVIL, 1.0, 3.0));
+    log.work(&testing::work(Phase::Scenario, EVIL, 1.0, 3.0));
     log.end(9.0, Verdict::Failed, &format!("{EVIL}\n{EVIL}"));
     let page = page(log.finish());
     assert_eq!(page.matches("<script").count(), 2, "the data and the script");
@@ -82,16 +85,8 @@ fn text_from_events_cannot_become_markup() {
 
 #[test]
 fn the_page_loads_nothing() {
-    let page = page(support::failed());
+    let page = page(testing::failed());
     for loading in ["http://", "https://", "src=", "@import", "url(", "<link", "fetch(", "import("] {
         assert!(!page.contains(loading), "{loading}");
-    }
-}
-
-#[test]
-fn the_axis_has_a_few_round_times() {
-    for end in [0.01, 0.5, 7.0, 156.0, 3600.0, 90_000.0] {
-        let ticks = ticks(end);
-        assert!((1..=30).contains(&ticks.len()) && ticks[0] == 0.0, "{end}: {ticks:?}");
     }
 }

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::class;
 use crate::event::{Event, Pod, Ready, What};
 use crate::fault;
+use crate::fault::Verb;
 use crate::history::History;
-use crate::model::{State, Verb};
+use crate::model::State;
 use crate::report::Summary;
 use crate::report::describe::shorten;
+use crate::report::requests::Requests;
 use crate::report::span::Span;
 use crate::report::summary::Violation;
 use crate::report::words::time;
@@ -54,7 +55,7 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
     let steps = summary.steps.iter().filter_map(|step| {
         let (from, seconds, name) = (step.start?, step.seconds?, format!("{} {}", step.step + 1, step.title));
         let title = format!("step {name}: {} after {}", step.outcome, time(seconds));
-        Some(Bar { from, to: from + seconds, ..bar(&class(step.outcome), &name, title) })
+        Some(Bar { from, to: from + seconds, ..bar(step.outcome.as_str(), &name, title) })
     });
     let violations = summary.always.iter().filter_map(|always| {
         let Violation { begun, at, message } = always.violation.as_ref()?;
@@ -64,13 +65,10 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
     let mut rows = stack("steps", "steps", steps);
     rows.extend(stack("faults", "faults", faults.iter().cloned()));
     rows.extend(stack("violations", "violations", violations));
-    for app in &summary.apps {
-        let down = app.outages.iter().map(|outage| {
-            let title = format!("outage of {:.3} s, failed attempts: {}", outage.seconds(), outage.failed);
-            Bar { from: outage.start, to: outage.end, ..bar("failed", "down", title) }
-        });
-        rows.push(Row { name: app.name.clone(), class: "app", bars: down.collect() });
-    }
+    rows.extend(summary.apps.iter().map(|app| {
+        let bars = outages(&app.requests, "failed", "down");
+        Row { name: app.name.clone(), class: "app", bars }
+    }));
     rows
 }
 
@@ -85,11 +83,11 @@ pub(super) fn faults(history: &History, end: f64) -> Vec<Bar> {
     faults.collect()
 }
 
-/// All outages of the API.
-pub(super) fn outages(summary: &Summary) -> Vec<Bar> {
-    let outages = summary.api.iter().flat_map(|api| &api.outages).map(|outage| {
-        let title = format!("API outage of {:.3} s, failed requests: {}", outage.seconds(), outage.failed);
-        Bar { from: outage.start, to: outage.end, ..bar("outage", "", title) }
+/// All outages of the API or an application.
+pub(super) fn outages(requests: &Requests, class: &str, label: &str) -> Vec<Bar> {
+    let outages = requests.outages.iter().map(|outage| {
+        let title = format!("outage of {:.3} s, failed requests: {}", outage.seconds(), outage.failed);
+        Bar { from: outage.start, to: outage.end, ..bar(class, label, title) }
     });
     outages.collect()
 }
@@ -101,16 +99,21 @@ pub(super) fn lanes(events: &[Event], history: &History, spans: &[Span], end: f6
     let worked_on = spans.iter().filter_map(|span| span.machine.as_ref());
     let names: BTreeSet<&String> = history.machines.keys().chain(worked_on).collect();
     let mut lanes: Vec<Lane> = names.into_iter().map(|name| Lane { name: name.clone(), rows: Vec::new() }).collect();
+    // Quorate learns late that a machine went off, so events are not in the order in which things happened.
+    let mut events: Vec<&Event> =
+        events.iter().filter(|event| event.at <= observed && changes_state(&event.what)).collect();
+    events.sort_by(|one, other| one.began().total_cmp(&other.began()));
     let mut past = History::default();
-    for event in events.iter().filter(|event| event.at <= observed) {
+    for (index, event) in events.iter().enumerate() {
         past.apply(event);
-        if changes_state(&event.what) {
-            lanes.iter_mut().for_each(|lane| lane.update(event.began(), &past));
+        let until = events.get(index + 1).map_or(observed, |next| next.began());
+        if until > event.began() {
+            lanes.iter_mut().for_each(|lane| lane.add(event.began(), until, &past));
         }
     }
     for lane in &mut lanes {
         lane.rows.sort_by_key(|row| ORDER.iter().position(|class| *class == row.class));
-        lane.rows.iter_mut().for_each(|row| row.finish(observed, end));
+        lane.rows.iter_mut().for_each(|row| row.merge(end));
         lane.rows.extend(work(spans, Some(&lane.name), end));
     }
     lanes.push(Lane { name: "whole cluster".to_owned(), rows: work(spans, None, end) });
@@ -138,50 +141,37 @@ fn work(spans: &[Span], machine: Option<&String>, end: f64) -> Vec<Row> {
     let bars = spans.map(|span| {
         let message = span.message.as_ref().map_or(String::new(), |message| format!(": {message}"));
         let title = format!("{}, {}{message}", span.title, span.outcome);
-        Bar { from: span.start, to: span.end.unwrap_or(end), ..bar(&class(span.outcome), &span.title, title) }
+        Bar { from: span.start, to: span.end.unwrap_or(end), ..bar(span.outcome.as_str(), &span.title, title) }
     });
     stack("work", "work", bars)
 }
 
 impl Lane {
-    /// Adds the state of the machine at this time.
-    fn update(&mut self, at: f64, history: &History) {
-        let mut states = states(history, &self.name);
-        for row in &mut self.rows {
-            let state = states.iter().position(|(_, name, _)| *name == row.name);
-            row.change(at, state.map(|state| states.remove(state).2));
+    /// Adds the state of the machine in this time.
+    fn add(&mut self, from: f64, to: f64, history: &History) {
+        for (class, name, bar) in states(history, &self.name) {
+            let row = self.rows.iter().position(|row| row.name == name).unwrap_or_else(|| {
+                self.rows.push(Row { name, class, bars: Vec::new() });
+                self.rows.len() - 1
+            });
+            let bars = &mut self.rows[row].bars;
+            match bars.last_mut() {
+                Some(last) if last.to == from && (&last.class, &last.label) == (&bar.class, &bar.label) => last.to = to,
+                _ => bars.push(Bar { from, to, ..bar }),
+            }
         }
-        let new = states.into_iter().map(|(class, name, bar)| Row { name, class, bars: vec![Bar { from: at, ..bar }] });
-        self.rows.extend(new);
     }
 }
 
 impl Row {
-    /// Sets the state that the row shows from this time on. `None` only ends the current state.
-    fn change(&mut self, at: f64, state: Option<Bar>) {
-        // Quorate may learn late that a machine went off, so its time can be before the latest change.
-        let at = self.bars.last().map_or(at, |last| last.from.max(at));
-        let current = self.bars.last_mut().filter(|bar| bar.to.is_infinite());
-        if let (Some(current), Some(state)) = (&current, &state)
-            && (&current.class, &current.label) == (&state.class, &state.label)
-        {
+    /// If there are very many bars, merges those that are too short to see.
+    fn merge(&mut self, end: f64) {
+        if self.bars.len() <= MAX_BARS {
             return;
         }
-        if let Some(current) = current {
-            current.to = at;
-        }
-        self.bars.extend(state.map(|state| Bar { from: at, ..state }));
-    }
-
-    /// Ends the last state. If there are very many, merges those that are too short to see.
-    fn finish(&mut self, observed: f64, end: f64) {
-        let mut bars = std::mem::take(&mut self.bars);
-        bars.iter_mut().for_each(|bar| bar.to = bar.to.min(observed));
-        bars.retain(|bar| bar.to > bar.from);
-        let crowded = bars.len() > MAX_BARS;
-        for bar in bars {
+        for bar in std::mem::take(&mut self.bars) {
             match self.bars.last_mut() {
-                Some(last) if crowded && bar.to - last.from < end / 400.0 => {
+                Some(last) if bar.to - last.from < end / 400.0 => {
                     let title = format!("several changes, the last one: {}", bar.title);
                     *last = Bar { from: last.from, label: String::new(), title, ..bar };
                 }
@@ -191,7 +181,7 @@ impl Row {
     }
 }
 
-/// The state of a machine and of everything on it: CSS class and name of the row, and a bar without an end.
+/// The state of a machine and of everything on it: CSS class and name of the row, and a bar without times.
 fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> {
     let mut states = Vec::new();
     let mut add = |class, name: &str, bar| states.push((class, name.to_owned(), bar));
@@ -266,7 +256,7 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
 }
 
 fn bar(class: &str, label: &str, title: String) -> Bar {
-    Bar { from: 0.0, to: f64::INFINITY, class: class.to_owned(), label: label.to_owned(), title }
+    Bar { from: 0.0, to: 0.0, class: class.to_owned(), label: label.to_owned(), title }
 }
 
 /// Distributes bars over as few rows as possible. Only the first row has the name.
@@ -290,7 +280,7 @@ fn stack(name: &str, class: &'static str, bars: impl IntoIterator<Item = Bar>) -
 mod tests {
     use super::*;
     use crate::event::Phase;
-    use crate::report::support::{self, LogBuilder};
+    use crate::report::testing::{self, LogBuilder};
 
     /// The bars of all rows of a machine: row, start, end, label.
     fn bars(events: &[Event], machine: &str) -> Vec<(String, f64, f64, String)> {
@@ -311,7 +301,7 @@ mod tests {
 
     #[test]
     fn a_killed_master_is_stopped_while_the_api_still_reports_it_as_ready() {
-        let bars = bars(&support::passed(), "master2");
+        let bars = bars(&testing::passed(), "master2");
         let row = |name: &str| -> Vec<(u32, &str)> {
             bars.iter().filter(|it| it.0 == name).map(|it| (it.1.round() as u32, it.3.as_str())).collect()
         };
@@ -358,7 +348,7 @@ mod tests {
         log.machine(1.0, "m1", State::Running);
         log.node(2.0, "m1", Ready::True);
         log.sample(8.0, true, 4.0);
-        log.work(&support::work(Phase::CleanUp, "remove the machines", 8.2, 10.0));
+        log.work(&testing::work(Phase::CleanUp, "remove the machines", 8.2, 10.0));
         log.machine(9.0, "m1", State::Absent);
         expect(log, "m1", &[("machine", 1.0, 8.0, "running"), ("node", 2.0, 8.0, "Ready")]);
     }
@@ -380,14 +370,16 @@ mod tests {
 
     #[test]
     fn short_bars_of_a_crowded_row_are_merged_without_gaps() {
-        let label = |n: u32| if n.is_multiple_of(2) { "up" } else { "down" };
-        let bars = (0..10_000).map(|n| Bar { from: f64::from(n) / 100.0, ..bar("", label(n), String::new()) });
-        let mut row = Row { name: String::new(), class: "node", bars: Vec::new() };
-        bars.for_each(|bar| row.change(bar.from, Some(bar)));
-        row.finish(3600.0, 3600.0);
-        assert!(row.bars.len() < 100, "{}", row.bars.len());
+        let bars = (0..10_000).map(|n| Bar {
+            from: f64::from(n) / 100.0,
+            to: f64::from(n + 1) / 100.0,
+            ..bar("", "", String::new())
+        });
+        let mut row = Row { name: String::new(), class: "node", bars: bars.collect() };
+        row.merge(100.0);
+        assert!(row.bars.len() < 500, "{}", row.bars.len());
         assert!(row.bars.windows(2).all(|pair| pair[0].to == pair[1].from));
-        assert_eq!(row.bars.last().map(|last| last.to), Some(3600.0));
+        assert_eq!((row.bars[0].from, row.bars.last().unwrap().to), (0.0, 100.0));
     }
 
     #[test]

@@ -7,8 +7,8 @@ use flate2::write::GzEncoder;
 
 use super::*;
 use crate::event::Ready;
-use crate::model::Verb;
-use crate::report::support::{self, LogBuilder};
+use crate::fault::Verb;
+use crate::report::testing::{self, LogBuilder};
 
 const JOURNAL: &str = "\
 -- Journal begins at Mon 2026-11-23 06:01:30 UTC. --
@@ -52,7 +52,7 @@ fn evidence(files: &[(&str, Vec<u8>)]) -> (tempfile::TempDir, Log) {
     let mut log = LogBuilder::new("kill-master2");
     log.fault_since(70.1, 70.4, Verb::Kill, "master2");
     log.node(116.0, "master2", Ready::Unknown);
-    (temp, Log { events: log.finish(), cut: None })
+    (temp, Log { events: log.finish() })
 }
 
 fn text(found: &[Line]) -> String {
@@ -65,21 +65,21 @@ fn journal_pods_and_events_are_merged_by_time() {
         ("var/log/pods/kube-system_kube-apiserver-master2_87b5/kube-apiserver/1.log", POD),
         ("etc/haproxy/haproxy.cfg", "2026-11-23T06:02:44Z no log"),
     ]);
-    let (temp, log) = evidence(&[("journal.txt.gz", gz(JOURNAL.as_bytes())), ("pod-logs.tar.gz", gz(&pods))]);
+    let (temp, log) = evidence(&[("journal.txt", JOURNAL.into()), ("pod-logs.tar.gz", gz(&pods))]);
     let found = read(&log, temp.path(), "master2", &window(&log, Around::At(70.5), 1.0).unwrap()).unwrap();
     insta::assert_snapshot!(text(&found));
 }
 
 #[test]
 fn a_step_lasts_from_its_start_to_its_end() {
-    let log = Log { events: support::interrupted(), cut: None };
+    let log = Log { events: testing::interrupted() };
     let of = |step| window(&log, Around::Step(step), 5.0);
     let step = &log.summary().steps[2];
     let (from, to) = of(3).unwrap().into_inner();
     assert!((from - (step.start.unwrap() - 5.0)).abs() < 1e-9);
     assert!((to - (step.start.unwrap() + step.seconds.unwrap() + 5.0)).abs() < 1e-9);
-    assert_eq!(of(4).unwrap_err().to_string(), "step 4 did not run; the scenario has 4 steps");
-    assert_eq!(of(7).unwrap_err().to_string(), "step 7 did not run; the scenario has 4 steps");
+    assert_eq!(of(4).unwrap_err(), "step 4 did not run; the scenario has 4 steps");
+    assert_eq!(of(7).unwrap_err(), "step 7 did not run; the scenario has 4 steps");
 }
 
 #[test]
@@ -98,9 +98,9 @@ fn a_moment_is_a_step_or_a_time() {
 
 #[test]
 fn errors_name_the_machine_or_the_file() {
-    let (temp, log) = evidence(&[("journal.txt.gz", b"no gzip".to_vec())]);
-    let error = |machine| read(&log, temp.path(), machine, &(0.0..=1.0)).unwrap_err().to_string();
+    let (temp, log) = evidence(&[("pod-logs.tar.gz", b"no gzip".to_vec())]);
+    let error = |machine| read(&log, temp.path(), machine, &(0.0..=1.0)).unwrap_err();
     assert_eq!(error("master9"), "there are no logs of `master9`\n  fix: choose a machine with logs: master2");
-    assert_eq!(read(&log, &temp.path().join("x"), "m", &(0.0..=1.0)).unwrap_err().to_string(), Error::None.to_string());
-    assert!(error("master2").contains("machines/master2/journal.txt.gz: "), "{}", error("master2"));
+    assert!(read(&log, &temp.path().join("x"), "m", &(0.0..=1.0)).unwrap_err().starts_with("this run has no logs"));
+    assert!(error("master2").contains("machines/master2/pod-logs.tar.gz: "), "{}", error("master2"));
 }

@@ -6,14 +6,14 @@ mod progress;
 #[cfg(test)]
 mod tests;
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::Summary;
-use super::text::{Style, verdict};
+use super::text::verdict;
 use crate::event::{Event, What};
-use crate::output::Safe;
+use crate::output;
 use progress::Progress;
 
 /// How much to show.
@@ -29,71 +29,39 @@ pub enum Mode {
     Json,
 }
 
-/// What to show, and on which kind of terminal.
-#[derive(Debug, Clone, Copy)]
-pub struct Options {
-    /// How much to show.
-    pub mode: Mode,
-    /// Whether standard error is a terminal.
-    pub tty: bool,
-    /// Whether to use colors.
-    pub color: bool,
-    /// The columns of the terminal.
-    pub width: usize,
-}
-
-impl Options {
-    /// Options for the standard error of this process. Respects `NO_COLOR` and `TERM=dumb`.
-    pub fn detect(mode: Mode) -> Self {
-        let set = |name| std::env::var_os(name).is_some_and(|value: std::ffi::OsString| !value.is_empty());
-        let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
-        let tty = std::io::stderr().is_terminal() && !dumb;
-        let width = console::Term::stderr().size_checked().map_or(100, |(_, columns)| usize::from(columns));
-        Self { mode, tty, color: tty && !set("NO_COLOR"), width }
-    }
-
-    fn style(&self) -> Style {
-        Style { color: self.color, width: self.tty.then_some(self.width) }
-    }
-}
-
 /// Shows the events of a run.
 pub struct Terminal {
-    options: Options,
+    mode: Mode,
+    /// The columns of standard error, if it is a terminal.
+    width: Option<usize>,
     out: Box<dyn Write + Send>,
     progress: Option<Progress>,
     events: Vec<Event>,
-    evidence: Option<PathBuf>,
     /// Whether an earlier event could not be shown.
     dead: bool,
 }
 
 impl Terminal {
     /// Writes to standard error, or with [`Mode::Json`] to standard output.
-    pub fn new(options: Options) -> Self {
-        match options.mode {
-            Mode::Json => Self::on(options, Box::new(std::io::stdout())),
-            _ => Self::on(options, Box::new(Safe(std::io::stderr()))),
-        }
+    pub fn new(mode: Mode) -> Self {
+        let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
+        let size = console::Term::stderr().size_checked().filter(|_| !dumb);
+        let out: Box<dyn Write + Send> =
+            if mode == Mode::Json { Box::new(std::io::stdout()) } else { Box::new(output::stderr()) };
+        Self::on(mode, size.map(|(_, columns)| columns.into()), out)
     }
 
     /// Writes to `out`. The line with the running work still goes to standard error.
-    pub fn on(options: Options, out: Box<dyn Write + Send>) -> Self {
-        let progress = matches!(options.mode, Mode::Normal | Mode::Verbose)
-            .then(|| Progress::new(options.mode == Mode::Verbose, options.color, options.tty));
-        Self { options, out, progress, events: Vec::new(), evidence: None, dead: false }
-    }
-
-    /// Sets the folder of the run, which is shown at the end.
-    pub fn evidence(mut self, folder: &Path) -> Self {
-        self.evidence = Some(folder.to_owned());
-        self
+    fn on(mode: Mode, width: Option<usize>, out: Box<dyn Write + Send>) -> Self {
+        let progress =
+            matches!(mode, Mode::Normal | Mode::Verbose).then(|| Progress::new(mode == Mode::Verbose, width.is_some()));
+        Self { mode, width, out, progress, events: Vec::new(), dead: false }
     }
 
     /// Shows an event.
     pub fn event(&mut self, event: &Event) {
         self.guarded(|terminal| {
-            if terminal.options.mode == Mode::Json {
+            if terminal.mode == Mode::Json {
                 writeln!(terminal.out, "{}", serde_json::to_string(event)?)?;
                 return terminal.out.flush();
             }
@@ -109,14 +77,14 @@ impl Terminal {
         });
     }
 
-    /// Shows the verdict. Call this when the report has been written, so that it can be mentioned.
-    pub fn conclude(&mut self) {
+    /// Shows the verdict. Call this when the report in the run's folder has been written, so that it can be mentioned.
+    pub fn conclude(&mut self, folder: &Path) {
         self.guarded(|terminal| {
             if !matches!(terminal.events.last().map(|event| &event.what), Some(What::RunEnded { .. })) {
                 return Ok(());
             }
             terminal.progress = None;
-            let lines = verdict(&Summary::of(&terminal.events), terminal.evidence.as_deref(), terminal.options.style());
+            let lines = verdict(&Summary::of(&terminal.events), Some(folder), terminal.width);
             writeln!(terminal.out, "\n{}", lines.join("\n"))?;
             terminal.out.flush()
         });

@@ -8,8 +8,8 @@ use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 
 use crate::event::{Event, Phase, SpanId, Verdict, What};
 use crate::report::describe::Describer;
-use crate::report::paint::Paint;
-use crate::report::words::{first_line, label, mark, phase, reason, time};
+use crate::report::paint::{bold, dim, mark};
+use crate::report::words::{first_line, label, phase, time};
 
 /// Without a terminal, work that takes longer than this is announced, and then again when its progress changes.
 const PATIENCE: f64 = 10.0;
@@ -18,7 +18,6 @@ const SHORT: f64 = 0.5;
 
 pub(super) struct Progress {
     verbose: bool,
-    paint: Paint,
     /// The line with the work that is running, if there is a terminal.
     status: Option<ProgressBar>,
     describer: Describer,
@@ -40,15 +39,14 @@ struct Running {
 }
 
 impl Progress {
-    pub(super) fn new(verbose: bool, color: bool, tty: bool) -> Self {
+    pub(super) fn new(verbose: bool, tty: bool) -> Self {
         let status = tty.then(|| {
             let style = ProgressStyle::with_template("{spinner} {wide_msg}");
             let bar = ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
             bar.enable_steady_tick(Duration::from_millis(200));
             bar
         });
-        let (paint, describer) = (Paint { color }, Describer::default());
-        Self { verbose, paint, status, describer, phase: None, running: BTreeMap::new() }
+        Self { verbose, status, describer: Describer::default(), phase: None, running: BTreeMap::new() }
     }
 
     pub(super) fn event(&mut self, event: &Event, out: &mut dyn Write) -> Result<()> {
@@ -63,11 +61,11 @@ impl Progress {
                 None
             }
             What::SpanEnded { span, verdict, took, message } => self.end(*span, *verdict, *took, message.as_deref()),
-            What::Provider { .. } | What::Artifact { .. } => text,
+            What::Provider(_) | What::Artifact(_) | What::Kubeconfig { .. } => text,
             What::Fault { .. } | What::Violation { .. } | What::Unexplained { .. } | What::Notice { .. } => {
-                text.map(|text| self.paint.bold(&format!("! {text}")))
+                text.map(|text| bold(&format!("! {text}")))
             }
-            _ => text.filter(|_| self.verbose).map(|text| self.paint.dim(&format!("  {text}"))),
+            _ => text.filter(|_| self.verbose).map(|text| dim(&format!("  {text}"))),
         };
         if let Some(line) = line {
             self.line(event.at, &line, out)?;
@@ -109,7 +107,7 @@ impl Progress {
             announced: (event.at, None),
         };
         self.running.insert(*span, running);
-        (self.phase.replace(*new) != Some(*new)).then(|| self.paint.bold(&format!("== {}", phase(*new))))
+        (self.phase.replace(*new) != Some(*new)).then(|| bold(&format!("== {}", phase(*new))))
     }
 
     /// Removes work that ended. Returns its result if it is worth a line.
@@ -120,9 +118,9 @@ impl Progress {
         let word = if passed { String::new() } else { format!("{verdict}: ") };
         // Only the first line: the reason at the end includes the output of programs.
         let message = message.filter(|_| verdict != Verdict::Interrupted);
-        let message = message.map_or(String::new(), |it| format!(": {}", first_line(reason(&span.name, it))));
-        let mark = self.paint.outcome(verdict.into(), mark(verdict.into()));
-        (matters || self.verbose).then(|| format!("{mark} {word}{} ({}){message}", span.name, time(took)))
+        let message = message.map_or(String::new(), |it| format!(": {}", first_line(it)));
+        (matters || self.verbose)
+            .then(|| format!("{} {word}{} ({}){message}", mark(verdict.into()), span.name, time(took)))
     }
 
     fn line(&self, at: f64, text: &str, out: &mut dyn Write) -> Result<()> {

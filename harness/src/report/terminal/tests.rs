@@ -4,7 +4,7 @@ use std::io::Write;
 use std::sync::{Arc, Mutex};
 
 use super::*;
-use crate::report::support;
+use crate::report::testing;
 
 /// A buffer that can be read while somebody writes to it.
 #[derive(Clone, Default)]
@@ -20,36 +20,36 @@ impl Write for Buffer {
     }
 }
 
-fn output(mode: Mode, color: bool, events: &[Event]) -> String {
+/// What `quorate run` prints, without colors.
+fn output(mode: Mode, events: &[Event]) -> String {
     let buffer = Buffer::default();
-    let options = Options { mode, tty: false, color, width: 80 };
-    let mut terminal = Terminal::on(options, Box::new(buffer.clone())).evidence(Path::new("runs/x"));
+    let mut terminal = Terminal::on(mode, None, Box::new(buffer.clone()));
     events.iter().for_each(|event| terminal.event(event));
-    terminal.conclude();
+    terminal.conclude(Path::new("runs/x"));
     let bytes = buffer.0.lock().unwrap().clone();
-    String::from_utf8(bytes).unwrap()
+    console::strip_ansi_codes(&String::from_utf8(bytes).unwrap()).into_owned()
 }
 
 #[test]
 fn plain_progress_of_every_verdict() {
     for (name, events) in [
-        ("plain-passed", support::passed()),
-        ("plain-failed", support::failed()),
-        ("plain-broken", support::broken()),
-        ("plain-interrupted", support::interrupted()),
+        ("plain-passed", testing::passed()),
+        ("plain-failed", testing::failed()),
+        ("plain-broken", testing::broken()),
+        ("plain-interrupted", testing::interrupted()),
     ] {
-        insta::assert_snapshot!(name, output(Mode::Normal, false, &events));
+        insta::assert_snapshot!(name, output(Mode::Normal, &events));
     }
 }
 
 #[test]
 fn verbose_shows_all_work_and_changes() {
-    insta::assert_snapshot!("plain-verbose", output(Mode::Verbose, false, &support::failed()));
+    insta::assert_snapshot!("plain-verbose", output(Mode::Verbose, &testing::failed()));
 }
 
 #[test]
 fn quiet_shows_only_the_verdict() {
-    let text = output(Mode::Quiet, false, &support::passed());
+    let text = output(Mode::Quiet, &testing::passed());
     assert!(
         text.starts_with("\nPASSED  kill-master2 in 16m25s\n") && text.ends_with("  evidence      runs/x\n"),
         "{text}"
@@ -58,14 +58,8 @@ fn quiet_shows_only_the_verdict() {
 
 #[test]
 fn json_is_the_event_log() {
-    let events = support::failed();
-    assert!(output(Mode::Json, false, &events).as_bytes() == support::jsonl(&events));
-}
-
-#[test]
-fn colors_are_optional() {
-    assert!(!output(Mode::Normal, false, &support::failed()).contains('\u{1b}'));
-    assert!(output(Mode::Normal, true, &support::failed()).contains('\u{1b}'));
+    let events = testing::failed();
+    assert!(output(Mode::Json, &events).as_bytes() == testing::jsonl(&events));
 }
 
 #[test]
@@ -73,12 +67,11 @@ fn the_verdict_names_the_report() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("report.html"), "").unwrap();
     let buffer = Buffer::default();
-    let options = Options { mode: Mode::Normal, tty: false, color: false, width: 80 };
-    let mut terminal = Terminal::on(options, Box::new(buffer.clone())).evidence(folder.path());
-    support::failed().iter().for_each(|event| terminal.event(event));
+    let mut terminal = Terminal::on(Mode::Normal, None, Box::new(buffer.clone()));
+    testing::failed().iter().for_each(|event| terminal.event(event));
     let text = || String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
     assert!(!text().contains("FAILED"), "the verdict must wait for the report");
-    terminal.conclude();
+    terminal.conclude(folder.path());
     let page = folder.path().join("report.html");
     assert!(text().contains("FAILED") && text().contains(&page.display().to_string()), "{}", text());
 }
@@ -102,9 +95,8 @@ impl Write for Closed {
 #[test]
 fn a_terminal_that_fails_or_panics_stays_silent() {
     for panics in [false, true] {
-        let options = Options { mode: Mode::Normal, tty: false, color: false, width: 80 };
-        let mut terminal = Terminal::on(options, Box::new(Closed { panics }));
-        support::passed().iter().for_each(|event| terminal.event(event));
+        let mut terminal = Terminal::on(Mode::Normal, None, Box::new(Closed { panics }));
+        testing::passed().iter().for_each(|event| terminal.event(event));
         assert!(terminal.dead);
     }
 }

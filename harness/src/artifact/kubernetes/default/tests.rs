@@ -2,9 +2,10 @@ use std::net::TcpListener;
 
 use super::*;
 use crate::artifact::cache::site_name;
-use crate::artifact::download::site::Site;
+use crate::artifact::download::testing::Site;
 use crate::artifact::kubernetes::tests::fake_programs;
-use crate::artifact::packaged::tests::fake_etcd;
+use crate::artifact::programs::tests::fake_etcd;
+use crate::artifact::source::tests::context;
 
 /// The address of a site that has the newest release, or that refuses connections.
 fn site(is_up: bool) -> String {
@@ -25,15 +26,15 @@ async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) 
     let (kubernetes, etcd) = (site(kubernetes), site(etcd));
     for name in cached {
         match name.split_once(' ').unwrap() {
-            ("etcd", version) => fake_etcd(&cache.etcd().join(format!("mirror-a-v{version}")), version),
+            ("etcd", version) => fake_etcd(&cache.folder("etcd").join(format!("mirror-a-v{version}")), version),
             (origin, version) => {
                 let origin = if origin == "upstream" { site_name(&kubernetes) } else { origin.to_owned() };
-                fake_programs(&cache.kubernetes().join(format!("{origin}-v{version}")), version);
+                fake_programs(&cache.folder("kubernetes").join(format!("{origin}-v{version}")), version);
             }
         }
     }
     let sources = Sources { kubernetes: &kubernetes, etcd: &etcd, has_conda };
-    let decided = sources.decide(&cache, &CancellationToken::new()).await.unwrap();
+    let decided = sources.decide(&context(&cache)).await.unwrap();
     format!("{} {}", decided.source, decided.version)
 }
 

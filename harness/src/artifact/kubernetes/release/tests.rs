@@ -4,11 +4,12 @@ use sha2::{Digest, Sha256};
 
 use super::*;
 use crate::artifact::cache::{Cache, site_name};
-use crate::artifact::download::site::Site;
+use crate::artifact::download::testing::Site;
 use crate::artifact::hex;
 use crate::artifact::kubernetes::tests::{fake_program, wanted};
 use crate::artifact::source::tests::context;
 use crate::artifact::source::{Component, Source};
+use crate::model::KubernetesVersion;
 
 fn with_release(version: &str) -> Site {
     let mut site = Site::default();
@@ -29,9 +30,9 @@ fn cache() -> (tempfile::TempDir, Context) {
     (temp, context)
 }
 
-async fn get(url: &str, version: &str, context: &Context) -> Result<String, ArtifactError> {
-    let kubernetes = wanted(version).make(&Source::Mirror(url.to_owned()), context).await?;
-    Ok(format!("{} from {}", kubernetes.version, kubernetes.source))
+async fn get(url: &str, version: &str, context: &Context) -> Result<String> {
+    let kubernetes = wanted(version).get(&Source::Mirror(url.to_owned()), context).await?;
+    Ok(format!("{} from {}", kubernetes.programs.version, kubernetes.programs.source))
 }
 
 async fn refusal(url: &str, version: &str, context: &Context) -> String {
@@ -49,8 +50,6 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
         assert_eq!(get(&url, version, &context).await.unwrap(), format!("1.31.2 from {url}"));
     }
     assert_eq!(site.asked_for("/kubelet").len(), 2, "{:?}", site.asked_for("/kubelet"));
-    let found = wanted("1.31.2").find(&Source::Mirror(url), &context.cache, &context.cancel).await.unwrap();
-    assert!(found.is_some());
 }
 
 #[tokio::test]
@@ -58,8 +57,8 @@ async fn without_a_version_you_get_the_newest_proven_release() {
     let version = format!("{}.3", Release::newest(|_| true));
     let (url, _site) = with_release(&version).serve();
     let (_temp, context) = cache();
-    let kubernetes = None::<KubernetesVersion>.make(&Source::Mirror(url), &context).await.unwrap();
-    assert_eq!(kubernetes.version.to_string(), version);
+    let kubernetes = None::<KubernetesVersion>.get(&Source::Mirror(url), &context).await.unwrap();
+    assert_eq!(kubernetes.programs.version.to_string(), version);
 }
 
 #[tokio::test]
@@ -82,9 +81,10 @@ async fn a_file_with_a_wrong_checksum_is_an_error_and_is_deleted() {
     let (url, _site) = site.serve();
     let (_temp, context) = cache();
     let error = get(&url, "1.31.2", &context).await.unwrap_err();
-    let ArtifactError::Checksum { url: from, found, .. } = &error else { panic!("{error}") };
-    assert_eq!((from, found), (&format!("{url}{path}"), &hex(&Sha256::digest(b"tampered"))));
-    let part = context.cache.kubernetes().join(format!("{}-v1.31.2.part", site_name(&url)));
+    let found = hex(&Sha256::digest(b"tampered"));
+    let expected = format!("{url}{path} has the wrong checksum: ");
+    assert!(error.to_string().starts_with(&expected) && error.to_string().contains(&found), "{error}");
+    let part = context.cache.folder("kubernetes").join(format!("{}-v1.31.2.part", site_name(&url)));
     assert!(part.join("kubelet").is_file() && !part.join("kubectl").exists() && !part.join("kubectl.part").exists());
 }
 

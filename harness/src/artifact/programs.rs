@@ -1,0 +1,256 @@
+//! etcd, containerd and CoreDNS: projects that publish their programs in one archive for each release.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use semver::Version;
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+
+use super::cache::{self, Remote};
+use super::download::{self, architecture, checksums};
+use super::error::{ArtifactError, Result};
+use super::kubernetes::{Kubernetes, require_files};
+use super::source::{Component, Context, Source, try_all, upstream_url, user_folder};
+use super::{conda, or_default, parse_version};
+use crate::process::Command;
+
+/// The space that a release needs while it is unpacked, rounded up.
+const SPACE: u64 = 1 << 28;
+
+/// The programs of one release.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Programs {
+    /// Its version, e.g. `3.6.8`.
+    pub version: Version,
+    /// Where it came from, as reports show it.
+    pub source: String,
+    /// The folder with the programs. None for Debian's, which are in the node image.
+    #[serde(skip)]
+    pub folder: Option<PathBuf>,
+    /// The SHA-256 sums of its files in lower-case hexadecimal, by name. Empty for Debian's.
+    pub sha256: BTreeMap<String, String>,
+}
+
+/// A project, and where to get its programs.
+pub(super) struct Project {
+    name: &'static str,
+    /// The first one reports the version.
+    programs: &'static [&'static str],
+    /// What it prints before the version.
+    prefix: &'static str,
+    /// The download site.
+    pub(super) upstream: &'static str,
+    /// The archive of a release on the download site, and the file with its checksum beside it.
+    archive: fn(&Version) -> (String, String),
+    /// Debian's package, which is in every node image, and its version in Debian 13, which will no longer change.
+    debian: Option<(&'static str, Version)>,
+    /// The only version on conda-forge.
+    conda_forge: Option<Version>,
+}
+
+/// <https://etcd.io/docs/v3.6/install/#install-pre-built-binaries>
+pub(super) static ETCD: Project = Project {
+    name: "etcd",
+    programs: &["etcd", "etcdctl"],
+    prefix: "etcd Version: ",
+    upstream: "https://github.com/etcd-io/etcd/releases/download",
+    archive: |version| (format!("etcd-v{version}-linux-{}.tar.gz", architecture()), "SHA256SUMS".into()),
+    debian: Some(("etcd-server", Version::new(3, 5, 16))),
+    conda_forge: None,
+};
+
+/// <https://github.com/containerd/containerd/blob/main/docs/getting-started.md>
+static CONTAINERD: Project = Project {
+    name: "containerd",
+    programs: &["containerd", "containerd-shim-runc-v2", "ctr"],
+    prefix: "containerd ",
+    upstream: "https://github.com/containerd/containerd/releases/download",
+    archive: |version| {
+        let name = format!("containerd-{version}-linux-{}.tar.gz", architecture());
+        (name.clone(), name + ".sha256sum")
+    },
+    debian: Some(("containerd", Version::new(1, 7, 24))),
+    conda_forge: None,
+};
+
+/// The containerd to download if Debian's is too old.
+const CONTAINERD_RELEASE: Version = Version::new(2, 3, 8);
+
+/// <https://github.com/coredns/coredns/releases>
+static COREDNS: Project = Project {
+    name: "CoreDNS",
+    programs: &["coredns"],
+    prefix: "CoreDNS-",
+    upstream: "https://github.com/coredns/coredns/releases/download",
+    archive: |version| {
+        let name = format!("coredns_{version}_linux_{}.tgz", architecture());
+        (name.clone(), name + ".sha256")
+    },
+    debian: None,
+    conda_forge: Some(ON_CONDA),
+};
+
+/// It works with all supported releases of Kubernetes.
+const ON_CONDA: Version = Version::new(1, 8, 4);
+
+/// The version of a project that a version of Kubernetes needs.
+pub(super) struct Needed {
+    project: &'static Project,
+    kubernetes: Version,
+    /// The version to download.
+    preferred: Version,
+    oldest: Version,
+}
+
+impl Needed {
+    /// Downloads the etcd that kubeadm uses by default.
+    pub(super) fn etcd(kubernetes: &Kubernetes) -> Self {
+        Self::new(&ETCD, kubernetes, kubernetes.image_version("etcd"), kubernetes.release().etcd)
+    }
+
+    pub(super) fn containerd(kubernetes: &Kubernetes) -> Self {
+        Self::new(&CONTAINERD, kubernetes, Some(CONTAINERD_RELEASE), kubernetes.release().containerd)
+    }
+
+    /// Downloads the CoreDNS that kubeadm uses by default.
+    fn coredns(kubernetes: &Kubernetes) -> Self {
+        Self::new(&COREDNS, kubernetes, kubernetes.image_version("coredns"), "1.7.0")
+    }
+
+    fn new(project: &'static Project, kubernetes: &Kubernetes, preferred: Option<Version>, oldest: &str) -> Self {
+        let oldest = Version::parse(oldest).expect("the table has valid versions");
+        let preferred = preferred.unwrap_or_else(|| oldest.clone());
+        Self { project, kubernetes: kubernetes.programs.version.clone(), preferred, oldest }
+    }
+
+    fn require(&self, version: &Version) -> Result<()> {
+        if *version >= self.oldest { Ok(()) } else { Err(ArtifactError::Unavailable(format!("has {version}"))) }
+    }
+}
+
+impl Component for Needed {
+    type Found = Programs;
+
+    fn name(&self) -> &'static str {
+        self.project.name
+    }
+
+    fn wanted(&self) -> String {
+        format!("{} {} or newer for Kubernetes {}", self.name(), self.oldest, self.kubernetes)
+    }
+
+    async fn get(&self, source: &Source, context: &Context) -> Result<Programs> {
+        let Self { project, preferred, .. } = self;
+        let missing = || ArtifactError::Unavailable(format!("does not have {preferred}"));
+        let in_cache = |origin, version| context.cache.newest(project.name, origin, |found| found == version);
+        let on_conda = || in_cache(conda::CHANNEL, project.conda_forge.as_ref()?);
+        let folder = match source {
+            Source::Folder(path) => {
+                require_files(path, project.programs)?;
+                let (path, source) = user_folder(path)?;
+                let found = project.inspect(&path, source, &context.cancel).await?;
+                return self.require(&found.version).map(|()| found);
+            }
+            Source::Debian => {
+                let (package, version) = project.debian.clone().ok_or_else(missing)?;
+                self.require(&version)?;
+                let source = format!("Debian's package {package}");
+                return Ok(Programs { version, source, folder: None, sha256: BTreeMap::new() });
+            }
+            // The one from conda-forge was downloaded because the right one was not available, which may still be so.
+            Source::Cache => in_cache("", preferred).or_else(on_conda).ok_or_else(missing)?,
+            Source::CondaForge => match on_conda() {
+                Some(folder) => folder,
+                None => project.install(project.conda_forge.as_ref().ok_or_else(missing)?, context).await?,
+            },
+            Source::Mirror(url) => project.download(url, preferred, context).await?,
+            Source::Upstream => project.download(upstream_url(project.upstream), preferred, context).await?,
+        };
+        project.inspect(&folder, cache::origin(&folder)?, &context.cancel).await
+    }
+}
+
+impl Project {
+    /// Gets a version from conda-forge, and returns its folder in the cache.
+    async fn install(&self, version: &Version, context: &Context) -> Result<PathBuf> {
+        let packages = [format!("{}={version}", self.name.to_lowercase())];
+        conda::install(self.name, &packages, self.programs, context, |_| async { Ok(version.clone()) }).await
+    }
+
+    /// Downloads a release from a site with the same layout as the project's own, and returns its folder in the cache. The archive is in
+    /// `URL/vVERSION`.
+    async fn download(&self, url: &str, version: &Version, context: &Context) -> Result<PathBuf> {
+        let programs = self.programs;
+        let release = Remote { component: self.name, url, version, space: SPACE };
+        let fill = |part: PathBuf| async move {
+            let (folder, (name, sums)) = (format!("{url}/v{version}"), (self.archive)(version));
+            let sha256 = download::published_checksum(&folder, &sums, &name, context).await?;
+            let archive = part.join(&name);
+            download::fetch(&format!("{folder}/{name}"), &archive, &sha256, context).await?;
+            let wanted =
+                |path: &Path| path.file_name().filter(|name| programs.iter().any(|it| it == name)).map(Into::into);
+            download::unpack(archive, context, wanted).await?;
+            require_files(&part, programs)
+        };
+        release.get(context, |folder| require_files(folder, programs).is_ok(), fill).await
+    }
+
+    async fn inspect(&self, folder: &Path, source: String, cancel: &CancellationToken) -> Result<Programs> {
+        let program = folder.join(self.programs[0]);
+        let output = Command::new(&program).arg("--version").run_async(cancel).await;
+        let output = output.map_err(ArtifactError::command(&format!("get the version of {}", self.name)))?.stdout;
+        let mut versions =
+            output.lines().filter_map(|line| line.strip_prefix(self.prefix)?.split(' ').find_map(parse_version));
+        let version = versions.next().ok_or_else(|| {
+            ArtifactError::new(
+                format!("{} does not report its version: `{}`", program.display(), output.trim()),
+                format!("use the programs from a release of {}", self.name),
+            )
+        })?;
+        let files: Vec<PathBuf> = self.programs.iter().map(|name| folder.join(name)).collect();
+        let sha256 = checksums(&files, cancel).await?;
+        Ok(Programs { version, source, folder: Some(folder.to_owned()), sha256 })
+    }
+}
+
+/// How long the default sources of CoreDNS are not asked again after none of them had it. Without a network, this would delay every run.
+const RETRY: Duration = Duration::from_secs(60 * 60);
+
+/// Gets the CoreDNS for a version of Kubernetes. Unless it is required, a cluster can do without: hosts that reach only a Debian mirror
+/// cannot get it. So the source `debian` stands for a cluster without DNS.
+pub(super) async fn coredns(
+    kubernetes: &Kubernetes,
+    sources: &[Source],
+    is_required: bool,
+    context: &Context,
+) -> Result<Option<Programs>> {
+    // This file shows when no source had it.
+    let unavailable = context.cache.folder("coredns").join("unavailable");
+    let asked = std::fs::metadata(&unavailable).and_then(|file| file.modified());
+    let is_recent = asked.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < RETRY));
+    let default: &[Source] = match is_recent && !is_required {
+        true => &[Source::Cache, Source::Debian],
+        false => &[Source::Cache, Source::Upstream, Source::CondaForge, Source::Debian],
+    };
+    let sources = or_default(sources, default);
+    let needed = Needed::coredns(kubernetes);
+    let context = context.step(needed.name());
+    let found = match try_all(&needed, sources, &context).await {
+        Err(ArtifactError::Unavailable(_)) if !is_required && sources.contains(&Source::Debian) => {
+            context.recorder.notice(
+                "the cluster has no DNS, because this host has no CoreDNS. To get it, run `quorate fetch --coredns-from upstream,conda-forge`",
+            );
+            if sources.contains(&Source::Upstream) {
+                std::fs::write(&unavailable, "").map_err(ArtifactError::file("write", &unavailable))?;
+            }
+            Ok(None)
+        }
+        found => found.map(Some),
+    };
+    context.end(found)
+}
+
+#[cfg(test)]
+pub(super) mod tests;

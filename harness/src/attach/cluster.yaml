@@ -1,0 +1,26 @@
+# A cluster for `quorate run --cluster`, as `quorate attach` found it. Correct what is wrong.
+name: {{ name }}
+# Quorate injects faults only if this is `true`. Set it only for a cluster that you can afford to lose.
+may-be-broken: false
+distribution: {{ distribution }}
+# {{ api_comment }}
+api: {{ api }}
+{%- if api_port != 6443 %}
+api-port: {{ api_port }}
+{%- endif %}
+{%- if kubeconfig %}
+kubeconfig: {{ kubeconfig }}
+{%- endif %}
+network: {{ network }}
+{%- if folder %}
+vagrant: {{ folder }}
+{%- endif %}
+# Quorate breaks only these machines. They have the names of their nodes.
+machines:
+{%- for machine in machines %}
+  {{ machine.name }}: { role: {{ machine.role }}, ip: {{ machine.ip }}, {{ machine.login }} }
+{%- if not machine.has_power %}
+  # To let Quorate switch {{ machine.name }} off and on, add the commands for it to the line above, for example:
+  #   power: { off: virsh destroy {{ machine.name }}, on: virsh start {{ machine.name }}, state: virsh domstate {{ machine.name }} }
+{%- endif %}
+{%- endfor %}

@@ -1,0 +1,93 @@
+//! What the module of a check says about it.
+
+use async_trait::async_trait;
+use serde_json::Value as Json;
+use tokio_util::sync::CancellationToken;
+
+use super::Judgement;
+use crate::cluster::Access;
+use crate::history::History;
+use crate::machine::Fleet;
+use crate::model::{MachineName, Role, Service, State, Target, Topology};
+use crate::probe::Observers;
+
+/// All that is particular to a check.
+#[async_trait(?Send)]
+pub(super) trait Definition {
+    /// What it says and needs.
+    fn facts(&self) -> Facts<'_>;
+
+    /// Judges the check by what the observers have seen. Only what was seen since `since`, in seconds of the run, counts as current.
+    /// Without this, the latest test decides.
+    fn judge(&self, _: &Topology, history: &History, since: f64) -> Judgement {
+        latest_test(&self.facts().words, history, since)
+    }
+
+    /// Tests the cluster, if the observers do not see what the check needs. This is repeated as long as a step or an invariant needs it.
+    async fn test(&self, _: &TestContext<'_>) -> Option<Tested> {
+        None
+    }
+
+    /// Details for the message of a failed check. They change all the time, so they are not a part of the [`Judgement`].
+    fn particulars(&self, _: &Topology, _: &History, _: f64) -> Option<String> {
+        None
+    }
+}
+
+/// The result of a test, and what it found, for the event log.
+pub(super) type Tested = (Judgement, Json);
+
+/// What is known about a check without a cluster.
+#[derive(Default)]
+pub(crate) struct Facts<'a> {
+    /// What it says, for example `all nodes Ready`. Results of tests are stored under these words, so they contain all parameters.
+    pub(crate) words: String,
+    /// Its opposite, where `not` before these words would be a double negative.
+    pub(crate) negated: Option<&'static str>,
+    /// The machines that it names. Without them, it is about all machines that matter.
+    pub(crate) on: Option<&'a Target>,
+    /// The roles of these machines. Without them, they are all that run the service in `needs`.
+    pub(crate) roles: &'static [Role],
+    /// The service that must run on these machines for the check to succeed.
+    pub(crate) needs: Option<Service>,
+    /// The kind and the name of the workload that it is about.
+    pub(crate) workload: Option<(&'static str, &'a str)>,
+    /// What to write instead in `always`, if it makes sense only in a step.
+    pub(crate) instead_of_always: Option<&'static str>,
+    /// Whether its test works without the API. Then it always has a result, unless Quorate or its host has a problem.
+    pub(crate) always_tested: bool,
+}
+
+impl Facts<'_> {
+    /// A check that says this.
+    pub(super) fn new(words: impl Into<String>) -> Self {
+        Self { words: words.into(), ..Self::default() }
+    }
+}
+
+/// What tests can use.
+pub(crate) struct TestContext<'a> {
+    pub(crate) topology: &'a Topology,
+    /// The machines.
+    pub(crate) fleet: &'a Fleet,
+    /// The credentials of the cluster.
+    pub(crate) access: &'a Access,
+    pub(crate) observers: &'a Observers,
+    /// What was known when the test began.
+    pub(crate) history: History,
+    /// Cancels the test.
+    pub(crate) cancel: &'a CancellationToken,
+}
+
+impl TestContext<'_> {
+    /// Whether a machine is on, as far as this is known.
+    pub(super) fn runs(&self, machine: &MachineName) -> bool {
+        self.history.machines.get(machine.as_str()).is_none_or(|state| *state == State::Running)
+    }
+}
+
+/// The result of the latest test of a check, if the test began after `since`.
+pub(super) fn latest_test(check: &str, history: &History, since: f64) -> Judgement {
+    let test = history.tests.get(check).filter(|test| test.at >= since);
+    test.map_or_else(|| Judgement::Unknown("no test has ended since the step began".into()), |test| (**test).clone())
+}

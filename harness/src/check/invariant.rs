@@ -1,0 +1,384 @@
+//! Invariants: checks and limits that must hold for the whole scenario.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde_json::{Value as Json, json};
+
+use super::{Check, Judgement, api, app, judge, key, stream, writes};
+use crate::history::{History, Request, between};
+use crate::model::{App, Topology};
+use crate::syntax::duration::{self, format_duration};
+use crate::syntax::problem::{Problems, listed};
+use crate::syntax::table::{Field, Fields, Table, Words, list};
+use crate::syntax::target::{self, Scope};
+use crate::syntax::yaml::Node;
+use crate::syntax::{name, share};
+
+/// An invariant with its line in the scenario.
+#[derive(Debug, Clone)]
+pub struct Always {
+    /// What must hold.
+    pub invariant: Invariant,
+    /// Its line, from 1.
+    pub line: u32,
+}
+
+/// A statement that must be true for the whole scenario.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Invariant {
+    /// Every interruption is shorter than this.
+    OutageBelow(Traffic, Duration),
+    /// The share of failed requests is smaller than this.
+    ErrorShareBelow(Traffic, Share),
+    /// The p99 latency is lower than this.
+    LatencyBelow(Traffic, Duration),
+    /// No acknowledged write is missing or out of order at the end.
+    WritesNoneLost,
+    /// The watch through the balancer delivers every acknowledged write.
+    WatchNoneMissed,
+    /// The watch through the balancer delivers nothing twice.
+    WatchNoneRepeated,
+    /// A check is always true, and is evaluated at least once.
+    Stays(Check),
+}
+
+/// What clients do all the time.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Traffic {
+    /// Requests to the API through the balancer.
+    Api,
+    /// Writes through the balancer.
+    Writes,
+    /// A long watch of these writes.
+    Watch,
+    /// Attempts to use an application.
+    App(App),
+}
+
+/// A percentage.
+#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
+pub struct Share(pub(crate) f64);
+
+static TRUE: Words<()> = Words { what: "`true`", words: &[("true", ())] };
+
+fn true_schema() -> Json {
+    json!({ "const": true })
+}
+
+/// Whether requests reuse a connection.
+static CONNECTION: Words<bool> = Words { what: "a kind of connection", words: &[("new", false), ("reused", true)] };
+
+static API: Table = Table {
+    what: "`api`",
+    fields: &[
+        Field::optional("outage-below: 15s", "Every outage of the API is shorter than this", duration::schema),
+        Field::optional(
+            "error-share-below: 5%",
+            "The share of failed requests, over the whole scenario, is smaller than this",
+            share::schema,
+        ),
+        Field::optional(
+            "latency-p99-below: 2s",
+            "The p99 latency of successful requests, over the whole scenario, is lower than this",
+            duration::schema,
+        ),
+        Field::optional(
+            "connection: reused",
+            "`new`: each request opens a connection. `reused`: they share one until it fails, like those of a kubelet. Default: new",
+            || CONNECTION.schema(),
+        ),
+        Field::optional(
+            "from: worker1",
+            "Node whose pods send the requests, through the Service `kubernetes`. None are sent while the node is off. \
+             Default: this host, through the balancer",
+            name::label_schema,
+        ),
+    ],
+};
+static WRITES: Table = Table {
+    what: "`writes`",
+    fields: &[
+        Field::optional("none-lost: true", "All acknowledged writes can be read back, in order", true_schema),
+        Field::optional(
+            "pause-below: 10s",
+            "The time between two acknowledged writes is always shorter than this",
+            duration::schema,
+        ),
+        Field::optional(
+            "latency-p99-below: 500ms",
+            "The p99 latency of acknowledged writes, over the whole scenario, is lower than this",
+            duration::schema,
+        ),
+    ],
+};
+static WATCH: Table = Table {
+    what: "`watch`",
+    fields: &[
+        Field::optional("none-missed: true", "The watch delivers every acknowledged write", true_schema),
+        Field::optional("none-repeated: true", "The watch delivers nothing twice", true_schema),
+        Field::optional(
+            "gap-below: 30s",
+            "Every interruption or delay of the watch is shorter than this",
+            duration::schema,
+        ),
+    ],
+};
+
+/// The keys whose values are limits. `api` and `writes` can also be checks.
+static LIMITS: [Field; 6] = [
+    Field::required("api: { outage-below: 15s }", "Limits on requests to the API", || limits_schema(&API)),
+    Field::required("writes: { none-lost: true }", "Guarantees for writes through the balancer", || {
+        limits_schema(&WRITES)
+    }),
+    Field::required("watch: { none-missed: true }", "Guarantees for a long-lived watch through the balancer", || {
+        limits_schema(&WATCH)
+    }),
+    Field::required(
+        "http: { url: \"http://shop.example.com/health\", outage-below: 10s }",
+        "Requests to an application from this host, four a second, each over a new connection",
+        || limits_schema(&app::HTTP),
+    ),
+    Field::required(
+        "tcp: { address: \"db.example.com:5432\", outage-below: 10s }",
+        "TCP connections to an application",
+        || limits_schema(&app::TCP),
+    ),
+    Field::required("lookup: { name: shop.example.com, outage-below: 10s }", "DNS lookups of a name", || {
+        limits_schema(&app::LOOKUP)
+    }),
+];
+
+/// The mapping with one of these keys.
+fn mapping(key: &'static Field) -> Table {
+    Table { what: "an invariant", fields: std::slice::from_ref(key) }
+}
+
+/// The keys that are limits, and do not say what the limits are about.
+fn limits(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
+    table.fields.iter().filter(|field| !field.required && !["connection", "from"].contains(&field.name))
+}
+
+/// The schema of a mapping with at least one limit.
+fn limits_schema(table: &Table) -> Json {
+    let mut schema = table.schema();
+    schema["anyOf"] = limits(table).map(|limit| json!({ "required": [limit.name] })).collect();
+    schema
+}
+
+pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
+    let items = list(node, problems)?.iter();
+    Some(items.filter_map(|item| decode_one(item, scope, problems)).flatten().collect())
+}
+
+fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
+    let always = |invariant, node: &Node| Always { invariant, line: node.place.line_number() };
+    // The words after `api` and `writes` that make them a check.
+    let is_state = |word: &str| api::STATES.get(word).is_some() || writes::STATES.get(word).is_some();
+    let is_check = |value: &Node| value.scalar().is_some_and(is_state);
+    let has_limits = |key: &&Field| node.get(key.name).is_some_and(|value| !is_check(value));
+    let Some(key) = LIMITS.iter().find(has_limits) else {
+        let check = key::decode(&key::INVARIANT, node, scope, problems)?;
+        if let Some(instead) = check.facts().instead_of_always {
+            problems.error(&node.place, "this check cannot be an invariant").fix(instead);
+            return None;
+        }
+        return Some(vec![always(Invariant::Stays(check), node)]);
+    };
+    let value = mapping(key).open(node, problems)?.get(key.name)?;
+    let table = match key.name {
+        "api" => &API,
+        "writes" => &WRITES,
+        "watch" => &WATCH,
+        "http" => &app::HTTP,
+        "tcp" => &app::TCP,
+        _ => &app::LOOKUP,
+    };
+    let fields = table.open(value, problems)?;
+    let on = match key.name {
+        "writes" => Traffic::Writes,
+        "watch" => Traffic::Watch,
+        // If the application is invalid, the file is rejected, but errors in its limits are still reported.
+        "http" | "tcp" | "lookup" => app::decode(table, &fields, scope, problems).map_or(Traffic::Api, Traffic::App),
+        _ => client(&fields, scope, problems).map_or(Traffic::Api, Traffic::App),
+    };
+    let given = limits(table).filter_map(|limit| Some((limit.name, fields.get(limit.name)?)));
+    if given.clone().next().is_none() && value.entries()?.iter().all(|entry| table.has(&entry.key)) {
+        let examples = listed(limits(table).map(|limit| limit.example));
+        problems.error(&value.place, format!("{} has no limit", table.what)).fix(format!("add one of {examples}"));
+    }
+    let decode = |(name, node)| Some(always(decode_limit(on.clone(), name, node, problems)?, node));
+    Some(given.filter_map(decode).collect())
+}
+
+/// Reads which client of the API the limits are about, unless it is the usual one.
+fn client(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Option<App> {
+    let reused = fields.read("connection", problems, |n, p| CONNECTION.decode(n, p)).unwrap_or_default();
+    let Some(machine) = fields.read("from", problems, |n, p| target::decode_node(n, scope, p)) else {
+        return reused.then_some(App::ReusedConnection);
+    };
+    if reused {
+        let problem = "requests from a pod cannot reuse a connection";
+        problems.error(&fields.get("connection")?.place, problem).fix("remove `connection`, or `from`");
+    }
+    Some(App::ApiFromPod(machine))
+}
+
+fn decode_limit(on: Traffic, name: &str, node: &Node, problems: &mut Problems) -> Option<Invariant> {
+    Some(match name {
+        "outage-below" | "pause-below" | "gap-below" => Invariant::OutageBelow(on, duration::decode(node, problems)?),
+        "error-share-below" => Invariant::ErrorShareBelow(on, share::decode(node, problems)?),
+        "latency-p99-below" => Invariant::LatencyBelow(on, duration::decode(node, problems)?),
+        "none-lost" => TRUE.decode(node, problems).map(|()| Invariant::WritesNoneLost)?,
+        "none-missed" => TRUE.decode(node, problems).map(|()| Invariant::WatchNoneMissed)?,
+        _ => TRUE.decode(node, problems).map(|()| Invariant::WatchNoneRepeated)?,
+    })
+}
+
+pub(crate) fn schema() -> Json {
+    let limits = LIMITS.iter().map(|key| mapping(key).schema());
+    let all: Vec<_> = limits.chain([key::INVARIANT.schema()]).collect();
+    json!({ "type": "array", "items": { "anyOf": all } })
+}
+
+impl Invariant {
+    /// The check that must always be true, if it is one.
+    pub fn check(&self) -> Option<&Check> {
+        if let Self::Stays(check) = self { Some(check) } else { None }
+    }
+
+    /// The application that it limits, if it is about one.
+    pub fn app(&self) -> Option<&App> {
+        match self {
+            Self::OutageBelow(Traffic::App(app), _)
+            | Self::ErrorShareBelow(Traffic::App(app), _)
+            | Self::LatencyBelow(Traffic::App(app), _) => Some(app),
+            _ => None,
+        }
+    }
+}
+
+impl Traffic {
+    /// The requests that were sent after `since`.
+    fn sent_since<'a>(&self, history: &'a History, since: f64) -> impl Iterator<Item = &'a Request> + Clone {
+        let requests = match self {
+            Self::Api => &history.requests[..],
+            Self::Writes => &history.writes,
+            Self::Watch => &[],
+            Self::App(app) => history.apps.get(&app.to_string()).map_or(&[][..], Vec::as_slice),
+        };
+        between(requests, since, f64::INFINITY)
+    }
+}
+
+impl fmt::Display for Share {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} %", self.0)
+    }
+}
+
+impl fmt::Display for Invariant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OutageBelow(on, bound) => {
+                let outages = match on {
+                    Traffic::Api => "API outages".to_owned(),
+                    Traffic::Writes => "pauses between writes".to_owned(),
+                    Traffic::Watch => "gaps in a watch".to_owned(),
+                    Traffic::App(app) => format!("outages of {app}"),
+                };
+                write!(f, "{outages} stay below {}", format_duration(*bound))
+            }
+            Self::ErrorShareBelow(Traffic::App(app), bound) => {
+                write!(f, "less than {bound} of all attempts to use {app} fail")
+            }
+            Self::ErrorShareBelow(_, bound) => write!(f, "less than {bound} of all API requests fail"),
+            Self::LatencyBelow(on, bound) => {
+                write!(f, "the p99 latency of {} stays below {}", called(on), format_duration(*bound))
+            }
+            Self::WritesNoneLost => write!(f, "no acknowledged write is lost or out of order"),
+            Self::WatchNoneMissed => write!(f, "a watch misses no acknowledged write"),
+            Self::WatchNoneRepeated => write!(f, "a watch repeats no write"),
+            Self::Stays(check) => write!(f, "{check}"),
+        }
+    }
+}
+
+/// What a latency is about.
+fn called(on: &Traffic) -> String {
+    match on {
+        Traffic::Writes => "writes".to_owned(),
+        Traffic::App(app) => app.to_string(),
+        _ => "the API".to_owned(),
+    }
+}
+
+/// How an invariant is violated.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Violation {
+    /// What is wrong.
+    pub message: String,
+    /// When this began, in seconds of the run, if that is known: the time of the first bad request, or the start of the gap.
+    pub began: Option<f64>,
+}
+
+impl From<String> for Violation {
+    fn from(message: String) -> Self {
+        Self { message, began: None }
+    }
+}
+
+/// Describes how an invariant is violated now, if it is. It applies from `since` on, in seconds of the run.
+/// Limits on error share and latency apply to the whole run, and writes may be missing for a while: see [`final_violation`].
+pub fn violation(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> Option<Violation> {
+    match invariant {
+        Invariant::ErrorShareBelow(..) | Invariant::LatencyBelow(..) | Invariant::WritesNoneLost => None,
+        _ => final_violation(invariant, topology, history, since),
+    }
+}
+
+/// Describes how an invariant was violated between `since` and the end of the run, if it was.
+pub fn final_violation(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> Option<Violation> {
+    match invariant {
+        Invariant::OutageBelow(Traffic::Api, bound) => api::outage(*bound, history, since),
+        Invariant::OutageBelow(Traffic::Writes, bound) => writes::pause(*bound, history, since),
+        Invariant::OutageBelow(Traffic::Watch, bound) => stream::gap(*bound, history, since),
+        Invariant::OutageBelow(Traffic::App(app), bound) => app::outage(app, *bound, history, since),
+        Invariant::ErrorShareBelow(Traffic::App(app), bound) => app::error_share(app, *bound, history, since),
+        Invariant::ErrorShareBelow(_, bound) => api::error_share(*bound, history, since),
+        Invariant::LatencyBelow(on, bound) => api::too_slow(&called(on), on.sent_since(history, since), *bound, since),
+        Invariant::WritesNoneLost => writes::lost(history).map(Violation::from),
+        Invariant::WatchNoneMissed => stream::missed(history).map(Violation::from),
+        Invariant::WatchNoneRepeated => stream::repeated(history).map(Violation::from),
+        Invariant::Stays(check) => match judge(check, topology, history, since) {
+            Judgement::NotYet(reason) => Some(format!("expected {check} at all times, but {reason}").into()),
+            Judgement::Holds | Judgement::Unknown(_) => None,
+        },
+    }
+}
+
+/// Whether there is enough data after `since` to judge an invariant.
+pub fn is_judged(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> bool {
+    /// A share or a percentile needs this many requests.
+    const ENOUGH: usize = 40;
+    match invariant {
+        Invariant::OutageBelow(Traffic::Watch, _) | Invariant::WatchNoneMissed | Invariant::WatchNoneRepeated => {
+            history.stream.begun
+        }
+        Invariant::OutageBelow(Traffic::Writes, _) => history.writes.iter().any(|write| write.ok),
+        Invariant::OutageBelow(on, _) => on.sent_since(history, since).next().is_some(),
+        Invariant::ErrorShareBelow(on, _) => on.sent_since(history, since).nth(ENOUGH - 1).is_some(),
+        Invariant::LatencyBelow(on, _) => {
+            let counts = |request: &&Request| request.ok || *on != Traffic::Writes;
+            on.sent_since(history, since).filter(counts).nth(ENOUGH - 1).is_some()
+        }
+        Invariant::WritesNoneLost => writes::is_audited(history),
+        Invariant::Stays(check) => !matches!(judge(check, topology, history, since), Judgement::Unknown(_)),
+    }
+}
+
+/// The first of these periods that is too long. Only the time after `since` counts.
+pub(super) fn too_long(periods: impl Iterator<Item = (f64, f64)>, bound: Duration, since: f64) -> Option<(f64, f64)> {
+    let mut periods = periods.map(|(from, to)| (from.max(since), to));
+    periods.find(|(from, to)| to - from >= bound.as_secs_f64())
+}

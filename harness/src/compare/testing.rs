@@ -1,0 +1,59 @@
+//! Invented runs for tests.
+
+use std::collections::BTreeMap;
+
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use serde_saphyr::FlowSeq;
+
+use super::Unit;
+use super::baseline::{Allow, Baseline, Entry, FORMAT, Worse};
+
+/// Runs with these times for `bring-up`. `series` is a prefix for their ids.
+pub(super) fn baseline(bring_ups: &[f64], series: usize) -> Baseline {
+    let rows: Vec<Vec<f64>> = bring_ups.iter().map(|value| vec![*value]).collect();
+    of_rows(&["bring-up"], &rows, series)
+}
+
+/// Runs with these figures, one row for each run.
+pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], series: usize) -> Baseline {
+    let figure = |(column, id): (usize, &&str)| {
+        let samples = FlowSeq(rows.iter().map(|row| Some(row[column])).collect());
+        let allow = Allow { percent: 25.0, at_least: 1.0 };
+        ((*id).to_owned(), Entry { unit: Unit::Seconds, worse: Worse::Higher, allow, samples })
+    };
+    Baseline {
+        quorate_baseline: FORMAT,
+        scenario: "kill".to_owned(),
+        made_of: BTreeMap::from([("load-balancer.fall".to_owned(), "3".to_owned())]),
+        runs: (0..rows.len()).map(|run| format!("{series}-{run}")).collect(),
+        figures: ids.iter().enumerate().map(figure).collect(),
+    }
+}
+
+/// Realistic noise: skewed, and on a busy host everything in a run takes longer.
+pub(super) struct Noise(StdRng);
+
+impl Noise {
+    pub(super) fn new(seed: u64) -> Self {
+        Self(StdRng::seed_from_u64(seed))
+    }
+
+    /// Runs with figures of about 10. The first figure is multiplied by `factor`.
+    pub(super) fn rows(&mut self, runs: usize, figures: usize, factor: f64) -> Vec<Vec<f64>> {
+        (0..runs).map(|_| self.row(figures, factor)).collect()
+    }
+
+    fn row(&mut self, figures: usize, factor: f64) -> Vec<f64> {
+        let busy = if self.0.random_bool(0.1) { 1.3 } else { 1.0 };
+        let mut row: Vec<f64> = (0..figures)
+            .map(|_| {
+                // A sum of three is almost bell-shaped, and its square is skewed like measured times.
+                let bell: f64 = (0..3).map(|_| self.0.random_range(-1.0..1.0)).sum();
+                10.0 * busy * (1.0 + 0.03 * bell).powi(2)
+            })
+            .collect();
+        row[0] *= factor;
+        row
+    }
+}

@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Functions for the scripts of faults. This text comes before each of them.
+set -euo pipefail
+
+# The fault cannot be injected, and nothing was changed.
+refuse() {
+  echo "$1" >&2
+  exit 4
+}
+# Something else had ended the fault before it was reverted. Now the machine is as it was.
+gone() {
+  echo "the fault did not last: $1" >&2
+  exit 3
+}
+fail() {
+  echo "$1" >&2
+  exit 1
+}
+
+interface_of() { # ADDRESS
+  local interface
+  interface=$(ip -o -4 address show to "$1" | awk '{ print $2; exit }')
+  [ -n "$interface" ] || fail "no interface has the address $1"
+  echo "$interface"
+}
+
+# Prints the value of an option of etcd, even if static-pod.sh has moved its manifest: etcd_option MANIFESTS OPTION
+etcd_option() {
+  local manifest value
+  for manifest in "$1/etcd.yaml" /etc/kubernetes/quorate-stopped/etcd.yaml; do
+    [ -e "$manifest" ] || continue
+    value=$(sed -n "s|^ *- --$2=||p" "$manifest")
+    [ -n "$value" ] || fail "$manifest does not set --$2"
+    echo "$value"
+    return
+  done
+  fail "$1/etcd.yaml does not exist"
+}

@@ -1,0 +1,7 @@
+#!/usr/bin/env bash
+# Prints `yes` or `no` five times a second, depending on whether the machine has an address: virtual-address.sh ADDRESS
+# Ends when nobody reads the output any more.
+set -e
+while sleep 0.2; do
+  if ip -o -4 address show to "$1" | grep -q .; then echo yes; else echo no; fi
+done

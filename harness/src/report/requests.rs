@@ -1,0 +1,149 @@
+//! How the API and the applications answered requests.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::history::{Outage, Request, between, percentile};
+
+/// Requests during the steps of the scenario.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Requests {
+    /// Number of requests.
+    pub samples: usize,
+    /// How many failed.
+    pub failed: usize,
+    /// How many failed at each API server, by machine. Requests that reached none are not included.
+    #[serde(default)]
+    pub failed_by_server: BTreeMap<String, usize>,
+    /// Share of failed requests, in percent.
+    #[serde(default)]
+    pub failed_percent: f64,
+    /// Duration of the longest outage, in seconds.
+    pub longest_outage: f64,
+    /// All outages, in order.
+    pub outages: Vec<Outage>,
+    /// Latency of successful requests. Absent if there were none.
+    pub latency_ms: Option<Latency>,
+}
+
+/// Attempts to use an application during the steps of the scenario.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct App {
+    /// What was used.
+    pub name: String,
+    /// The attempts.
+    #[serde(flatten)]
+    pub requests: Requests,
+}
+
+/// A distribution of latencies in milliseconds, with nearest-rank percentiles.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Latency {
+    /// The 50th percentile.
+    pub median: f64,
+    /// The 95th percentile.
+    pub p95: f64,
+    /// The 99th percentile.
+    pub p99: f64,
+    /// The highest.
+    pub max: f64,
+}
+
+impl Requests {
+    /// The numbers for requests that were sent after `from` and ended before `to`, if there were any.
+    pub(super) fn among(requests: &[Request], from: f64, to: f64) -> Option<Self> {
+        let (good, bad): (Vec<_>, Vec<_>) = between(requests, from, to).partition(|request| request.ok);
+        let samples = good.len() + bad.len();
+        if samples == 0 {
+            return None;
+        }
+        let mut failed_by_server = BTreeMap::new();
+        for server in bad.iter().filter_map(|request| request.server.clone()) {
+            *failed_by_server.entry(server).or_default() += 1;
+        }
+        let outages = Outage::among(requests, from, to);
+        Some(Self {
+            samples,
+            failed: bad.len(),
+            failed_by_server,
+            failed_percent: (1e4 * bad.len() as f64 / samples as f64).round() / 1e2,
+            longest_outage: outages.iter().map(Outage::seconds).fold(0.0, f64::max),
+            outages,
+            latency_ms: latency(&good),
+        })
+    }
+}
+
+fn latency(good: &[&Request]) -> Option<Latency> {
+    let at = |share| percentile(good.iter().map(|request| request.latency_ms).collect(), share);
+    Some(Latency { median: at(0.5)?, p95: at(0.95)?, p99: at(0.99)?, max: at(1.0)? })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::check::Invariant;
+    use crate::check::{self, Traffic};
+    use crate::event::{Phase, What};
+    use crate::history::History;
+    use crate::report::Summary;
+    use crate::report::testing::{self, LogBuilder};
+    use crate::scenario::{LoadOptions, load_topology};
+
+    fn api(log: LogBuilder, from: f64, to: f64) -> Option<Requests> {
+        Requests::among(&History::of(&log.finish()).requests, from, to)
+    }
+
+    #[test]
+    fn only_successful_requests_have_a_latency() {
+        let mut log = LogBuilder::new("shares");
+        for n in 1..=100 {
+            log.sample(1.0 + f64::from(n) / 100.0, true, f64::from(n));
+        }
+        log.sample(2.5, false, 900.0);
+        let api = api(log, 0.0, 10.0).unwrap();
+        assert_eq!((api.samples, api.failed, api.failed_percent), (101, 1, 0.99));
+        assert_eq!(api.latency_ms, Some(Latency { median: 50.0, p95: 95.0, p99: 99.0, max: 100.0 }));
+    }
+
+    #[test]
+    fn a_report_and_an_invariant_measure_the_same_outage() {
+        let mut events = testing::violated();
+        let summary = Summary::of(&events);
+        let longest = summary.api.unwrap().longest_outage;
+        let over = summary.spans.iter().find(|span| span.phase == Phase::CleanUp).unwrap().start;
+        events.retain(|event| event.at <= over);
+        let (history, limit) = (History::of(&events), Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)));
+        let topology = load_topology(None, &LoadOptions::default()).unwrap();
+        let violation = check::final_violation(&limit, &topology, &history, 0.0).unwrap().message;
+        assert!(violation.contains(&format!("for {longest:.1} s (limit 1s)")), "{longest}: {violation}");
+    }
+
+    #[test]
+    fn failed_requests_are_counted_by_server() {
+        let mut log = LogBuilder::new("servers");
+        for (at, ok, server) in
+            [(1.0, false, Some("m1")), (2.0, true, Some("m1")), (3.0, false, None), (9.0, false, Some("m2"))]
+        {
+            let (server, status) = (server.map(str::to_owned), (!ok).then_some(500));
+            log.add(at, What::ApiSample { ok, status, latency_ms: 5.0, server, error: None });
+        }
+        let failed = api(log, 0.0, 5.0).unwrap().failed_by_server;
+        assert_eq!(failed, BTreeMap::from([("m1".to_owned(), 1)]));
+    }
+
+    #[test]
+    fn without_answers_there_is_no_latency() {
+        let mut log = LogBuilder::new("none");
+        log.sample(1.0, false, 1.0);
+        assert_eq!(api(log, 0.0, 2.0).unwrap().latency_ms, None);
+        assert_eq!(api(LogBuilder::new("none"), 0.0, 2.0), None);
+    }
+}

@@ -1,0 +1,96 @@
+# yaml-language-server: $schema=schema/scenario.json
+name: restored-snapshot
+description: |
+  etcd is restored from a snapshot on all masters, while clients read and write. Afterwards, writes from after the snapshot must be
+  gone, earlier ones must exist, and no pods may run that the restored cluster does not know.
+
+  A failure means that the procedure loses data, or leaves writes or pods from after the snapshot behind. If writes are out of order,
+  etcd uses old revision numbers again, and clients that watch the API miss changes.
+
+  Copy this scenario to test your own procedure. The masters need etcdctl, and from etcd 3.6 on also etcdutl.
+topology: stacked-3
+# With this many writes, Quorate notices if etcd uses old revision numbers again after the restore.
+load: { writes: 50 }
+always:
+  - writes: { none-lost: true }
+steps:
+  - expect: { nodes: ready, within: 5m }
+  - run:
+      within: 2m
+      snapshot: saved
+      command: |
+        # save a snapshot of etcd, and copy it to all masters
+        set -euo pipefail
+        on() { ssh -F "$SSH_CONFIG" "$1" sudo "${@:2}"; }
+        first=${MASTERS%% *}
+        pki=/etc/kubernetes/pki/etcd
+        # The machine replaces \~root, not this host.
+        on "$first" etcdctl --cacert $pki/ca.crt --cert $pki/server.crt --key $pki/server.key snapshot save \~root/saved.db
+        for master in $MASTERS; do
+          on "$first" cat \~root/saved.db | on "$master" tee \~root/snapshot.db > /dev/null
+        done
+  - run:
+      on: one-master
+      within: 3m
+      command: |
+        # replace pods that are in the snapshot
+        set -euo pipefail
+        kubectl --namespace kube-system rollout restart daemonset kube-proxy
+        kubectl --namespace kube-system rollout status daemonset kube-proxy
+  - hold: 20s
+  - run:
+      on: masters
+      within: 1m
+      command: |
+        # stop the control plane
+        set -euo pipefail
+        mkdir -p ~root/manifests
+        mv /etc/kubernetes/manifests/*.yaml ~root/manifests/
+  - run:
+      on: masters
+      within: 3m
+      snapshot: restored
+      command: |
+        # restore the snapshot
+        set -euo pipefail
+        until running=$(crictl ps --quiet --name '^(etcd|kube-apiserver)$') && [ -z "$running" ]; do sleep 1; done
+        members=''
+        for master in $MASTERS; do
+          address=IP_${master^^}
+          address=${address//-/_}
+          members+=,$master=https://${!address}:2380
+        done
+        option() { sed -n "s/^ *- --$1=//p" ~root/manifests/etcd.yaml; }
+        # Since etcd 3.6, only etcdutl can do this.
+        tool=$(command -v etcdutl || command -v etcdctl)
+        ETCDCTL_API=3 "$tool" snapshot restore ~root/snapshot.db --data-dir /var/lib/etcd-restored \
+          --name "$(option name)" --initial-advertise-peer-urls "$(option initial-advertise-peer-urls)" \
+          --initial-cluster "${members#,}" --bump-revision 1000000000 --mark-compacted
+        mv /var/lib/etcd/member "/var/lib/etcd-until-$(date +%s)"
+        mv /var/lib/etcd-restored/member /var/lib/etcd/
+        rmdir /var/lib/etcd-restored
+  - run:
+      on: masters
+      within: 1m
+      command: |
+        # start the control plane
+        mv ~root/manifests/*.yaml /etc/kubernetes/manifests/
+  - expect: { api: reachable, on: masters, within: 5m }
+  - expect: { writes: acknowledged, within: 1m }
+  - expect: { writes: present, within: 1m }
+  # Until kubelet restarts, it may run pods that are no longer in the cluster. If it restarted before the API is back, it could take
+  # minutes to start etcd.
+  - run: { command: systemctl restart kubelet, on: nodes, within: 1m }
+  - run:
+      on: masters
+      within: 3m
+      command: |
+        # wait until each master runs only the pods that the API lists
+        here=spec.nodeName=$(hostname --short),status.phase=Running
+        wanted() { kubectl get pods --all-namespaces --no-headers --field-selector "$here" | awk '{ print $1, $2 }'; }
+        # The time in the second column consists of several words.
+        running() { crictl pods | awk '{ for (i = 3; i < NF - 1; i++) if ($i == "Ready") print $(i + 2), $(i + 1) }'; }
+        until diff <(wanted | sort) <(running | sort); do sleep 2; done
+  - expect: { nodes: ready, within: 3m }
+  - expect: { etcd: healthy, members: 3, within: 1m }
+  - expect: { controllers: working, within: 1m }
