@@ -15,7 +15,7 @@ use crate::check::Judgement;
 use crate::compare::Comparison;
 use crate::fault::Verb;
 use crate::model::named::named;
-use crate::model::{Part, State};
+use crate::model::{Part, Service, State};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;
@@ -376,6 +376,11 @@ pub enum What {
     /// A procedure of the user's has ended. It may have changed these machines.
     Procedure {
         machines: Vec<String>,
+    },
+    /// The manifest of a static pod changed, or a unit was stopped or started. Only watched in scenarios with procedures.
+    Restart {
+        machine: String,
+        service: Service,
     },
     /// Machines were chosen for a fault.
     Choice {

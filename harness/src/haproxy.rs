@@ -81,7 +81,7 @@ impl Haproxy {
         check_names(&sections)?;
         let api = api_servers(&sections)?;
         let frontend = frontend(&sections, api)?;
-        let port = check_frontend(frontend, api, topology.network)?;
+        let port = check_frontend(frontend, api, topology)?;
         check_values(&sections)?;
         check_servers(&sections, api)?;
         let mut changed = moved_lines(&sections, frontend, topology);
@@ -96,6 +96,11 @@ impl Haproxy {
 pub(crate) fn listens_on(topology: &Topology) -> Ipv4Addr {
     let balancer = topology.of_role(Role::Balancer).next().filter(|_| topology.virtual_address().is_none());
     balancer.map_or(Ipv4Addr::UNSPECIFIED, |balancer| balancer.ip)
+}
+
+/// The port for the clients of the API. On a master, the API server has the usual one.
+pub(crate) fn default_port(topology: &Topology) -> u16 {
+    if topology.roles().balancer == Role::Master { 8443 } else { API_PORT }
 }
 
 /// The lines that name an address outside of the cluster, with one inside. By their numbers.
@@ -274,7 +279,9 @@ fn frontend<'a, 'b>(sections: &'a [Section<'b>], api: &'a Section<'b>) -> Result
 }
 
 /// Fails if clients of the API cannot use this frontend. Returns its port.
-fn check_frontend(frontend: &Section<'_>, api: &Section<'_>, network: Ipv4Net) -> Result<u16, BadHaproxy> {
+fn check_frontend(frontend: &Section<'_>, api: &Section<'_>, topology: &Topology) -> Result<u16, BadHaproxy> {
+    let network = topology.network;
+    let fix = format!("write `bind *:{}`", default_port(topology));
     for section @ Section { kind, name, .. } in [frontend, api] {
         if let Some(line) = section.setting(&["mode"]).filter(|line| line.words.get(1) == Some(&"http")) {
             let problem = format!("`{kind} {name}` uses `mode http`, but clients of the API need TLS");
@@ -290,8 +297,11 @@ fn check_frontend(frontend: &Section<'_>, api: &Section<'_>, network: Ipv4Net) -
     // The others may belong to something else.
     let Some((line, port)) = ports.min_by_key(|(_, port)| *port != API_PORT) else {
         let problem = format!("`{}` listens on no port", frontend.name);
-        return Err(bad(frontend.at, problem, format!("write `bind *:{API_PORT}`")));
+        return Err(bad(frontend.at, problem, fix));
     };
+    if port == API_PORT && topology.roles().balancer == Role::Master {
+        return Err(bad(line.at, format!("HAProxy runs on the masters, whose API servers use port {port}"), fix));
+    }
     let problem = "HAProxy terminates TLS here, so the API server does not see the certificates of its clients";
     refuse(Some(line).filter(|line| line.words.contains(&"ssl")), problem, "remove `ssl` and its options")?;
     Ok(port)

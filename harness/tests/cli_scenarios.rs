@@ -10,8 +10,10 @@ use quorate::scenario::Shipped;
 use tempfile::TempDir;
 
 /// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.
-const NOT_PORTABLE: [&str; 12] = [
+const NOT_PORTABLE: [&str; 15] = [
+    "balancers-on-masters",
     "external-etcd",
+    "failed-upgrade",
     "kill-master2",
     "kill-positions",
     "pods-without-api",
@@ -19,6 +21,7 @@ const NOT_PORTABLE: [&str; 12] = [
     "reboot-positions",
     "services",
     "single",
+    "split-balancers",
     "stop-etcd",
     "stop-positions",
     "two-balancers",

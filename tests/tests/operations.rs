@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 use quorate::event::{Verdict, What};
-use quorate_scenarios::{Bench, fixture, workspace};
+use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 const DOCKER: [&str; 2] = ["--provider", "docker"];
@@ -31,6 +31,20 @@ fn a_fault_that_ends_before_its_command_breaks_the_run() {
     run.assert(Verdict::Broken).assert_reason(&reason).assert_clean(&bench);
 }
 
+#[test]
+fn commands_run_at_once_report_what_they_restart_and_must_fail_if_they_say_so() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(&fixture("error-expected.yaml"), &DOCKER);
+    run.assert(Verdict::Failed).assert_reason(&["step 3", "exit 0 succeeded, but it must fail"]).assert_clean(&bench);
+    assert_eq!(restarts(&run, 1), [""; 0]);
+    assert_eq!(restarts(&run, 2), ["kubelet on master1"]);
+}
+
+/// What a step has restarted. Steps count from 1.
+fn restarts(run: &Finished, step: usize) -> Vec<String> {
+    run.summary().steps[step - 1].restarts.iter().map(ToString::to_string).collect()
+}
+
 /// Only `--profile full` runs these tests. Upgrades need two releases of Kubernetes, which a Debian mirror does not have.
 mod full {
     use super::*;
@@ -43,12 +57,25 @@ mod full {
         for (step, master) in [(2, "master1"), (4, "master2"), (6, "master3")] {
             let log = std::fs::read_to_string(run.folder().join(format!("logs/step-{step}-{master}.log"))).unwrap();
             assert!(log.contains(&format!("{master} runs v1.")), "{log}");
+            for service in ["kube-apiserver", "kubelet"] {
+                assert!(restarts(&run, step).contains(&format!("{service} on {master}")), "{}", run.details());
+            }
         }
         let summary = run.summary();
         let upgrades: Vec<_> = summary.steps.iter().filter(|step| step.title.starts_with("upgrade ")).collect();
         assert!(
             upgrades.len() == 3 && upgrades.iter().all(|step| step.api.as_ref().is_some_and(|api| api.samples > 100))
         );
+    }
+
+    #[test]
+    fn two_upgrades_at_once_cost_etcd_its_quorum() {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(&fixture("two-upgrades-at-once.yaml"), &DOCKER);
+        run.assert(Verdict::Failed).assert_reason(&["the API did not answer"]).assert_clean(&bench);
+        for cause in ["etcd on master2", "etcd on master3", "a quorum needs 2"] {
+            run.assert_cause(cause);
+        }
     }
 
     #[test]
@@ -62,7 +89,7 @@ mod full {
     #[test]
     fn all_servers_use_renewed_certificates_after_a_restart() {
         let bench = Bench::new(QUORATE);
-        let run = bench.run(&fixture("renewed-certificates.yaml"), &DOCKER);
+        let run = bench.run(&workspace().join("scenarios/renewed-certificates.yaml"), &DOCKER);
         run.assert(Verdict::Passed).assert_clean(&bench);
         let mut seen = run.events.iter().filter_map(|event| match &event.what {
             What::Test(test) if test.check.starts_with("all certificates valid") => test.found.as_object(),

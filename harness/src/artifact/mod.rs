@@ -14,6 +14,7 @@ mod script;
 mod source;
 pub(crate) mod tools;
 mod unused;
+mod upgrade;
 
 use std::path::PathBuf;
 
@@ -26,7 +27,7 @@ use self::error::Result;
 use self::programs::Needed;
 use self::source::{Context, obtain};
 use crate::event::{Artifact, What};
-use crate::model::{CalicoRelease, KubernetesVersion, RELEASES, Release};
+use crate::model::{CalicoRelease, KubernetesVersion};
 use crate::record::Recorder;
 
 pub use self::calico::{Calico, CalicoImage};
@@ -37,6 +38,7 @@ pub use self::node::Form;
 pub use self::programs::Programs;
 pub use self::source::Source;
 pub use self::unused::remove_unused;
+pub use self::upgrade::Upgrade;
 
 /// The options for the sources of each component. They are tried in this order. An empty list means the default order.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -66,8 +68,8 @@ pub struct Request {
     /// The version of Kubernetes. None for the newest version of the first source, or for [`DefaultKubernetes`] if no source is
     /// named.
     pub version: Option<KubernetesVersion>,
-    /// Whether the cluster starts with the release before this one, and is upgraded later.
-    pub upgrades: bool,
+    /// Present if the cluster starts with an older version, and is upgraded to this one later.
+    pub upgrade: Option<Upgrade>,
     /// The Calico that connects pods, if any.
     pub calico: Option<CalicoRelease>,
     /// Whether the cluster must have DNS. Otherwise, it has one if CoreDNS can be downloaded.
@@ -91,23 +93,15 @@ impl Request {
             context.recorder.notice(default.to_string());
             (version, sources) = (Some(default.version), vec![default.source, Source::Cache]);
         }
-        if let Some(version) = version.as_ref().filter(|_| self.upgrades) {
-            upgradable(version.release)?;
+        if let (Some(version), Some(upgrade)) = (&version, &self.upgrade) {
+            // Fails before anything is downloaded or built.
+            upgrade.first_version(version.release)?;
         }
         let default: &[Source] = match version {
             Some(_) => &[Source::Cache, Source::Debian, Source::Upstream, Source::CondaForge],
             None => &[Source::Upstream, Source::Cache],
         };
         obtain(&version, or_default(&sources, default), context).await
-    }
-
-    /// Gets the Kubernetes that can be upgraded to this one.
-    async fn kubernetes_before(&self, newer: &Kubernetes, context: &Context) -> Result<Kubernetes> {
-        let version = Some(KubernetesVersion { release: upgradable(newer.release())?, exact: None });
-        let mut request = Self { version, upgrades: false, ..self.clone() };
-        // A folder has only one version.
-        request.sources.kubernetes_from.retain(|source| !matches!(source, Source::Folder(_)));
-        request.kubernetes(context).await
     }
 
     /// Gets Kubernetes and everything that belongs to it.
@@ -128,17 +122,6 @@ impl Request {
         };
         Ok(Software { kubernetes, etcd, containerd, coredns, calico })
     }
-}
-
-/// The release that can be upgraded to this one.
-fn upgradable(release: &Release) -> Result<&'static Release> {
-    release.before().ok_or_else(|| {
-        let oldest = RELEASES.iter().find(|release| release.before().is_some()).unwrap_or(&RELEASES[0]);
-        ArtifactError::new(
-            format!("Quorate cannot upgrade to Kubernetes {release}, because it does not support the release before it"),
-            format!("use `--kubernetes-version {oldest}` or a newer one. This host needs a connection to the internet, or micromamba"),
-        )
-    })
 }
 
 fn or_default<'a>(sources: &'a [Source], default: &'a [Source]) -> &'a [Source] {
@@ -212,12 +195,15 @@ pub async fn node_image(
     };
     let mut software = request.obtain(context).await?;
     let mut next = None;
-    if request.upgrades {
-        let (reference, _) = get_or_build(Form::Bundle, &software, context).await?;
+    if let Some(upgrade) = &request.upgrade {
+        let [old, new] = upgrade.software(request, software, context).await?;
+        let (reference, _) = get_or_build(Form::Bundle, &new, context).await?;
         next = Some(Form::Bundle.file(&reference, &context.cache));
-        record("kubernetes-upgrade", &software.kubernetes.programs);
-        // etcd and containerd suit the newer release, so they can stay as they are.
-        software.kubernetes = request.kubernetes_before(&software.kubernetes, context).await?;
+        record("kubernetes-upgrade", &new.kubernetes.programs);
+        if new.etcd != old.etcd {
+            record("etcd-upgrade", &new.etcd);
+        }
+        software = old;
     }
     let (reference, checksum) = get_or_build(form, &software, context).await?;
     software.programs().for_each(|(name, programs)| record(name, programs));

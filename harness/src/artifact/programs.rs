@@ -102,6 +102,8 @@ pub(super) struct Needed {
     /// The version to download.
     preferred: Version,
     oldest: Version,
+    /// The only minor release that will do, if any: 5 for 3.5.
+    pub(super) minor: Option<u64>,
 }
 
 impl Needed {
@@ -122,11 +124,22 @@ impl Needed {
     fn new(project: &'static Project, kubernetes: &Kubernetes, preferred: Option<Version>, oldest: &str) -> Self {
         let oldest = Version::parse(oldest).expect("the table has valid versions");
         let preferred = preferred.unwrap_or_else(|| oldest.clone());
-        Self { project, kubernetes: kubernetes.programs.version.clone(), preferred, oldest }
+        Self { project, kubernetes: kubernetes.programs.version.clone(), preferred, oldest, minor: None }
+    }
+
+    /// Accepts only the minor release of the version to download.
+    pub(super) fn same_minor(self) -> Self {
+        let first = Version::new(self.preferred.major, self.preferred.minor, 0);
+        Self { minor: Some(first.minor), ..self.at_least(&first) }
+    }
+
+    pub(super) fn at_least(self, version: &Version) -> Self {
+        Self { oldest: self.oldest.max(version.clone()), preferred: self.preferred.max(version.clone()), ..self }
     }
 
     fn require(&self, version: &Version) -> Result<()> {
-        if *version >= self.oldest { Ok(()) } else { Err(ArtifactError::Unavailable(format!("has {version}"))) }
+        let fits = *version >= self.oldest && self.minor.is_none_or(|minor| version.minor == minor);
+        if fits { Ok(()) } else { Err(ArtifactError::Unavailable(format!("has {version}"))) }
     }
 }
 
@@ -138,7 +151,8 @@ impl Component for Needed {
     }
 
     fn wanted(&self) -> String {
-        format!("{} {} or newer for Kubernetes {}", self.name(), self.oldest, self.kubernetes)
+        let newer = if self.minor.is_some() { "a newer patch release" } else { "newer" };
+        format!("{} {} or {newer} for Kubernetes {}", self.name(), self.oldest, self.kubernetes)
     }
 
     async fn get(&self, source: &Source, context: &Context) -> Result<Programs> {

@@ -17,6 +17,8 @@ pub(crate) struct Found {
     pub(crate) layout: &'static Layout,
     /// The address that clients use for the API, if there is one.
     pub(crate) api: Option<String>,
+    /// The program that moves this address between the machines.
+    pub(crate) moved_by: Option<&'static str>,
     pub(crate) api_port: u16,
     pub(crate) network: Ipv4Net,
     /// The folder with the Vagrantfile, if it is not the folder of the cluster file.
@@ -66,6 +68,9 @@ impl Found {
         let Some(api) = &self.api else {
             return "There is no balancer: clients use any master that answers".to_owned();
         };
+        if let Some(program) = self.moved_by {
+            return format!("A virtual address, which {program} moves");
+        }
         match self.machines.iter().find(|machine| api.contains(&format!("//{}:", machine.ip))) {
             Some(FoundMachine { name, role: Role::Master, .. }) => {
                 format!("All clients use {name}: if it dies, they lose the API")

@@ -19,7 +19,9 @@ use crate::cluster::Access;
 use crate::machine::attached::Attached;
 use crate::machine::capability::Capability;
 use crate::machine::{Fleet, vagrant};
-use crate::model::{API_PORT, Attachment, Handle, Layout, Login, Machine, MachineName, Origin, Role, Topology};
+use crate::model::{
+    API_PORT, Attachment, Handle, Layout, Login, Machine, MachineName, Origin, Role, Topology, address_in,
+};
 use crate::record::Recorder;
 pub(crate) use access::{api, credentials};
 use facts::{Facts, NAT};
@@ -43,7 +45,9 @@ pub(crate) async fn look(folder: &Path, ssh: &[String], kubeconfig: Option<&Path
         let access = Access::new(temp.path().to_owned(), api_port);
         let (nodes, api) = nodes(&fleet, &machines, layout, kubeconfig, &access).await?;
         let network = network(&machines, &nodes)?;
-        let described = machines.iter().map(|(name, facts)| describe(&fleet, name, facts, &nodes, network));
+        let virtual_address = api.as_deref().and_then(|api| virtual_address(api, &machines));
+        let moving = virtual_address.map(|(address, _)| address);
+        let described = machines.iter().map(|(name, facts)| describe(&fleet, name, facts, &nodes, network, moving));
         let mut machines: Vec<FoundMachine> =
             futures::future::join_all(described).await.into_iter().flatten().collect();
         machines.sort_by(|one, other| one.name.cmp(&other.name));
@@ -52,7 +56,17 @@ pub(crate) async fn look(folder: &Path, ssh: &[String], kubeconfig: Option<&Path
             return Err(fixable("none of the machines is a master of the cluster", fix));
         }
         let folder = ssh.is_empty().then(|| folder.to_owned());
-        Ok(Found { layout, api, api_port, network, folder, kubeconfig: kubeconfig.map(Path::to_owned), machines })
+        let moved_by = virtual_address.map(|(_, program)| program);
+        Ok(Found {
+            layout,
+            api,
+            moved_by,
+            api_port,
+            network,
+            folder,
+            kubeconfig: kubeconfig.map(Path::to_owned),
+            machines,
+        })
     };
     let found = look.await;
     fleet.close().await;
@@ -166,6 +180,13 @@ fn network(machines: &IndexMap<MachineName, Facts>, nodes: &[Node]) -> Result<Ip
         .ok_or_else(|| fixable("the machines have no network in common", "name only the machines of one cluster"))
 }
 
+/// The address in the URL of the API, and the program that moves it between the machines, if one does.
+fn virtual_address(api: &str, machines: &IndexMap<MachineName, Facts>) -> Option<(Ipv4Addr, &'static str)> {
+    let address = address_in(api)?;
+    let holder = machines.values().find(|facts| facts.has_additional(address))?;
+    ["kube-vip", "keepalived"].into_iter().find(|program| holder.runs(program)).map(|program| (address, program))
+}
+
 fn internal_ip(node: &Node) -> Option<Ipv4Addr> {
     let addresses = node.status.as_ref()?.addresses.as_ref()?;
     addresses.iter().find(|address| address.type_ == "InternalIP")?.address.parse().ok()
@@ -178,6 +199,7 @@ async fn describe(
     facts: &Facts,
     nodes: &[Node],
     network: Ipv4Net,
+    virtual_address: Option<Ipv4Addr>,
 ) -> Option<FoundMachine> {
     let is_it = |node: &&Node| {
         let ip = internal_ip(node).filter(|ip| *ip != NAT);
@@ -197,7 +219,10 @@ async fn describe(
         None => return None,
     };
     let name = node.map_or_else(|| label(facts.host()).to_owned(), |node| label(&node.name_any()).to_owned());
-    let ip = facts.addresses().map(|address| address.addr()).find(|ip| network.contains(ip))?;
+    let ip = facts
+        .addresses()
+        .map(|address| address.addr())
+        .find(|ip| network.contains(ip) && Some(*ip) != virtual_address)?;
     let login = fleet.login(machine)?;
     let has_power = fleet.can([machine], Capability::Power).await;
     Some(FoundMachine { name, role, ip, login, has_power })

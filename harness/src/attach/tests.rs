@@ -35,6 +35,20 @@ fn the_network_is_the_one_with_the_addresses_of_the_nodes() {
 }
 
 #[test]
+fn an_address_is_virtual_if_a_program_has_added_it_to_a_machine() {
+    for (text, program) in [
+        ("address 10.0.0.1/24\naddress 10.0.0.9/24\nruns keepalived", Some("keepalived")),
+        ("address 10.0.0.9/32\naddress 10.0.0.1/24\nruns kube-vip", Some("kube-vip")),
+        ("address 10.0.0.9/24\naddress 10.0.0.1/24\nruns keepalived", None),
+        ("address 10.0.0.1/24\naddress 10.0.0.9/24", None),
+        ("address 10.0.0.1/24\nruns kube-vip", None),
+    ] {
+        let machines = IndexMap::from([(MachineName("m1".to_owned()), facts(text))]);
+        assert_eq!(virtual_address("https://10.0.0.9:6443", &machines).map(|found| found.1), program, "{text}");
+    }
+}
+
+#[test]
 fn a_cluster_file_can_be_read_back() {
     let machine = |name: &str, role, last, login, has_power| FoundMachine {
         name: name.to_owned(),
@@ -47,6 +61,7 @@ fn a_cluster_file_can_be_read_back() {
     let found = Found {
         layout: Layout::KUBEADM,
         api: Some("https://10.0.0.10:6443".into()),
+        moved_by: None,
         api_port: 6444,
         network: "10.0.0.0/24".parse().unwrap(),
         folder: Some(".".into()),

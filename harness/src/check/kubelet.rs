@@ -33,7 +33,8 @@ pub(super) fn has_started_since(pod: &Pod, time: Timestamp) -> bool {
 
 /// When a step last acted on the machine or on the balancer, through which kubelets reach the API.
 fn disturbed(machine: &str, topology: &Topology, history: &History) -> Option<Timestamp> {
-    let balancers = topology.of_role(Role::Balancer).map(|balancer| balancer.name.as_str());
+    let balancers = topology.balancers().filter(|it| it.role == Role::Balancer || topology.virtual_address().is_some());
+    let balancers = balancers.map(|balancer| balancer.name.as_str());
     balancers.chain([machine]).filter_map(|name| Some(history.disturbed.get(name)?.wall)).max()
 }
 

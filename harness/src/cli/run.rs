@@ -15,6 +15,7 @@ use super::series::{self, Series};
 use super::software::Software;
 use super::{Exit, Signals, print_problems, retention};
 use crate::event::Verdict;
+use crate::model::KubernetesVersion;
 use crate::output;
 use crate::plan;
 use crate::record::Recorder;
@@ -95,6 +96,12 @@ pub(crate) struct Args {
 
     #[command(flatten, next_help_heading = "Software")]
     software: Software,
+    /// Start an upgrade from this Kubernetes version, instead of the minor release before --to
+    #[arg(long, value_name = "VERSION", conflicts_with = "cluster")]
+    from: Option<KubernetesVersion>,
+    /// Upgrade to this Kubernetes version (the same as --kubernetes-version)
+    #[arg(long, value_name = "VERSION", conflicts_with = "cluster")]
+    to: Option<KubernetesVersion>,
 
     /// Print only the verdict
     #[arg(long, short, conflicts_with_all = ["verbose", "json"], help_heading = OUTPUT)]
@@ -131,6 +138,7 @@ impl Args {
         let options = [
             ("--provider", self.provider.clone()),
             ("--network", self.network.map(|network| network.to_string())),
+            ("--from", self.from.as_ref().map(ToString::to_string)),
             ("--box", self.vm_box.clone()),
         ];
         let options = options.into_iter().filter_map(|(name, value)| Some((name, value?)));
@@ -153,7 +161,12 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     for folder in args.summary.iter().chain(&args.junit).filter_map(|file| file.parent()) {
         std::fs::create_dir_all(folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
     }
-    let options = LoadOptions { cluster: args.cluster.clone(), ..args.software.load_options(args.network) };
+    args.software.kubernetes_version = args.to.take().or(args.software.kubernetes_version);
+    let options = LoadOptions {
+        cluster: args.cluster.clone(),
+        upgraded_from: args.from.clone(),
+        ..args.software.load_options(args.network)
+    };
     if args.suite && args.cluster.is_some() {
         let mut fitting = Vec::new();
         for scenario in &args.scenarios {

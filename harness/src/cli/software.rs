@@ -27,7 +27,7 @@ impl Software {
     /// The options for loading a scenario or topology. `network` replaces the one in the topology.
     pub(super) fn load_options(&self, network: Option<Ipv4Net>) -> LoadOptions {
         let (kubernetes_version, network_plugin) = (self.kubernetes_version.clone(), self.network_plugin.clone());
-        LoadOptions { network, kubernetes_version, network_plugin, cluster: None }
+        LoadOptions { network, kubernetes_version, network_plugin, ..LoadOptions::default() }
     }
 
     /// The options as they can be repeated.

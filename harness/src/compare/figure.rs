@@ -42,6 +42,13 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, Entry> {
         }
         add("watches-cut", Unit::Times, summary.watch_cuts as f64, 50.0, 2.0);
     }
+    // A write or a watch that hangs is only given up after some seconds.
+    if let Some(writes) = &summary.observed.writes {
+        add("writes.longest-gap", Unit::Seconds, writes.longest_gap, 50.0, 5.0);
+    }
+    if let Some(watch) = &summary.observed.watch {
+        add("watch.longest-gap", Unit::Seconds, watch.longest_gap, 50.0, 5.0);
+    }
     for app in &summary.apps {
         add(&format!("{}.longest-outage", app.name), Unit::Seconds, app.requests.longest_outage, 25.0, 1.0);
     }

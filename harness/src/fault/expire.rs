@@ -2,8 +2,8 @@
 
 use super::key::{Given, Key, ON, Value};
 use super::{Facts, Script, Verb, args};
-use crate::model::Service;
 use crate::model::named::named;
+use crate::model::{Role, Service};
 use crate::syntax::problem::Problems;
 use crate::syntax::table::{Field, Words};
 
@@ -30,7 +30,7 @@ pub(super) static KEY: Key = Key {
 
 fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     let certificate = given.fields.read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;
-    let is_possible = !given.scope.external_etcd() || certificate.user() != Service::Etcd;
+    let is_possible = given.scope.roles().etcd == Role::Master || certificate.user() != Service::Etcd;
     let problem = "the etcd machines do not have the key of their authority";
     given.check("certificate", is_possible, problem, "let a certificate of the API servers expire", problems)?;
     Some(Verb::Expire { certificate })

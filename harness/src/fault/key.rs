@@ -118,7 +118,7 @@ pub(super) const ON: Field = Field::required("on: master2", "Machines to act on"
 
 /// Whether all of the machines run a service.
 fn runs(service: Service, on: &Target, scope: &Scope, place: &Place, problems: &mut Problems) -> bool {
-    let roles = service.roles(scope.external_etcd());
+    let roles = service.roles(scope.roles());
     let (wrong, fix) = match on {
         Target::Machines(machines) => {
             let runs = |machine: &&MachineName| scope.role(machine).is_none_or(|role| roles.contains(&role));
@@ -127,7 +127,7 @@ fn runs(service: Service, on: &Target, scope: &Scope, place: &Place, problems: &
             (listed(wrong), format!("it runs on {}", listed(able)))
         }
         Target::Part { part, .. } => {
-            let role = part.role(scope.external_etcd());
+            let role = part.role(scope.roles());
             let wrong = if roles.contains(&role) { "" } else { role.plural() };
             (wrong.to_owned(), format!("choose among the {}", listed(roles.iter().map(|role| role.plural()))))
         }

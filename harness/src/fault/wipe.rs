@@ -6,15 +6,13 @@ use serde_json::json;
 
 use super::key::Key;
 use super::{Done, Facts, FaultContext, FaultError, Result, Verb, etcd};
-use crate::model::{MachineName, Role, Service};
+use crate::model::{MachineName, Service};
 
 pub(super) static KEY: Key = Key::machines("wipe: master2", "Stop etcd members and delete their data", Verb::Wipe);
 
 /// Another machine with a healthy member, which can change the members.
 fn helper<'a>(context: &FaultContext<'a>, machine: &MachineName) -> Result<&'a MachineName> {
-    let external = context.fleet.machines().any(|machine| machine.role == Role::Etcd);
-    let roles = Service::Etcd.roles(external);
-    let others = context.fleet.machines().filter(|other| roles.contains(&other.role) && other.name != *machine);
+    let others = context.fleet.members().filter(|other| other.name != *machine);
     others.map(|other| &other.name).find(|other| !context.active.lacks_etcd(other)).ok_or_else(|| {
         let reason = "every other machine with an etcd member has an active fault";
         FaultError::Other(format!("`wipe` on {machine} cannot be reverted: {reason}"))

@@ -37,7 +37,7 @@ use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::event::What;
-use crate::model::{Login, Machine, MachineName, Role, Topology};
+use crate::model::{Login, Machine, MachineName, Topology};
 use crate::process::{Command, ProcessError, slowness};
 use crate::record::Recorder;
 use attached::Attached;
@@ -164,9 +164,14 @@ impl Fleet {
         self.topology.machines.values()
     }
 
+    /// The machines with an etcd member.
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Machine> {
+        self.topology.members()
+    }
+
     /// The address that moves between the balancers, if all of them are among these machines.
     pub(crate) fn virtual_address_of(&self, machines: &[MachineName]) -> Option<Ipv4Addr> {
-        let mut balancers = self.machines().filter(|machine| machine.role == Role::Balancer);
+        let mut balancers = self.topology.balancers();
         let address = self.topology.recipe().and_then(|recipe| recipe.virtual_address);
         address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
     }

@@ -120,6 +120,18 @@ pub struct BadVersion {
 }
 
 impl KubernetesVersion {
+    /// The version that this one is upgraded to: the wanted one if kubeadm allows that, by default the next minor release.
+    pub(crate) fn upgrade(&self, wanted: Option<&Self>) -> Result<Self, BadVersion> {
+        let next = format!("1.{}", self.release.minor + 1);
+        let Some(to) = wanted else { return next.parse() };
+        let is_patch = to.release == self.release && self.exact.is_some() && self.exact < to.exact;
+        if is_patch || to.release.before() == Some(self.release) {
+            return Ok(to.clone());
+        }
+        let fix = format!("upgrade to {next}, or name two patch releases, such as {0}.1 and {0}.2", self.release);
+        Err(BadVersion { problem: format!("cannot upgrade Kubernetes from {self} to {to}"), fix })
+    }
+
     /// Whether this version is what the user asked for.
     pub(crate) fn accepts(&self, version: &Version) -> bool {
         match &self.exact {

@@ -1,7 +1,7 @@
 //! The services that faults can act on.
 
-use super::Role;
 use super::named::named;
+use super::{Role, Roles};
 
 named! {
     /// A service that a machine runs.
@@ -19,7 +19,7 @@ named! {
         Kubelet = "kubelet",
         /// The container runtime, a systemd unit on nodes and etcd machines.
         Containerd = "containerd",
-        /// A systemd unit on the balancer.
+        /// A systemd unit on the balancers, or on the masters if there are none.
         Haproxy = "haproxy",
     }
 }
@@ -49,12 +49,13 @@ impl Service {
     }
 
     /// The roles of the machines that run it.
-    pub fn roles(self, external_etcd: bool) -> &'static [Role] {
+    pub fn roles(self, roles: Roles) -> &'static [Role] {
+        let external_etcd = roles.etcd == Role::Etcd;
         match self {
             Self::Etcd if external_etcd => &[Role::Etcd],
             Self::Kubelet | Self::Containerd if external_etcd => &[Role::Master, Role::Worker, Role::Etcd],
             Self::Kubelet | Self::Containerd => &[Role::Master, Role::Worker],
-            Self::Haproxy => &[Role::Balancer],
+            Self::Haproxy if roles.balancer == Role::Balancer => &[Role::Balancer],
             _ => &[Role::Master],
         }
     }

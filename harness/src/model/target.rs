@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::named::named;
-use super::{MachineName, Role};
+use super::{MachineName, Role, Roles};
 
 /// The machines that a step acts on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,18 +64,18 @@ named! {
         SchedulerLeader = "scheduler-leader",
         /// The master with the most pods of the cluster's DNS.
         DnsMaster = "dns-master",
-        /// The balancer that has the virtual address.
+        /// The machine that has the virtual address.
         VipHolder = "vip-holder",
     }
 }
 
 impl Part {
     /// The role of the machines that it chooses from.
-    pub fn role(self, external_etcd: bool) -> Role {
+    pub fn role(self, roles: Roles) -> Role {
         match self {
-            Self::Minority | Self::Majority | Self::EtcdLeader | Self::NotEtcdLeader if external_etcd => Role::Etcd,
+            Self::Minority | Self::Majority | Self::EtcdLeader | Self::NotEtcdLeader => roles.etcd,
             Self::OneWorker | Self::WorkerOf => Role::Worker,
-            Self::VipHolder => Role::Balancer,
+            Self::VipHolder => roles.balancer,
             _ => Role::Master,
         }
     }

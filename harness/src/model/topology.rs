@@ -114,12 +114,12 @@ impl Topology {
 
     /// The machines with an etcd member, in the order of the file.
     pub fn members(&self) -> impl Iterator<Item = &Machine> {
-        self.of_role(self.member_role())
+        self.of_role(self.roles().etcd)
     }
 
-    /// The role of the machines with an etcd member.
-    pub(crate) fn member_role(&self) -> Role {
-        if self.external_etcd() { Role::Etcd } else { Role::Master }
+    /// Which machines run etcd and the balancers.
+    pub fn roles(&self) -> Roles {
+        Roles::new(|role| self.of_role(role).next().is_some())
     }
 
     /// Whether etcd has its own machines.
@@ -162,14 +162,13 @@ impl Topology {
     /// The address that moves between machines, so that clients always reach the API.
     pub fn virtual_address(&self) -> Option<Ipv4Addr> {
         let Some(attachment) = self.attachment() else { return self.recipe()?.virtual_address };
-        let address = attachment.api.as_ref()?.parse::<http::Uri>().ok()?.host()?.parse().ok()?;
+        let address = address_in(attachment.api.as_ref()?)?;
         self.machines.values().all(|machine| machine.ip != address).then_some(address)
     }
 
-    /// The machines that can have the virtual address. Other people also use masters for that.
-    pub fn holders(&self) -> impl Iterator<Item = &Machine> {
-        let can = |role| role == Role::Balancer || role == Role::Master && self.attachment().is_some();
-        self.machines.values().filter(move |machine| can(machine.role))
+    /// The machines in front of the API servers, which share the virtual address if there is one. They may be the masters.
+    pub fn balancers(&self) -> impl Iterator<Item = &Machine> {
+        self.of_role(self.roles().balancer)
     }
 
     /// The master whose own address clients use for the API, instead of a balancer's.
@@ -182,6 +181,11 @@ impl Topology {
     pub fn attachment(&self) -> Option<&Attachment> {
         if let Origin::Attached(attachment) = &self.origin { Some(attachment) } else { None }
     }
+}
+
+/// The host of a URL, if it is an IPv4 address.
+pub(crate) fn address_in(url: &str) -> Option<Ipv4Addr> {
+    url.parse::<http::Uri>().ok()?.host()?.parse().ok()
 }
 
 /// Moves an address to another network of the same size.
@@ -230,6 +234,21 @@ impl Role {
     }
 }
 
+/// The roles of the machines that run etcd and the balancers. Without machines of their own, both run on the masters.
+#[derive(Debug, Clone, Copy)]
+pub struct Roles {
+    pub etcd: Role,
+    pub balancer: Role,
+}
+
+impl Roles {
+    /// `exists` says whether the cluster has a machine with a role.
+    pub(crate) fn new(exists: impl Fn(Role) -> bool) -> Self {
+        let or_master = |role| if exists(role) { role } else { Role::Master };
+        Self { etcd: or_master(Role::Etcd), balancer: or_master(Role::Balancer) }
+    }
+}
+
 named! {
     /// The state of a machine.
     pub enum State {
@@ -249,6 +268,8 @@ named! {
 pub struct Kubernetes {
     /// If absent, the run chooses the default version.
     pub version: Option<KubernetesVersion>,
+    /// The version that the cluster starts with if steps upgrade it to `version`. If absent, it is the minor release before that.
+    pub upgraded_from: Option<KubernetesVersion>,
     /// The network of the pods.
     pub pod_subnet: Ipv4Net,
     /// The network plugin.
@@ -287,6 +308,8 @@ pub struct LoadBalancer {
     pub(crate) settings: minijinja::Value,
     /// A custom template for HAProxy's configuration.
     pub(crate) template: Option<Arc<Source>>,
+    /// The program of kube-vip on this host, if that takes the place of HAProxy and keepalived.
+    pub(crate) kube_vip: Option<PathBuf>,
 }
 
 /// What runs on the cluster.

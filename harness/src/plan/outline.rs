@@ -44,8 +44,11 @@ pub struct Outline {
 pub struct RecipeOutline {
     /// The requested version of Kubernetes. If absent, a run uses the default version.
     pub kubernetes: Option<String>,
-    /// Whether the cluster starts with the release before this version, and steps upgrade it.
+    /// Whether the cluster starts with an older version, and steps upgrade it to this one.
     pub upgrades: bool,
+    /// That older version. If absent, it is the minor release before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgraded_from: Option<String>,
     /// What connects the pods.
     pub network_plugin: String,
     /// The memory of all machines together, in bytes.
@@ -135,6 +138,7 @@ impl Outline {
         let recipe = topology.recipe().map(|recipe| RecipeOutline {
             kubernetes: recipe.kubernetes.version.as_ref().map(ToString::to_string),
             upgrades: scenario.upgrades(),
+            upgraded_from: recipe.kubernetes.upgraded_from.as_ref().map(ToString::to_string),
             network_plugin: recipe.kubernetes.network_plugin.to_string(),
             memory: topology.memory(),
             load_balancer: load_balancer(topology, &recipe.load_balancer),
@@ -155,6 +159,9 @@ impl Outline {
 }
 
 fn load_balancer(topology: &Topology, settings: &LoadBalancer) -> String {
+    if settings.kube_vip.is_some() {
+        return "kube-vip: all requests go to the master that has the virtual address".to_owned();
+    }
     let file = settings.template.as_ref().map(|template| format!("{}: ", template.path.display()));
     let behavior = Haproxy::of(topology, settings).map(|haproxy| haproxy.behavior.to_string());
     file.unwrap_or_default() + &behavior.unwrap_or_else(|error| error.to_string())
@@ -164,9 +171,10 @@ impl fmt::Display for Outline {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { scenario, topology, network, .. } = self;
         write!(f, "{scenario}\n\nmachines ({topology}, network {network}")?;
-        if let Some(RecipeOutline { kubernetes, upgrades, network_plugin, .. }) = &self.recipe {
+        if let Some(RecipeOutline { kubernetes, upgrades, upgraded_from, network_plugin, .. }) = &self.recipe {
             let version = kubernetes.as_deref().unwrap_or("(default version)");
-            let from = if *upgrades { "upgraded from the previous release to " } else { "" };
+            let from = upgraded_from.as_deref().unwrap_or("the previous release");
+            let from = if *upgrades { format!("upgraded from {from} to ") } else { String::new() };
             write!(f, ", {from}Kubernetes {version}, network plugin {network_plugin}")?;
         }
         writeln!(f, ")")?;

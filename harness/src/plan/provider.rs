@@ -10,7 +10,7 @@ use crate::fault::{Fault, Verb};
 use crate::machine::attached::Attached;
 use crate::machine::capability::{Capability, Unsupported};
 use crate::machine::provider::Provider;
-use crate::model::MachineName;
+use crate::model::{MachineName, Service};
 use crate::scenario::{Problems, Scenario, Step};
 
 const SSH: u16 = 22;
@@ -42,6 +42,7 @@ pub async fn unsupported(
         let Some(Fault { verb, .. }) = step.fault() else { continue };
         let facts = verb.facts();
         let mut needed = facts.programs.to_vec();
+        needed.extend((facts.acts_on == Some(Service::Haproxy)).then_some("haproxy"));
         let (who, lacks) = match (&attached, provider, facts.requires) {
             (_, _, None) | (None, None, _) => ("", None),
             (None, Some(provider), Some(capability)) => (provider.name(), provider.lacks(capability).await),

@@ -101,7 +101,7 @@ impl<'a> Walk<'a> {
     }
 
     fn run(&mut self, procedure: &Procedure, line: u32) -> Result<(), Invalid> {
-        if procedure.is_upgrade() {
+        if procedure.upgrade.is_some() {
             self.can_upgrade(procedure.on.as_ref())?;
         }
         match procedure.snapshot {
@@ -158,7 +158,7 @@ impl<'a> Walk<'a> {
         }
         let topology = self.topology;
         let Facts { on, roles, needs: Some(service), .. } = check.facts() else { return Ok(()) };
-        let roles = if roles.is_empty() { service.roles(topology.external_etcd()) } else { roles };
+        let roles = if roles.is_empty() { service.roles(topology.roles()) } else { roles };
         let mut on: Vec<Subject> = match on {
             Some(Target::Machines(machines)) => machines.iter().cloned().map(Subject::Machine).collect(),
             Some(Target::Chosen(name)) => self.chosen(name.as_ref()).into_iter().cloned().collect(),
@@ -193,14 +193,15 @@ impl<'a> Walk<'a> {
         if let (Check::Api(ApiIs::Balanced { on: Target::Machines(on) }), Some(recipe)) = (check, topology.recipe())
             && on.len() > 1
             && let Ok(Haproxy { behavior, .. }) = Haproxy::of(topology, &recipe.load_balancer)
-            && let balance @ ("source" | "stick on src") = behavior.balance.as_str()
+            && let balance @ ("source" | "stick on src" | "kube-vip") =
+                if self.has_kube_vip() { "kube-vip" } else { behavior.balance.as_str() }
         {
             let problem =
                 format!("this check will fail: with `{balance}`, all requests from this host go to one master");
             return invalid(problem, "check the masters with `api: reachable` and `on`");
         }
         let down: Vec<_> = disabling(Service::Etcd).collect();
-        let (lost, members) = (self.at_least(topology.member_role(), &down), topology.members().count());
+        let (lost, members) = (self.at_least(topology.roles().etcd, &down), topology.members().count());
         if service == Service::Haproxy && 2 * lost >= members {
             let problem =
                 format!("this check will fail: {lost} of {members} etcd members are down, so the API does not work");
@@ -212,7 +213,7 @@ impl<'a> Walk<'a> {
     /// Whether the machines of `subject` are certain to be among these.
     fn includes(&self, subjects: &[Subject], subject: &Subject) -> bool {
         let all = |part: &Part| {
-            let mut candidates = self.topology.of_role(part.role(self.topology.external_etcd()));
+            let mut candidates = self.topology.of_role(part.role(self.topology.roles()));
             candidates.all(|machine| subjects.contains(&Subject::Machine(machine.name.clone())))
         };
         subjects.contains(subject) || matches!(subject, Subject::Chosen(part, ..) if all(part))
@@ -231,6 +232,10 @@ impl<'a> Walk<'a> {
             Check::VirtualAddressHeld => self.has_virtual_address(),
             _ => Ok(()),
         }
+    }
+
+    fn has_kube_vip(&self) -> bool {
+        self.topology.recipe().is_some_and(|recipe| recipe.load_balancer.kube_vip.is_some())
     }
 
     fn has_virtual_address(&self) -> Result<(), Invalid> {
@@ -268,7 +273,7 @@ impl<'a> Walk<'a> {
         let may_be_one = |machine: &&Machine| {
             subjects.iter().any(|subject| match subject {
                 Subject::Machine(name) => *name == machine.name,
-                Subject::Chosen(part, ..) => part.role(self.topology.external_etcd()) == machine.role,
+                Subject::Chosen(part, ..) => part.role(self.topology.roles()) == machine.role,
             })
         };
         machines.filter(may_be_one).map(|machine| machine.name.clone()).collect()
@@ -277,6 +282,9 @@ impl<'a> Walk<'a> {
     /// Injects a fault or reverts one, and returns what it acts on.
     fn act(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Invalid> {
         let subjects = self.subjects(verb, on, line)?;
+        if self.has_kube_vip() && verb.facts().acts_on == Some(Service::Haproxy) {
+            return invalid("this cluster has kube-vip instead of HAProxy", "use `kill-process` with `name: kube-vip`");
+        }
         if *verb == Verb::Restore {
             self.restore(&subjects)?;
             return Ok(subjects);
@@ -306,7 +314,7 @@ impl<'a> Walk<'a> {
         }
         let subjects = self.choose(on, line)?;
         if let (Target::Chosen(_), Some(service)) = (on, verb.facts().acts_on) {
-            self.has(&subjects[0], service.roles(self.topology.external_etcd()), service.as_str())?;
+            self.has(&subjects[0], service.roles(self.topology.roles()), service.as_str())?;
         }
         Ok(subjects)
     }
@@ -321,7 +329,7 @@ impl<'a> Walk<'a> {
         if part == Part::VipHolder {
             self.has_virtual_address()?;
         }
-        let role = part.role(self.topology.external_etcd());
+        let role = part.role(self.topology.roles());
         let (what, of) = (role.plural(), self.topology.of_role(role).count());
         if part.size(of) == 0 {
             let fix = format!("use a topology with more {what}, or another target");
@@ -358,7 +366,7 @@ impl<'a> Walk<'a> {
     /// Fails if the chosen machines have none of these roles. `what` is the missing part, for the message.
     fn has(&self, subject: &Subject, roles: &[Role], what: &str) -> Result<(), Invalid> {
         let Subject::Chosen(part, line, _) = subject else { return Ok(()) };
-        let role = part.role(self.topology.external_etcd());
+        let role = part.role(self.topology.roles());
         if roles.contains(&role) {
             return Ok(());
         }
@@ -369,13 +377,13 @@ impl<'a> Walk<'a> {
 
     /// How many machines of a role these are: those that steps name, and those that steps choose. They may be the same ones.
     fn count<'s>(&self, role: Role, subjects: impl Iterator<Item = &'s Subject>) -> (usize, usize) {
-        let (of, external) = (self.topology.of_role(role).count(), self.topology.external_etcd());
+        let of = self.topology.of_role(role).count();
         let (mut named, mut chosen, mut seen) = (0, 0, Vec::new());
         for subject in subjects {
             match subject {
                 _ if seen.contains(&subject) => {}
                 Subject::Machine(name) => named += usize::from(self.topology.machines[name].role == role),
-                Subject::Chosen(part, ..) if part.role(external) == role => chosen += part.size(of),
+                Subject::Chosen(part, ..) if part.role(self.topology.roles()) == role => chosen += part.size(of),
                 Subject::Chosen(..) => {}
             }
             seen.push(subject);
@@ -392,7 +400,7 @@ impl<'a> Walk<'a> {
     /// Fails if etcd may lose its quorum when these members are wiped: without quorum, no member can join again.
     fn keeps_quorum(&self, wiped: &[Subject]) -> Result<(), Invalid> {
         let lost = self.active.0.iter().filter(|(_, verb)| verb.facts().takes_etcd()).map(|(subject, _)| subject);
-        let (named, chosen) = self.count(self.topology.member_role(), wiped.iter().chain(lost));
+        let (named, chosen) = self.count(self.topology.roles().etcd, wiped.iter().chain(lost));
         let (count, members) = (named + chosen, self.topology.members().count());
         if count <= members.saturating_sub(1) / 2 {
             return Ok(());

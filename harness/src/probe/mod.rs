@@ -10,6 +10,7 @@ pub(crate) mod pod;
 mod poll;
 mod readyz;
 mod requests;
+mod restarts;
 mod stream;
 mod virtual_address;
 mod watch;
@@ -30,7 +31,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::cluster::{Access, AccessError};
 use crate::event::{What, WritesAudit};
 use crate::machine::Fleet;
-use crate::model::{App, MachineName, Topology};
+use crate::model::{App, MachineName, Role, Topology};
 use crate::process::slowness;
 use crate::record::Recorder;
 use crate::scenario::Scenario;
@@ -73,14 +74,14 @@ impl Context {
     async fn keep_running(
         &self,
         script: &str,
-        arg: &str,
+        args: &[&str],
         machine: &MachineName,
         fleet: &Fleet,
         on_line: impl Fn(&str) + Clone + Send + Sync + 'static,
     ) {
         while !self.cancel.is_cancelled() {
             if let Ok(session) = fleet.ssh(machine) {
-                let script = session.script(script, &[arg]).deadline(Duration::MAX).on_line(on_line.clone());
+                let script = session.script(script, args).deadline(Duration::MAX).on_line(on_line.clone());
                 if let Err(error) = script.run_async(&self.cancel).await {
                     tracing::debug!(%error, "a script of an observer ended");
                 }
@@ -152,9 +153,17 @@ impl Observers {
             tasks.spawn(requests::sample(Some(name), endpoint, context));
         }
         if let Some(address) = topology.virtual_address() {
-            for machine in topology.holders() {
+            // In other people's clusters, masters may have the address although there are balancers.
+            let can_have =
+                |role| role == topology.roles().balancer || role == Role::Master && topology.attachment().is_some();
+            for machine in topology.machines.values().filter(|machine| can_have(machine.role)) {
                 let watch = virtual_address::watch(address, machine.name.clone(), Arc::clone(fleet), context.clone());
                 tasks.spawn(watch);
+            }
+        }
+        if scenario.has_procedure() {
+            for machine in topology.masters().chain(topology.of_role(Role::Etcd)) {
+                tasks.spawn(restarts::watch(topology.layout, machine.name.clone(), Arc::clone(fleet), context.clone()));
             }
         }
         let mut servers = Vec::new();

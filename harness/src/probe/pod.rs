@@ -25,7 +25,7 @@ pub(super) async fn sample(app: String, address: String, machine: MachineName, f
         let error = Some(error.to_owned()).filter(|error| !error.is_empty());
         recorder.record(What::AppSample { app: app.clone(), ok: error.is_none(), latency_ms, error });
     };
-    context.keep_running(SCRIPT, &address, &machine, &fleet, record).await;
+    context.keep_running(SCRIPT, &[&address], &machine, &fleet, record).await;
 }
 
 /// Uses the API through the Service `kubernetes` until cancelled. Like the clients in pods, it does not need DNS for that.

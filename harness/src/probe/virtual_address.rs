@@ -25,5 +25,5 @@ pub(super) async fn watch(address: Ipv4Addr, machine: MachineName, fleet: Arc<Fl
         }
     };
     let script = include_str!("virtual-address.sh");
-    context.keep_running(script, &address.to_string(), &machine, &fleet, report).await;
+    context.keep_running(script, &[&address.to_string()], &machine, &fleet, report).await;
 }

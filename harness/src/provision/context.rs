@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::net::Ipv4Addr;
+use std::net::SocketAddrV4;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::event::{FileRole, Phase, Verdict};
 use crate::haproxy::Haproxy;
 use crate::machine::Fleet;
 use crate::model::Release;
-use crate::model::{Machine, Recipe, Role, Topology};
+use crate::model::{API_PORT, Machine, Recipe, Topology};
 use crate::paths::disk_full_fix;
 use crate::process::Command;
 use crate::record::{Recorder, Span};
@@ -70,9 +70,10 @@ impl Provisioner {
     }
 
     /// The address of the API for clients.
-    pub(super) fn api_address(&self) -> Ipv4Addr {
-        let balancer = self.topology.of_role(Role::Balancer).next().expect("a valid topology has a balancer");
-        self.topology.virtual_address().unwrap_or(balancer.ip)
+    pub(super) fn api_address(&self) -> SocketAddrV4 {
+        let balancer = self.topology.balancers().next().expect("a valid topology has a balancer");
+        let port = if self.recipe.load_balancer.kube_vip.is_some() { API_PORT } else { self.haproxy.port };
+        SocketAddrV4::new(self.topology.virtual_address().unwrap_or(balancer.ip), port)
     }
 
     /// Whether the machines are containers.

@@ -29,7 +29,7 @@ enter)
   # Since 1.33, kubelet uses the API server of its own master, and kubeadm waits for kubelet. After its failed attempts, kubelet would try
   # again only up to 40 s later.
   api=https://127.0.0.1:6443/readyz
-  until curl --insecure --silent --fail --output /dev/null "$api" || ! kill -0 "$join" 2> /dev/null; do sleep 0.2; done
+  until curl --insecure --silent --fail --max-time 5 --output /dev/null "$api" || ! kill -0 "$join" 2> /dev/null; do sleep 0.2; done
   systemctl restart kubelet
   wait "$join"
   # With a busy etcd, this request can take so long that the balancer closes it. kubeadm does not repeat it.

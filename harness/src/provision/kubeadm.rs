@@ -92,7 +92,7 @@ fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
         cri_socket => cri_socket(provisioner),
         node => machine.name.as_str(),
         address => machine.ip.to_string(),
-        balancer => format!("{}:{}", provisioner.api_address(), provisioner.haproxy.port),
+        balancer => provisioner.api_address().to_string(),
         token => provisioner.secrets.token.as_str(),
         certificate_key => provisioner.secrets.certificate_key.as_str(),
     }

@@ -30,7 +30,7 @@ impl Provisioner {
         etcd::start(self, &driver).await?;
         let ca_hash = init::init(self, &driver).await?;
         try_join(network::connect(self), join::join(self, &driver, &ca_hash)).await?;
-        try_join(dns::start(self), workload::apply(self)).await?;
+        try_join3(balancer::extend(self), dns::start(self), workload::apply(self)).await?;
         software::stage(self).await
     }
 }

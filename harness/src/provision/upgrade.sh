@@ -2,8 +2,10 @@
 # upgrade Kubernetes
 #
 # Follows the documentation of kubeadm, with the programs and images that `stage.sh` has brought to this machine. There is no registry,
-# so kubeadm cannot pull images. The DNS stays as it is.
+# so kubeadm cannot pull images. The DNS stays as it is. The argument says how often to try kubeadm.
 set -euo pipefail
+attempts=$1
+etcd=$(cat /var/lib/quorate/next/etcd-version)
 programs=/var/lib/quorate/next/files/usr/bin
 version=$("$programs/kubeadm" version --output short)
 options=('--ignore-preflight-errors=ImagePull,SystemVerification,CoreDNSMigration,CoreDNSUnsupportedPlugins')
@@ -27,10 +29,30 @@ skip_dns() {
 
 # kubeadm gives up after a single failed request or a slow answer. Its documentation says to run it again then.
 kubeadm_upgrade() {
-  kubeadm upgrade "$@" "${options[@]}" && return
-  say 'kubeadm failed: running it again'
-  sleep 5
-  kubeadm upgrade "$@" "${options[@]}"
+  until kubeadm upgrade "$@" "${options[@]}"; do
+    ((--attempts > 0)) || return 1
+    say 'kubeadm failed: running it again'
+    sleep 5
+  done
+}
+
+# kubeadm takes the version of etcd from the configuration of the cluster, where Quorate has pinned it.
+choose_etcd() {
+  local changed patch
+  changed=$(sed "/^etcd:/,/^[a-z]/ s/imageTag: .*/imageTag: $etcd/" <<< "$configuration")
+  patch=$(jq --null-input --arg text "$changed" '{ data: { ClusterConfiguration: $text } }')
+  ask --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system patch configmap kubeadm-config --patch "$patch"
+}
+
+# kubeadm skips some parts with only a warning: require NAME VERSION COMMAND...
+require() {
+  local answer
+  answer=$("${@:3}")
+  if [[ $answer != *"\"$2\""* ]]; then
+    echo "$1 does not run $2 after the upgrade" >&2
+    exit 1
+  fi
+  say "$1 runs $2"
 }
 
 say "upgrading $node to $version"
@@ -40,12 +62,17 @@ if grep -q "^kubernetesVersion: $version\$" <<< "$configuration"; then
   skip_dns node
   kubeadm_upgrade node
 elif [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then
+  choose_etcd
   skip_dns apply
   kubeadm_upgrade apply "$version" --yes --allow-release-candidate-upgrades
 else
   echo 'upgrade the masters first: a kubelet must not be newer than the API server' >&2
   exit 1
 fi
+
+get=(curl --silent --show-error --insecure --fail --max-time 10 --retry 30 --retry-delay 1 --retry-all-errors)
+if [[ -e /etc/kubernetes/manifests/etcd.yaml ]]; then require etcd "$etcd" "${get[@]}" http://127.0.0.1:2381/metrics; fi
+if [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then require 'the API server' "$version" "${get[@]}" https://127.0.0.1:6443/version; fi
 
 say 'restarting kubelet'
 install -m 755 "$programs"/{kubelet,kubectl} /usr/bin/

@@ -43,7 +43,11 @@ impl Failure {
             Some((_, machine, message)) => Some(format!("{machine}: {message}")),
             None if !failed => None,
             None if active.is_empty() => {
-                faults.iter().rfind(|fault| !fault.reverts).map(|last| describe(summary, &[last], at))
+                let last = || faults.iter().rfind(|fault| !fault.reverts).map(|last| describe(summary, &[last], at));
+                violated
+                    .and_then(|_| restarts(summary, at))
+                    .map(|restarts| restarts + &quorum(events, at))
+                    .or_else(last)
             }
             None => {
                 let steps = active.chunk_by(|one, other| one.step == other.step);
@@ -161,6 +165,15 @@ fn describe(summary: &Summary, faults: &[&Fault], at: f64) -> String {
         _ => ("active since", fault.begun),
     };
     format!("{title} (step {}, {state} {since:.1} s)", fault.step.unwrap_or_default() + 1)
+}
+
+/// The restarts that were under way at this time.
+fn restarts(summary: &Summary, at: f64) -> Option<String> {
+    summary.steps.iter().find_map(|step| {
+        let under_way = step.restarts.iter().filter(|restart| (restart.start..restart.end).contains(&at));
+        let names: Vec<String> = under_way.map(ToString::to_string).collect();
+        (!names.is_empty()).then(|| format!("restart of {} (step {})", names.join(" and "), step.step + 1))
+    })
 }
 
 /// Says if too few etcd members answered for a quorum.

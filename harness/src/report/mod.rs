@@ -14,6 +14,7 @@ pub mod observed;
 mod paint;
 pub mod regression;
 pub mod requests;
+pub mod restarts;
 mod rows;
 pub mod span;
 mod summarize;

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::event::rounded;
-use crate::history::{History, Stream, between};
+use crate::history::{History, Request, Stream, between};
 
 /// What Quorate observed during the steps of the scenario, besides requests to the API.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -59,17 +59,23 @@ pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
     let during = from..=to;
     // The first election took place before the run began to observe etcd.
     let elections = history.elections.iter().skip(1).filter(|election| during.contains(&election.at));
+    let audit = history.audit.as_ref().filter(|audit| during.contains(&audit.at));
     Observed {
-        writes: writes(history, from, to),
+        writes: writes(&history.writes, from, to).map(|writes| Writes {
+            lost: audit.map(|audit| audit.lost),
+            disordered: audit.map(|audit| audit.disordered),
+            leftover: audit.map_or(0, |audit| audit.leftover),
+            ..writes
+        }),
         watch: history.stream.begun.then(|| watch(&history.stream, from, to)),
         leader_elections: elections.count(),
     }
 }
 
-fn writes(history: &History, from: f64, to: f64) -> Option<Writes> {
-    let mut last_acknowledged = between(&history.writes, from, to).next()?.sent;
+pub(super) fn writes(all: &[Request], from: f64, to: f64) -> Option<Writes> {
+    let mut last_acknowledged = between(all, from, to).next()?.sent;
     let mut writes = Writes::default();
-    for write in between(&history.writes, from, to) {
+    for write in between(all, from, to) {
         writes.longest_gap = writes.longest_gap.max(rounded(write.done - last_acknowledged));
         if write.ok {
             last_acknowledged = write.done;
@@ -78,13 +84,10 @@ fn writes(history: &History, from: f64, to: f64) -> Option<Writes> {
             writes.unacknowledged += 1;
         }
     }
-    let audit = history.audit.as_ref().filter(|audit| (from..=to).contains(&audit.at));
-    (writes.lost, writes.disordered) = (audit.map(|audit| audit.lost), audit.map(|audit| audit.disordered));
-    writes.leftover = audit.map_or(0, |audit| audit.leftover);
     Some(writes)
 }
 
-fn watch(stream: &Stream, from: f64, to: f64) -> Watch {
+pub(super) fn watch(stream: &Stream, from: f64, to: f64) -> Watch {
     let gaps = stream.gaps.iter().map(|(end, length)| (end - length, *end));
     let gaps = gaps.chain(stream.gap_since.map(|since| (since, f64::INFINITY)));
     Watch {

@@ -55,6 +55,26 @@ pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
     rows
 }
 
+/// What clients saw during each restart, with a header. Empty if no step restarted anything.
+pub(super) fn restarts(summary: &Summary) -> Vec<[String; 6]> {
+    let all = summary.steps.iter().flat_map(|step| step.restarts.iter().map(move |restart| (step.step + 1, restart)));
+    let rows = all.map(|(step, restart)| {
+        [
+            restart.to_string(),
+            step.to_string(),
+            time(restart.end - restart.start),
+            restart.longest_write_gap.map(time).unwrap_or_default(),
+            time(restart.longest_watch_gap),
+            restart.api.as_ref().map(failed).unwrap_or_default(),
+        ]
+    });
+    let mut rows: Vec<_> = rows.collect();
+    if !rows.is_empty() {
+        rows.insert(0, ["service", "step", "period", "write gap", "watch gap", "failed requests"].map(str::to_owned));
+    }
+    rows
+}
+
 fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
     [name.to_owned(), value, more.into()]
 }

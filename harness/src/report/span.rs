@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::requests::Requests;
+use super::restarts::Restart;
 use crate::event::{Event, Phase, SpanId, Verdict, What};
 use crate::fault;
 use crate::fault::Verb;
@@ -88,6 +89,9 @@ pub struct Step {
     /// Requests to the API through the balancer meanwhile.
     #[serde(default)]
     pub api: Option<Requests>,
+    /// The services that it restarted on masters and etcd machines, if it is a `run` or `upgrade` step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restarts: Vec<Restart>,
 }
 
 /// A fault that was injected or reverted on a machine.

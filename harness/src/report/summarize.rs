@@ -3,6 +3,7 @@
 use super::numbers::numbers;
 use super::observed::observed;
 use super::requests::{App, Requests};
+use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
 use super::words::time;
@@ -27,6 +28,7 @@ impl Summary {
             (step.outcome, step.message) = (span.outcome, span.message.clone());
             (step.start, step.seconds) = (Some(span.start), Some(span.seconds));
             step.api = Requests::among(&history.requests, span.start, span.start + span.seconds);
+            step.restarts = restarts(events, &history, span.start, span.end.unwrap_or(end));
         }
         let start = |phase| summary.spans.iter().filter(move |span| span.phase == phase).map(|span| span.start);
         let from = start(Phase::Scenario).fold(end, f64::min);
@@ -79,6 +81,7 @@ impl Summary {
                     seconds: None,
                     message: None,
                     api: None,
+                    restarts: Vec::new(),
                 });
             }
             What::SpanStarted { span: id, phase, title, machine, step } => {

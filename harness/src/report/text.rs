@@ -6,7 +6,7 @@ use console::truncate_str;
 
 use super::describe::highlights;
 use super::failure::{explanation, next_steps};
-use super::rows::{about, numbers};
+use super::rows::{about, numbers, restarts};
 use super::table::aligned;
 use super::words::moment;
 pub use super::words::time;
@@ -44,8 +44,12 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
         let start = step.start.map_or_else(String::new, moment);
         [paint::mark(step.outcome), (step.step + 1).to_string(), start, took, step.title.clone()]
     });
-    let mut sections =
-        vec![("Main events", aligned(events)), ("Steps", aligned(steps)), ("Numbers", aligned(numbers(summary)))];
+    let mut sections = vec![
+        ("Main events", aligned(events)),
+        ("Steps", aligned(steps)),
+        ("Numbers", aligned(numbers(summary))),
+        ("Restarts", aligned(restarts(summary))),
+    ];
     sections.extend(summary.comparisons.iter().map(|it| ("Compared with the baseline", regression::lines(it))));
     sections.push(("Run", aligned(about(summary))));
     let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());

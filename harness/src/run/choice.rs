@@ -70,7 +70,7 @@ pub(super) async fn machines(task: Task<'_>, step: usize, target: &Target) -> Re
 
 fn candidates(engine: &Engine, part: Part) -> impl Iterator<Item = &MachineName> {
     let topology = &engine.scenario.topology;
-    topology.of_role(part.role(topology.external_etcd())).map(|machine| &machine.name)
+    topology.of_role(part.role(topology.roles())).map(|machine| &machine.name)
 }
 
 /// The place of a machine in a random order. It is the same in every release of Quorate.
@@ -152,7 +152,7 @@ async fn most_pods(
             Ok((vec![machine.clone()], format!("it runs {count} of {} pods of {of}", nodes.len())))
         }
         _ => {
-            let role = part.role(engine.scenario.topology.external_etcd()).plural();
+            let role = part.role(engine.scenario.topology.roles()).plural();
             Err(broken(format!("cannot choose `{part}`: none of the healthy {role} runs a pod of {of}")))
         }
     }

@@ -163,8 +163,7 @@ impl Engine {
         };
         // If a fault was gone, the scenario has not tested what it says, unless a procedure of the user's or an interrupted step may have
         // ended it.
-        let explained =
-            self.cancel.is_cancelled() || self.scenario.steps.iter().any(|step| matches!(step.action, Action::Run(_)));
+        let explained = self.cancel.is_cancelled() || self.scenario.has_procedure();
         let problems = if explained { ended.failed } else { [ended.failed, ended.gone].concat() };
         end(&span, if problems.is_empty() { Ok(()) } else { Err(Failure::Broken(problems.join("; "))) })
     }

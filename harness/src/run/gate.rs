@@ -195,9 +195,8 @@ async fn run(fleet: &Fleet, machine: &Machine, (name, script): (&str, &str), arg
 
 /// The services that a machine runs as static pods.
 fn static_pods(topology: &Topology, machine: &Machine) -> Vec<&'static str> {
-    let external = topology.external_etcd();
     let here = |(_, service): &&(&str, Service)| {
-        topology.layout.keeper(*service) == Keeper::StaticPod && service.roles(external).contains(&machine.role)
+        topology.layout.keeper(*service) == Keeper::StaticPod && service.roles(topology.roles()).contains(&machine.role)
     };
     Service::WORDS.iter().filter(here).map(|(name, _)| *name).collect()
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use futures::future::join_all;
 use tokio_util::sync::CancellationToken;
 
 use super::engine::Engine;
@@ -12,7 +13,7 @@ use crate::model::MachineName;
 use crate::process::{Command, ProcessError};
 use crate::scenario::Procedure;
 
-/// Runs a procedure on this host, or on machines one after the other. Its output goes to the evidence, to files that begin with `name`.
+/// Runs a procedure on this host or on machines. Its output goes to the evidence, to files that begin with `name`.
 pub(super) async fn run(
     engine: &Engine,
     name: &str,
@@ -23,8 +24,13 @@ pub(super) async fn run(
     let all: Vec<MachineName> = engine.fleet.machines().map(|machine| machine.name.clone()).collect();
     let work = async {
         let Some(machines) = on else { return run_on(engine, name, procedure, None, cancel).await };
-        for machine in machines {
-            run_on(engine, name, procedure, Some(machine), cancel).await?;
+        let runs = machines.iter().map(|machine| run_on(engine, name, procedure, Some(machine), cancel));
+        if procedure.at_once {
+            // An error on one machine must not stop the command halfway on another.
+            return join_all(runs).await.into_iter().collect();
+        }
+        for run in runs {
+            run.await?;
         }
         Ok(())
     };
@@ -65,11 +71,17 @@ async fn run_on(
     };
     engine.recorder.log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
     let command = command.log(engine.folder.path().join(log)).deadline(engine.fleet.timeout(procedure.within));
-    command.run_async(cancel).await.map(drop).map_err(|error| match error {
-        ProcessError::Cancelled { .. } => Failure::Interrupted,
-        ProcessError::Status { .. } | ProcessError::Deadline { .. } => Failure::Failed(error.to_string()),
-        _ => broken(error),
-    })
+    let is_expected = |line: &String| procedure.fails_with.as_ref().is_some_and(|text| line.contains(text));
+    match command.run_async(cancel).await {
+        Ok(_) if procedure.fails_with.is_some() => Err(Failure::Failed(format!("{title} succeeded, but it must fail"))),
+        Ok(_) => Ok(()),
+        Err(ProcessError::Status { tail, .. }) if tail.iter().any(is_expected) => Ok(()),
+        Err(ProcessError::Cancelled { .. }) => Err(Failure::Interrupted),
+        Err(error @ (ProcessError::Status { .. } | ProcessError::Deadline { .. })) => {
+            Err(Failure::Failed(error.to_string()))
+        }
+        Err(error) => Err(broken(error)),
+    }
 }
 
 /// What a shell on a machine has to run. A script next to the scenario is sent there.

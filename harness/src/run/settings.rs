@@ -26,13 +26,15 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         return settings;
     };
     let Recipe { any_network: _, virtual_address: _, domain: _, kubernetes, load_balancer, workload } = recipe;
-    let Kubernetes { version: _, pod_subnet: _, network_plugin } = kubernetes;
+    let Kubernetes { version: _, upgraded_from: _, pod_subnet: _, network_plugin } = kubernetes;
     let mut set = |name: &str, value: String| settings.insert(name.to_owned(), value);
     for Machine { name, role, ip: _, memory, cpus } in machines.values() {
         set(&format!("machines.{name}"), format!("{}, {cpus} CPUs, {}", word(*role), format_size(*memory)));
     }
     set("kubernetes.network-plugin", network_plugin.to_string());
-    if let Ok(Haproxy { behavior, .. }) = Haproxy::of(&scenario.topology, load_balancer) {
+    if let Some(program) = &load_balancer.kube_vip {
+        set("load-balancer.kube-vip", program.display().to_string());
+    } else if let Ok(Haproxy { behavior, .. }) = Haproxy::of(&scenario.topology, load_balancer) {
         let Behavior { check, balance, retries, redispatches, pauses: [pause, _], fall, rise, timeouts, .. } = behavior;
         set("load-balancer.check", check.unwrap_or_else(|| "none".to_owned()));
         set("load-balancer.check-interval", format_duration(pause));

@@ -125,7 +125,10 @@ impl Session {
     async fn node_image(&self, provider: &dyn Provider, kubernetes: &Kubernetes) -> Result<NodeImage> {
         let request = artifact::Request {
             version: kubernetes.version.clone(),
-            upgrades: self.scenario.upgrades(),
+            upgrade: self.scenario.upgrades().then(|| artifact::Upgrade {
+                from: kubernetes.upgraded_from.clone(),
+                external_etcd: self.scenario.topology.external_etcd(),
+            }),
             calico: kubernetes.network_plugin.clone().into_calico(),
             dns: self.scenario.needs_dns(),
             sources: self.options.sources.clone(),

@@ -9,14 +9,12 @@ use super::file::finish;
 use super::{machine, network};
 use crate::model::{API_PORT, Attachment, Handle, Layout, Login, MachineName, Origin, PowerCommands, Role, Topology};
 use crate::syntax::{
-    Entry, Field, Node, Problems, Scope, Source, Table, Words, listed, name, number, number_schema, text, text_schema,
-    yaml,
+    Entry, Field, Node, Problems, Scope, Source, Table, boolean, boolean_schema, listed, name, number, number_schema,
+    text, text_schema, yaml,
 };
 
 /// The value of `api` for clusters without a balancer.
 pub(crate) const MASTERS: &str = "masters";
-
-static YES_OR_NO: Words<bool> = Words { what: "`true` or `false`", words: &[("true", true), ("false", false)] };
 
 pub(crate) static CLUSTER: Table = Table {
     what: "a cluster",
@@ -25,7 +23,7 @@ pub(crate) static CLUSTER: Table = Table {
         Field::required(
             "may-be-broken: false",
             "`true` allows Quorate to inject faults. Set it only for a cluster that you can afford to lose",
-            || json!({ "type": "boolean" }),
+            boolean_schema,
         ),
         Field::required(
             "distribution: kubeadm",
@@ -117,7 +115,7 @@ pub(super) fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) ->
     scope.attached = true;
     let fields = CLUSTER.open(node, problems)?;
     let name = fields.read("name", problems, |n, p| name::decode_label(n, "a cluster", p));
-    let may_be_broken = fields.read("may-be-broken", problems, |n, p| YES_OR_NO.decode(n, p));
+    let may_be_broken = fields.read("may-be-broken", problems, boolean);
     let layout = fields.read("distribution", problems, decode_layout);
     let api = fields.read("api", problems, |node, problems| {
         let is_api = |text: &&str| *text == MASTERS || text.starts_with("https://");

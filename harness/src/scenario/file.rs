@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 
-use super::{Action, Procedure, Scenario, background, cluster, library, shipped, step, topology};
+use super::{Action, Procedure, Scenario, background, cluster, library, shipped, step, topology, upgrade};
 use crate::check::invariant;
 use crate::model::{
     DEFAULT_NETWORK, KubernetesVersion, Machine, NetworkPlugin, Origin, Role, Topology, Workload, relocate,
@@ -59,6 +59,8 @@ pub struct LoadOptions {
     pub network: Option<Ipv4Net>,
     /// The Kubernetes version.
     pub kubernetes_version: Option<KubernetesVersion>,
+    /// The Kubernetes version before an upgrade.
+    pub upgraded_from: Option<KubernetesVersion>,
     /// The network plugin.
     pub network_plugin: Option<NetworkPlugin>,
     /// The file of a cluster that somebody else built, to run on instead of the topology.
@@ -191,6 +193,7 @@ fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) 
         steps: steps?,
         finally: finally.unwrap_or_default(),
     };
+    upgrade::choose_versions(&mut scenario, options, problems);
     if let Some((machine, address)) = fixed_address(&scenario) {
         if options.network.is_some() && machine.ip != address {
             let (name, ip) = (&machine.name, machine.ip);

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
 use super::{LoadOptions, network, network_plugin};
 use crate::model::{BadVersion, Kubernetes, KubernetesVersion, NetworkPlugin};
@@ -16,8 +16,7 @@ pub(super) static KUBERNETES: Table = Table {
             "version: 1.34.3",
             "Kubernetes version: `1.34.3`, or `1.34` for any patch release. Default: 1.37, or 1.34 or 1.20.2 if it cannot \
              be downloaded",
-            // Without quotes, 1.20 is a number in YAML.
-            || json!({ "type": ["string", "number"] }),
+            version_schema,
         ),
         Field::optional(
             "pod-subnet: 10.244.0.0/16",
@@ -57,10 +56,15 @@ pub(super) fn decode(node: &Node, options: &LoadOptions, problems: &mut Problems
         }
         .fix("use a newer one, or the network plugin `bridge`");
     }
-    Some(Kubernetes { version, pod_subnet, network_plugin })
+    Some(Kubernetes { version, upgraded_from: None, pod_subnet, network_plugin })
 }
 
-fn decode_version(node: &Node, problems: &mut Problems) -> Option<KubernetesVersion> {
+/// Without quotes, 1.20 is a number in YAML.
+pub(super) fn version_schema() -> Json {
+    json!({ "type": ["string", "number"] })
+}
+
+pub(super) fn decode_version(node: &Node, problems: &mut Problems) -> Option<KubernetesVersion> {
     let version = node.scalar().unwrap_or_default().parse();
     version.map_err(|BadVersion { problem, fix }| _ = problems.error(&node.place, problem).fix(fix)).ok()
 }

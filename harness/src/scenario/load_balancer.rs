@@ -1,14 +1,16 @@
-//! The HAProxy settings of a topology.
+//! The balancer of a topology: the settings of HAProxy, or kube-vip instead.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use minijinja::context;
 use serde_json::Value as Json;
 
 use crate::haproxy::{self, BadHaproxy, Haproxy};
-use crate::model::{LoadBalancer, Machine, Topology};
+use crate::model::{LoadBalancer, Machine, Role, Topology};
 use crate::syntax::{
-    Field, Node, Place, Problems, Source, Table, Words, duration, listed, number, number_schema, text, text_schema,
+    Field, Node, Place, Problems, Scope, Source, Table, Words, duration, listed, number, number_schema, quoted, text,
+    text_schema,
 };
 
 static CHECK: Words<&str> = Words { what: "a health check", words: &[("tcp", "tcp"), ("readyz", "readyz")] };
@@ -49,10 +51,16 @@ pub(super) static LOAD_BALANCER: Table = Table {
             "A whole HAProxy configuration, which may have [tags](#template): a path relative to this file. Default: built in",
             text_schema,
         ),
+        Field::optional(
+            "kube-vip: bin/kube-vip",
+            "The kube-vip program, statically linked: a path relative to this file. It runs on the masters instead of HAProxy and \
+             keepalived, and the other keys have no effect",
+            text_schema,
+        ),
     ],
 };
 
-pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<LoadBalancer> {
+pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<LoadBalancer> {
     let fields = LOAD_BALANCER.open(node, problems)?;
     let count = |name, least, default: u32, problems: &mut Problems| {
         fields.read(name, problems, |n, p| number(n, least, 100, p)).unwrap_or(default)
@@ -70,7 +78,22 @@ pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<LoadBalance
         client_timeout_ms => milliseconds("client-timeout", 5000, problems),
         server_timeout_ms => milliseconds("server-timeout", 5000, problems),
     };
-    Some(LoadBalancer { settings, template: fields.read("template", problems, decode_template) })
+    let template = fields.read("template", problems, decode_template);
+    let kube_vip = fields.read("kube-vip", problems, |n, p| decode_kube_vip(n, scope, p));
+    Some(LoadBalancer { settings, template: template.filter(|_| kube_vip.is_none()), kube_vip })
+}
+
+fn decode_kube_vip(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<PathBuf> {
+    let written = text(node, problems)?;
+    let path = node.place.source.folder().join(written);
+    if scope.roles().balancer != Role::Master {
+        let problem = "kube-vip runs on the masters, but this topology has a balancer";
+        problems.error(&node.place, problem).fix("extend `stacked-3-vip-on-masters`");
+    } else if !path.is_file() {
+        let fix = "write the path of a statically linked kube-vip, relative to this file";
+        problems.error(&node.place, format!("there is no file {}", quoted(written))).fix(fix);
+    }
+    Some(path)
 }
 
 fn decode_template(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> {
@@ -84,6 +107,7 @@ impl LoadBalancer {
         let master = |master: &Machine| context! { name => master.name.as_str(), ip => master.ip.to_string() };
         context! {
             address => haproxy::listens_on(topology).to_string(),
+            port => haproxy::default_port(topology),
             masters => topology.masters().map(master).collect::<Vec<_>>(),
             ..self.settings.clone()
         }

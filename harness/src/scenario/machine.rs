@@ -145,9 +145,10 @@ pub(super) fn check_roles(
             let problem = format!("{} already has the address {address}", machine.name);
             problems.error(&own.place, problem).fix("use a free address");
         }
-        if scope.knows_roles() && balancers.len() < 2 {
-            let problem = "the virtual address cannot move: there are fewer than two balancers";
-            problems.error(&own.place, problem).fix("extend `stacked-3-vip`, or add another balancer");
+        let role = scope.roles().balancer;
+        if scope.knows_roles() && scope.of(&[role]).len() < 2 {
+            let problem = format!("the virtual address cannot move: there are fewer than two {}", role.plural());
+            problems.error(&own.place, problem).fix("extend `stacked-3-vip` or `stacked-3-vip-on-masters`");
         }
     } else if let [first, second, ..] = &balancers[..] {
         let place = node.get(second.as_str()).map_or(&node.place, |second| &second.place);
@@ -160,7 +161,9 @@ pub(super) fn check_roles(
         (Role::Balancer, "balancer", 200, "memory: 256MiB, cpus: 1"),
         (Role::Master, "master", 10, "memory: 2GiB, cpus: 2"),
     ] {
-        if scope.knows_roles() && scope.of(&[role]).is_empty() {
+        // With a virtual address, the masters can be their own balancers.
+        let is_needed = role == Role::Master || virtual_address.is_none();
+        if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
             let ip = network::address(net, number);
             let problem = format!("the topology has no {word}");
             problems.error(&node.place, problem).fix(format!("add `{word}1: {{ role: {word}, ip: {ip}, {size} }}`"));

@@ -15,6 +15,7 @@ mod procedure;
 mod shipped;
 mod step;
 mod topology;
+mod upgrade;
 mod workload;
 
 use std::collections::BTreeSet;
@@ -39,6 +40,7 @@ pub use network_plugin::NotAPlugin;
 pub use procedure::{Procedure, Snapshot};
 pub use shipped::{SCENARIOS, Shipped};
 pub(crate) use topology::schema as topology_schema;
+pub use upgrade::Upgrade;
 
 /// A scenario and its topology.
 #[derive(Debug, Clone)]
@@ -108,9 +110,14 @@ impl Scenario {
         self.always.iter().filter_map(|always| always.invariant.app()).collect()
     }
 
+    /// Whether a step runs a command of the user's, or upgrades Kubernetes.
+    pub(crate) fn has_procedure(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step.action, Action::Run(_)))
+    }
+
     /// Whether a step upgrades Kubernetes.
     pub fn upgrades(&self) -> bool {
-        self.steps.iter().any(Step::is_upgrade)
+        self.steps.iter().any(|step| step.upgrade().is_some())
     }
 
     /// Whether a step fills the disk of etcd, which then needs its own file system.
@@ -135,9 +142,9 @@ impl Step {
         self.place.line_number()
     }
 
-    /// Whether it upgrades Kubernetes.
-    pub fn is_upgrade(&self) -> bool {
-        matches!(&self.action, Action::Run(procedure) if procedure.is_upgrade())
+    /// How it upgrades Kubernetes, if it does.
+    pub fn upgrade(&self) -> Option<&Upgrade> {
+        if let Action::Run(procedure) = &self.action { procedure.upgrade.as_ref() } else { None }
     }
 
     /// The fault that it injects or reverts.

@@ -5,18 +5,27 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::Upgrade;
 use crate::fault;
 use crate::fault::Fault;
 use crate::model::Target;
-use crate::syntax::{Choice, Field, Node, Problems, Scope, Table, Words, duration, quoted, target, text, text_schema};
+use crate::syntax::table::Fields;
+use crate::syntax::{
+    Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, duration, quoted, target, text,
+    text_schema,
+};
 
 /// A command of the user's that runs while the cluster is observed.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Procedure {
     /// The command, for a shell.
     pub command: String,
     /// The machines that it runs on, or `None` for this host.
     pub on: Option<Target>,
+    /// Whether it runs on all of them at the same time.
+    pub at_once: bool,
+    /// The text of the error that it must end with.
+    pub fails_with: Option<String>,
     /// The time limit.
     pub within: Duration,
     /// The machines that have no fault any more once it has succeeded.
@@ -25,6 +34,8 @@ pub struct Procedure {
     pub snapshot: Option<Snapshot>,
     /// A fault that is active exactly while it runs.
     pub during: Option<Fault>,
+    /// Present if this is the step `upgrade`, whose command is Quorate's own.
+    pub upgrade: Option<Upgrade>,
 }
 
 /// What has happened to a snapshot of etcd once a command has succeeded.
@@ -39,21 +50,7 @@ pub enum Snapshot {
 static SNAPSHOTS: Words<Snapshot> =
     Words { what: "`saved` or `restored`", words: &[("saved", Snapshot::Saved), ("restored", Snapshot::Restored)] };
 
-/// What the step `upgrade` runs.
-const UPGRADE: &str = include_str!("../provision/upgrade.sh");
-
 impl Procedure {
-    /// Upgrades Kubernetes on machines.
-    pub(super) fn upgrade(on: Target) -> Self {
-        let within = Duration::from_secs(600);
-        Self { command: UPGRADE.to_owned(), on: Some(on), within, repairs: None, snapshot: None, during: None }
-    }
-
-    /// Whether this is the step `upgrade`.
-    pub fn is_upgrade(&self) -> bool {
-        self.command == UPGRADE
-    }
-
     /// The first line of the command after `#!` and `set`. If that is a comment, its text.
     pub fn title(&self) -> &str {
         let is_title = |line: &&str| !line.starts_with("#!") && (!line.starts_with("set -") || line.contains(';'));
@@ -89,13 +86,24 @@ pub(super) static PROCEDURE: Table = Table {
             "`saved`: the command saves a snapshot of etcd. `restored`: it restores the latest one, so writes from between the two must be gone",
             || SNAPSHOTS.schema(),
         ),
-        Field::optional(
-            "while: { isolate: master2 }",
-            "Fault that begins just before the command and is reverted right after it",
-            || FAULTS.schema(),
-        ),
+        AT_ONCE,
+        FAILS_WITH,
+        WHILE,
     ],
 };
+
+pub(super) const AT_ONCE: Field =
+    Field::optional("at-once: true", "Begin on all machines at the same time. Default: false", boolean_schema);
+pub(super) const FAILS_WITH: Field = Field::optional(
+    "fails-with: no space left",
+    "Expect an error with this text in the last lines of the output, and go on with the next step",
+    text_schema,
+);
+pub(super) const WHILE: Field = Field::optional(
+    "while: { isolate: master2 }",
+    "Fault that begins just before the step and is reverted right after it",
+    || FAULTS.schema(),
+);
 
 static FAULTS: LazyLock<Choice> = LazyLock::new(|| {
     let tables = fault::KEYS.iter().map(|key| key.table()).collect();
@@ -134,6 +142,16 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     }
     let repairs = fields.read("repairs", problems, |n, p| target::decode(n, scope, p));
     let snapshot = fields.read("snapshot", problems, |n, p| SNAPSHOTS.decode(n, p));
-    let during = fields.read("while", problems, |n, p| decode_lasting(n, scope, p));
-    Some(Procedure { command: command?, on, within: within?, repairs, snapshot, during })
+    let common = decode_common(&fields, scope, problems);
+    Some(Procedure { command: command?, on, within: within?, repairs, snapshot, ..common })
+}
+
+/// Reads the keys that `run` and `upgrade` have in common.
+pub(super) fn decode_common(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Procedure {
+    Procedure {
+        at_once: fields.read("at-once", problems, boolean).unwrap_or_default(),
+        fails_with: fields.read("fails-with", problems, |n, p| text(n, p).map(str::to_owned)),
+        during: fields.read("while", problems, |n, p| decode_lasting(n, scope, p)),
+        ..Procedure::default()
+    }
 }

@@ -5,11 +5,11 @@ use std::sync::LazyLock;
 
 use serde_json::{Value as Json, json};
 
-use super::{Action, Load, Procedure, Step, format_duration, format_size, procedure};
+use super::{Action, Load, Procedure, Step, format_duration, format_size, procedure, upgrade};
 use crate::check::key as check;
 use crate::fault;
 use crate::model::Target;
-use crate::syntax::{Choice, Field, Node, Problems, Scope, Table, duration, list, target};
+use crate::syntax::{Choice, Field, Node, Problems, Scope, Table, duration, list};
 
 const RUN: Field = Field::required(
     "run: { command: ./replace-master.sh, within: 10m }",
@@ -21,12 +21,7 @@ static OWN: [Field; 4] = [
     Field::required("expect: { nodes: ready, within: 2m }", "Wait until a check is true", || check::EXPECTED.schema()),
     Field::required("hold: 30s", "Let time pass. With a check, the check must stay true for that time", hold_schema),
     RUN,
-    Field::required(
-        "upgrade: next-master",
-        "Upgrade Kubernetes on masters or workers, one after the other, to the version that the run asks for. The cluster starts with the \
-         minor release before it",
-        target::schema,
-    ),
+    Field::required("upgrade: next-master", "Upgrade Kubernetes on masters or workers with kubeadm", upgrade::schema),
 ];
 
 static LAST: Table = Table { what: "a step of `finally`", fields: &[RUN] };
@@ -78,7 +73,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Ste
         }
         "hold" => Action::Hold { check: None, time: duration::decode(value, problems)? },
         "run" => Action::Run(procedure::decode(value, scope, problems)?),
-        "upgrade" => Action::Run(Procedure::upgrade(target::decode(value, scope, problems)?)),
+        "upgrade" => Action::Run(upgrade::decode(value, scope, problems)?),
         _ => Action::Fault(fault::key::decode(key, value, scope, problems)?),
     };
     Some(Step { action, place: node.place.clone() })
@@ -110,12 +105,17 @@ impl fmt::Display for Step {
             Action::Expect { check, within } => write!(f, "expect {check} within {}", format_duration(*within)),
             Action::Hold { check: None, time } => write!(f, "hold for {}", format_duration(*time)),
             Action::Hold { check: Some(check), time } => write!(f, "hold {check} for {}", format_duration(*time)),
-            Action::Run(Procedure { on: Some(on), .. }) if self.is_upgrade() => write!(f, "upgrade {on}"),
             Action::Run(procedure @ Procedure { on, during, repairs, .. }) => {
-                write!(f, "run `{}`", procedure.title())?;
-                on.iter().try_for_each(|on| write!(f, " on {on}"))?;
+                if let (Some(_), Some(on)) = (&procedure.upgrade, on) {
+                    write!(f, "upgrade {on}")?;
+                } else {
+                    write!(f, "run `{}`", procedure.title())?;
+                    on.iter().try_for_each(|on| write!(f, " on {on}"))?;
+                }
+                f.write_str(if procedure.at_once { " at once" } else { "" })?;
                 during.iter().try_for_each(|fault| write!(f, " during `{fault}`"))?;
-                repairs.iter().try_for_each(|on| write!(f, " to repair {on}"))
+                repairs.iter().try_for_each(|on| write!(f, " to repair {on}"))?;
+                f.write_str(if procedure.fails_with.is_some() { ", which must fail" } else { "" })
             }
             Action::Fault(fault) => write!(f, "{fault}"),
         }

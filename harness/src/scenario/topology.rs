@@ -34,7 +34,7 @@ static TOPOLOGY: Table = Table {
         ),
         Field::required(
             "machines: { master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 } }",
-            "Machines by name: one balancer, or several with a `virtual-address`, at least one master, and any number of workers and etcd machines",
+            "Machines by name: masters, balancers, workers and etcd machines",
             || machine::schema(true),
         ),
         Field::optional("kubernetes: { pod-subnet: 10.244.0.0/16 }", "Kubernetes version and settings", || {
@@ -42,10 +42,12 @@ static TOPOLOGY: Table = Table {
         }),
         Field::optional(
             "virtual-address: 172.27.11.200",
-            "Address of the API that moves between several balancers with keepalived",
+            "Address of the API that keepalived moves between several balancers. Without balancers, HAProxy and keepalived run on the masters",
             network::address_schema,
         ),
-        Field::optional("load-balancer: { check: tcp }", "HAProxy settings", || load_balancer::LOAD_BALANCER.schema()),
+        Field::optional("load-balancer: { check: tcp }", "Configures HAProxy, or replaces it with kube-vip", || {
+            load_balancer::LOAD_BALANCER.schema()
+        }),
         Field::optional(
             "workload: sh-cgi.yaml",
             "Manifest to apply to the cluster: its path relative to this file, or `web` for four pods on workers. Default: the \
@@ -82,7 +84,7 @@ pub(super) fn decode(
     });
     let defaults = &Node { place: node.place.clone(), value: Value::Map(Vec::new()) };
     let kubernetes = kubernetes::decode(fields.get("kubernetes").unwrap_or(defaults), options, problems);
-    let load_balancer = load_balancer::decode(fields.get("load-balancer").unwrap_or(defaults), problems);
+    let load_balancer = load_balancer::decode(fields.get("load-balancer").unwrap_or(defaults), scope, problems);
     let workload = match fields.get("workload") {
         Some(node) => workload::decode(node, options, problems),
         None => Some(Workload::ShCgi),

@@ -18,6 +18,8 @@ pub(crate) mod yaml;
 pub(crate) use problem::{Problem, Problems, did_you_mean, listed, quoted};
 pub(crate) use size::format_size;
 pub(crate) use source::{Place, Source};
-pub(crate) use table::{Choice, Field, Table, Words, list, number, number_schema, text, text_schema};
+pub(crate) use table::{
+    Choice, Field, Table, Words, boolean, boolean_schema, list, number, number_schema, text, text_schema,
+};
 pub(crate) use target::Scope;
 pub(crate) use yaml::{Entry, Node, Value};

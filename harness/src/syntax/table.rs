@@ -224,6 +224,15 @@ pub(crate) fn list<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a [N
     node.items()
 }
 
+/// Reads `true` or `false`.
+pub(crate) fn boolean(node: &Node, problems: &mut Problems) -> Option<bool> {
+    Words { what: "`true` or `false`", words: &[("true", true), ("false", false)] }.decode(node, problems)
+}
+
+pub(crate) fn boolean_schema() -> Json {
+    json!({ "type": "boolean" })
+}
+
 pub(crate) fn text_schema() -> Json {
     json!({ "type": "string", "minLength": 1 })
 }

@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::{Node, Place, Problems, Value, did_you_mean, listed, name, quoted};
 use crate::fault::Peers;
-use crate::model::{MachineName, Part, Role, Service, Target, Workload};
+use crate::model::{MachineName, Part, Role, Roles, Service, Target, Workload};
 
 /// What steps can refer to. Parts of the topology that could not be read are missing; errors about them were reported already.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ pub(crate) struct Scope {
 impl Scope {
     /// The number of etcd members, if all roles are known.
     pub(crate) fn members(&self) -> Option<usize> {
-        self.knows_roles().then(|| self.of(Service::Etcd.roles(self.external_etcd())).len())
+        self.knows_roles().then(|| self.of(Service::Etcd.roles(self.roles())).len())
     }
 
     /// Whether all machines and their roles are known.
@@ -34,9 +34,9 @@ impl Scope {
         self.complete && self.machines.values().all(Option::is_some)
     }
 
-    /// Whether etcd has its own machines.
-    pub(crate) fn external_etcd(&self) -> bool {
-        self.machines.values().any(|role| *role == Some(Role::Etcd))
+    /// Which machines run etcd and the balancers.
+    pub(crate) fn roles(&self) -> Roles {
+        Roles::new(|role| self.machines.values().any(|known| *known == Some(role)))
     }
 
     pub(crate) fn role(&self, machine: &MachineName) -> Option<Role> {
@@ -92,12 +92,12 @@ const OWNERS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 const CHOSEN: &str = "chosen";
 
 /// The roles of the machines in a group.
-fn group(word: &str, external_etcd: bool) -> Option<&'static [Role]> {
+fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
     Some(match word {
         "masters" | "all-masters" | "control-plane" => &[Role::Master],
         "workers" => &[Role::Worker],
         "nodes" => &[Role::Master, Role::Worker],
-        "etcd" => Service::Etcd.roles(external_etcd),
+        "etcd" => Service::Etcd.roles(roles),
         "machines" => &Role::ALL,
         _ => return None,
     })
@@ -105,7 +105,9 @@ fn group(word: &str, external_etcd: bool) -> Option<&'static [Role]> {
 
 /// Whether a word has a meaning as a target, so that neither a machine nor a choice can have it as its name.
 pub(crate) fn is_reserved(word: &str) -> bool {
-    matches!(word, CHOSEN | "others" | "other-masters") || group(word, false).is_some() || Part::of(word).is_some()
+    matches!(word, CHOSEN | "others" | "other-masters")
+        || group(word, Roles::new(|_| true)).is_some()
+        || Part::of(word).is_some()
 }
 
 pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Target> {
@@ -123,7 +125,7 @@ pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
 fn decode_word(word: &str, place: &Place, scope: &Scope, problems: &mut Problems) -> Option<Target> {
     // Unlike the other groups, this is also a common name for a machine.
     let is_balancer = word == "balancer" && !scope.has_machine(word);
-    let roles = if is_balancer { Some(&[Role::Balancer][..]) } else { group(word, scope.external_etcd()) };
+    let roles = if is_balancer { Some(&[Role::Balancer][..]) } else { group(word, scope.roles()) };
     let (choice, name) = with_name(word);
     if let Some(roles) = roles {
         let machines = scope.of(roles);

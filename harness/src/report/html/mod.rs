@@ -21,7 +21,8 @@ use sha2::{Digest, Sha256};
 use super::describe::story;
 use super::failure::{explanation, next_steps};
 use super::regression;
-use super::rows::{about, numbers};
+use super::rows::{about, numbers, restarts};
+use super::table::aligned;
 use super::words::{moment, time, wall};
 use crate::event::What;
 use crate::history::{History, Log};
@@ -55,6 +56,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         next_steps => value(&next_steps(&summary, None)),
         about => value(&about(&summary)),
         numbers => value(&numbers(&summary)),
+        restarts => aligned(restarts(&summary)).join("\n"),
         comparisons => summary.comparisons.iter().map(|it| regression::lines(it).join("\n")).collect::<Vec<_>>(),
         end,
         // The axis, until the script draws it.

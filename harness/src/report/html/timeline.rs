@@ -50,7 +50,7 @@ pub(super) struct Lane {
     pub(super) rows: Vec<Row>,
 }
 
-/// The rows at the top: steps, faults and violations.
+/// The rows at the top: steps, restarts, faults and violations.
 pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
     let steps = summary.steps.iter().filter_map(|step| {
         let (from, seconds, name) = (step.start?, step.seconds?, format!("{} {}", step.step + 1, step.title));
@@ -62,7 +62,13 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
         let title = format!("{} was violated: {message}", always.invariant);
         Some(Bar { from: *begun, to: *at, ..bar("failed", &always.invariant, title) })
     });
+    let restarts = summary.steps.iter().flat_map(|step| &step.restarts).map(|restart| Bar {
+        from: restart.start,
+        to: restart.end,
+        ..bar("fault", &restart.to_string(), format!("restart of {restart}"))
+    });
     let mut rows = stack("steps", "steps", steps);
+    rows.extend(stack("restarts", "faults", restarts));
     rows.extend(stack("faults", "faults", faults.iter().cloned()));
     rows.extend(stack("violations", "violations", violations));
     rows.extend(summary.apps.iter().map(|app| {

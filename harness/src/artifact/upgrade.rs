@@ -1,0 +1,81 @@
+//! The software of a cluster before and after an upgrade. containerd and CoreDNS suit the new Kubernetes from the start.
+
+use semver::Version;
+
+use super::error::{ArtifactError, Result};
+use super::programs::Needed;
+use super::source::{Context, try_all};
+use super::{Programs, Request, Software, Source, or_default};
+use crate::model::{KubernetesVersion, RELEASES, Release};
+
+/// Older members cannot be upgraded to etcd 3.6: <https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/>.
+const BEFORE_ETCD_3_6: Version = Version::new(3, 5, 24);
+
+/// How a cluster is upgraded.
+#[derive(Debug, Clone)]
+pub struct Upgrade {
+    /// The version that it starts with. If absent, it is the minor release before the new one.
+    pub from: Option<KubernetesVersion>,
+    /// Whether etcd has its own machines, which kubeadm does not upgrade.
+    pub external_etcd: bool,
+}
+
+impl Upgrade {
+    /// The version that the cluster starts with.
+    pub(super) fn first_version(&self, new: &Release) -> Result<KubernetesVersion> {
+        let before = new.before().map(|release| KubernetesVersion { release, exact: None });
+        self.from.clone().or(before).ok_or_else(|| {
+            let oldest = RELEASES.iter().find(|release| release.before().is_some()).unwrap_or(&RELEASES[0]);
+            ArtifactError::new(
+                format!(
+                    "Quorate cannot upgrade to Kubernetes {new}, because it does not support the release before it"
+                ),
+                format!(
+                    "use `--to {oldest}` or a newer one. This host needs a connection to the internet, or micromamba"
+                ),
+            )
+        })
+    }
+
+    /// Gets the software before and after the upgrade. `new` is what a new cluster would have.
+    pub(super) async fn software(
+        &self,
+        request: &Request,
+        mut new: Software,
+        context: &Context,
+    ) -> Result<[Software; 2]> {
+        let version = Some(self.first_version(new.kubernetes.release())?);
+        let mut request = Request { version, upgrade: None, ..request.clone() };
+        // A folder has only one version.
+        if let [Source::Folder(_)] = request.sources.kubernetes_from[..] {
+            request.sources.kubernetes_from.clear();
+        }
+        let mut old = Software { kubernetes: request.kubernetes(context).await?, ..new.clone() };
+        if !self.external_etcd {
+            let context = context.step("etcd");
+            [old.etcd, new.etcd] = context.end(etcd(&old, &new, &request.sources.etcd_from, &context).await)?;
+        }
+        Ok([old, new])
+    }
+}
+
+/// Gets the minor releases of etcd that the old and the new kubeadm install. If one is missing, etcd keeps its version.
+async fn etcd(old: &Software, new: &Software, sources: &[Source], context: &Context) -> Result<[Programs; 2]> {
+    let sources = or_default(sources, &[Source::Cache, Source::Upstream, Source::Debian]);
+    let [mut before, after] = [old, new].map(|software| Needed::etcd(&software.kubernetes).same_minor());
+    if before.minor != after.minor {
+        before = before.at_least(&BEFORE_ETCD_3_6);
+    }
+    let both = async {
+        let first = try_all(&before, sources, context).await?;
+        let second = try_all(&after.at_least(&first.version), sources, context).await?;
+        Ok([first, second])
+    };
+    match both.await {
+        Err(ArtifactError::Unavailable(reason)) => {
+            context.recorder.notice(format!("etcd stays at {} during the upgrade, because {reason}", new.etcd.version));
+            Ok([new.etcd.clone(), new.etcd.clone()])
+        }
+        both => both,
+    }
+}

@@ -1,0 +1,38 @@
+//! Notices when somebody stops or replaces a service of the control plane, for example during an upgrade.
+//!
+//! It watches the machines instead of the output of a command, so it works with any tool.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use super::Context;
+use crate::event::What;
+use crate::machine::Fleet;
+use crate::model::{Keeper, Layout, MachineName, Service};
+
+/// Records each restart on a machine until cancelled.
+pub(super) async fn watch(layout: &Layout, machine: MachineName, fleet: Arc<Fleet>, context: Context) {
+    let services: HashMap<String, Service> =
+        Service::all().into_iter().filter_map(|service| Some((file(layout, service)?, service))).collect();
+    let files: Vec<String> = services.keys().cloned().collect();
+    let (name, recorder) = (machine.to_string(), context.recorder.clone());
+    let states = Arc::new(Mutex::new(HashMap::new()));
+    let report = move |line: &str| {
+        let Some(&service) = line.split(' ').next().and_then(|file| services.get(file)) else { return };
+        let before = states.lock().unwrap_or_else(PoisonError::into_inner).insert(service, line.to_owned());
+        if before.is_some_and(|before| before != line) {
+            recorder.record(What::Restart { machine: name.clone(), service });
+        }
+    };
+    let files: Vec<&str> = files.iter().map(String::as_str).collect();
+    context.keep_running(include_str!("restarts.sh"), &files, &machine, &fleet, report).await;
+}
+
+/// The file that changes when a service is stopped or replaced.
+fn file(layout: &Layout, service: Service) -> Option<String> {
+    match layout.keeper(service) {
+        Keeper::StaticPod => Some(format!("{}/{service}.yaml", layout.manifests)),
+        Keeper::Unit => Some(format!("/run/systemd/units/invocation:{service}.service")),
+        Keeper::Part(_) => None,
+    }
+}

@@ -1,0 +1,108 @@
+//! The phases of upgrades and other procedures: which service was restarted where, and what clients saw meanwhile.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::observed::{watch, writes};
+use super::requests::Requests;
+use crate::event::{Event, What};
+use crate::history::{History, Request};
+
+/// The restart of a service by a `run` or `upgrade` step. Times are seconds since the start of the run.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Restart {
+    /// The machine.
+    pub machine: String,
+    /// The service.
+    pub service: String,
+    /// When its manifest changed, or its unit was stopped.
+    pub start: f64,
+    /// When the next restart began on this machine, or else on another one, or else when the step ended.
+    pub end: f64,
+    /// The requests that were sent to the API through the balancer meanwhile.
+    pub api: Option<Requests>,
+    /// Longest time between two acknowledged writes, in seconds. Absent if no write was sent.
+    pub longest_write_gap: Option<f64>,
+    /// Longest time in which the watch of the writes was cut or late, in seconds.
+    pub longest_watch_gap: f64,
+}
+
+impl std::fmt::Display for Restart {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} on {}", self.service, self.machine)
+    }
+}
+
+/// The restarts in the step between `from` and `to`, if that ran a procedure.
+pub(super) fn restarts(events: &[Event], history: &History, from: f64, to: f64) -> Vec<Restart> {
+    let events = || events.iter().filter(|event| from < event.at && event.at <= to);
+    if !events().any(|event| matches!(event.what, What::Procedure { .. })) {
+        return Vec::new();
+    }
+    let mut begun = Vec::new();
+    for event in events() {
+        let What::Restart { machine, service } = &event.what else { continue };
+        // To stop a service and to start it again is one restart.
+        if begun.iter().rfind(|(_, other, _)| *other == machine).is_none_or(|(.., last)| *last != service) {
+            begun.push((event.at, machine, service));
+        }
+    }
+    let restarts = begun.iter().enumerate().map(|(index, &(start, machine, service))| {
+        let later = &begun[index + 1..];
+        let next = later.iter().find(|(_, other, _)| *other == machine).or(later.first());
+        let end = next.map_or(to, |(at, ..)| *at);
+        // A request that hangs may only fail during the next restart.
+        let sent =
+            |all: &[Request]| all.iter().filter(|it| (start..end).contains(&it.sent)).cloned().collect::<Vec<_>>();
+        Restart {
+            machine: machine.clone(),
+            service: service.to_string(),
+            start,
+            end,
+            api: Requests::among(&sent(&history.requests), start, to),
+            longest_write_gap: writes(&sent(&history.writes), start, to).map(|writes| writes.longest_gap),
+            longest_watch_gap: watch(&history.stream, start, end).longest_gap,
+        }
+    });
+    restarts.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Service::{Etcd, KubeApiserver, Kubelet};
+    use crate::report::testing::LogBuilder;
+
+    #[test]
+    fn a_request_belongs_to_the_restart_during_which_it_was_sent() {
+        let mut log = LogBuilder::new("restarts");
+        let seen = [
+            (2.0, "m1", Etcd),
+            (3.0, "m2", Etcd),
+            (4.0, "m1", Etcd),
+            (10.0, "m1", KubeApiserver),
+            (15.0, "m2", Kubelet),
+        ];
+        for (at, machine, service) in seen {
+            log.add(at, What::Restart { machine: machine.to_owned(), service });
+        }
+        log.sample(12.0, false, 4000.0);
+        log.sample(13.0, true, 5.0);
+        log.add(20.0, What::Procedure { machines: Vec::new() });
+        let events = log.finish();
+        let until = |to| {
+            let line =
+                |it: &Restart| format!("{it}, {} to {}: {:?}", it.start, it.end, it.api.as_ref().map(|api| api.failed));
+            restarts(&events, &History::of(&events), 1.0, to).iter().map(line).collect::<Vec<_>>()
+        };
+        let expected = [
+            "etcd on m1, 2 to 10: Some(1)",
+            "etcd on m2, 3 to 15: Some(1)",
+            "kube-apiserver on m1, 10 to 15: Some(0)",
+            "kubelet on m2, 15 to 20: None",
+        ];
+        assert_eq!(until(20.0), expected);
+        assert!(until(19.0).is_empty(), "a fault restarted them");
+    }
+}

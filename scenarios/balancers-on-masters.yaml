@@ -1,0 +1,23 @@
+# yaml-language-server: $schema=schema/scenario.json
+name: balancers-on-masters
+description: |
+  The masters share the virtual address of the API. On the master that has it, first only the API server stops. Then the master
+  with the address loses power.
+
+  A failure in the first part means that the address stays on a master that cannot serve requests, and does not pass them on
+  either. A failure in the second part means that the address does not move.
+topology: stacked-3-vip-on-masters
+always:
+  - api: { outage-below: 20s }
+  - writes: { none-lost: true }
+steps:
+  - expect: { nodes: ready, within: 5m }
+  - stop-service: { service: kube-apiserver, on: vip-holder }
+  - hold: 30s
+  - start-service: { service: kube-apiserver, on: chosen }
+  - expect: { api: reachable, on: masters, within: 2m }
+  - kill: vip-holder
+  - expect: { virtual-address: held, within: 20s }
+  - expect: { writes: acknowledged, within: 30s }
+  - start: chosen
+  - expect: { nodes: ready, within: 5m }

@@ -1,0 +1,29 @@
+# yaml-language-server: $schema=schema/scenario.json
+name: renewed-certificates
+description: |
+  All certificates are renewed with kubeadm, one master after the other. Then the certificates of all API servers expire, so that
+  nobody can use the API, and they are renewed again.
+
+  A failure means that a server still uses its old certificate, or that the cluster does not recover.
+topology: stacked-3
+always:
+  - writes: { none-lost: true }
+steps:
+  - expect: { certificates: valid, within: 1m }
+  - run:
+      on: masters
+      within: 5m
+      command: &renew |
+        # renew all certificates, and restart the control plane
+        set -euo pipefail
+        kubeadm certs renew all
+        # A program that has lost its lease may be restarting already.
+        pkill -KILL -f '^([^ ]*/)?(etcd|kube-apiserver|kube-controller-manager|kube-scheduler) ' || true
+        until curl --silent --fail --insecure --output /dev/null https://127.0.0.1:6443/readyz; do sleep 1; done
+  - expect: { certificates: valid, for: 364d, within: 2m }
+  - expire: { on: masters, certificate: apiserver }
+  - expect: { api: unreachable, within: 1m }
+  - run: { command: *renew, on: masters, within: 5m, repairs: masters }
+  - expect: { certificates: valid, for: 364d, within: 2m }
+  - expect: { nodes: ready, within: 5m }
+  - expect: { controllers: working, within: 5m }
