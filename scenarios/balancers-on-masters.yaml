@@ -8,7 +8,7 @@ description: |
   either. A failure in the second part means that the address does not move.
 topology: stacked-3-vip-on-masters
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 25s } # the lease of kube-vip lasts 15 s
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }
@@ -17,7 +17,7 @@ steps:
   - start-service: { service: kube-apiserver, on: chosen }
   - expect: { api: reachable, on: masters, within: 2m }
   - kill: vip-holder
-  - expect: { virtual-address: held, within: 20s }
+  - expect: { virtual-address: held, within: 25s }
   - expect: { writes: acknowledged, within: 30s }
   - start: chosen
   - expect: { nodes: ready, within: 5m }

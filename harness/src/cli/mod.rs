@@ -51,7 +51,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     Scenarios(scenarios::Args),
-    Run(run::Args),
+    Run(Box<run::Args>),
     Ssh(ssh::Args),
     Runs(runs::Args),
     Report(report::Args),
@@ -97,7 +97,7 @@ pub fn main() -> ExitCode {
     }
     let exit = match cli.command {
         Command::Scenarios(args) => scenarios::run(&args),
-        Command::Run(args) => block_on(run::run(args)),
+        Command::Run(args) => block_on(run::run(*args)),
         Command::Ssh(args) => ssh::run(&args),
         Command::Runs(args) => runs::run(&args),
         Command::Report(args) => report::run(&args),

@@ -11,8 +11,6 @@ version=$("$programs/kubeadm" version --output short)
 options=('--ignore-preflight-errors=ImagePull,SystemVerification,CoreDNSMigration,CoreDNSUnsupportedPlugins')
 node=$(hostname --short)
 
-say() { printf '%(%T)T %s\n' -1 "$*"; }
-
 # Asks the API with the rights of this node. Requests can fail just after another master was upgraded.
 ask() {
   for _ in $(seq 30); do
@@ -31,7 +29,7 @@ skip_dns() {
 kubeadm_upgrade() {
   until kubeadm upgrade "$@" "${options[@]}"; do
     ((--attempts > 0)) || return 1
-    say 'kubeadm failed: running it again'
+    echo 'kubeadm failed: running it again'
     sleep 5
   done
 }
@@ -52,10 +50,10 @@ require() {
     echo "$1 does not run $2 after the upgrade" >&2
     exit 1
   fi
-  say "$1 runs $2"
+  echo "$1 runs $2"
 }
 
-say "upgrading $node to $version"
+echo "upgrading $node to $version"
 configuration=$(ask --namespace kube-system get configmap kubeadm-config --output 'jsonpath={.data.ClusterConfiguration}')
 install -m 755 "$programs/kubeadm" /usr/bin/
 if grep -q "^kubernetesVersion: $version\$" <<< "$configuration"; then
@@ -74,10 +72,10 @@ get=(curl --silent --show-error --insecure --fail --max-time 10 --retry 30 --ret
 if [[ -e /etc/kubernetes/manifests/etcd.yaml ]]; then require etcd "$etcd" "${get[@]}" http://127.0.0.1:2381/metrics; fi
 if [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then require 'the API server' "$version" "${get[@]}" https://127.0.0.1:6443/version; fi
 
-say 'restarting kubelet'
+echo 'restarting kubelet'
 install -m 755 "$programs"/{kubelet,kubectl} /usr/bin/
 systemctl restart kubelet
 # The status of a node stays as it was until its kubelet reports again.
 status='jsonpath={.status.nodeInfo.kubeletVersion} {.status.conditions[?(@.type=="Ready")].status}'
 until [[ $(ask get node "$node" --output "$status") == "$version True" ]]; do sleep 1; done
-say "$node runs $version"
+echo "$node runs $version"

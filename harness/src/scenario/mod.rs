@@ -144,7 +144,7 @@ impl Step {
 
     /// How it upgrades Kubernetes, if it does.
     pub fn upgrade(&self) -> Option<&Upgrade> {
-        if let Action::Run(procedure) = &self.action { procedure.upgrade.as_ref() } else { None }
+        if let Action::Run(procedure) = &self.action { procedure.upgrade.as_deref() } else { None }
     }
 
     /// The fault that it injects or reverts.

@@ -35,7 +35,7 @@ pub struct Procedure {
     /// A fault that is active exactly while it runs.
     pub during: Option<Fault>,
     /// Present if this is the step `upgrade`, whose command is Quorate's own.
-    pub upgrade: Option<Upgrade>,
+    pub upgrade: Option<Box<Upgrade>>,
 }
 
 /// What has happened to a snapshot of etcd once a command has succeeded.

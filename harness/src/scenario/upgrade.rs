@@ -51,7 +51,7 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     let attempts = if common.fails_with.is_some() { 1 } else { 2 };
     let command = format!("set -- {attempts}\n{}", include_str!("../provision/upgrade.sh"));
     let on = Some(target::decode(on, scope, problems)?);
-    Some(Procedure { command, on, within: LIMIT, upgrade: Some(Upgrade { to }), ..common })
+    Some(Procedure { command, on, within: LIMIT, upgrade: Some(Box::new(Upgrade { to })), ..common })
 }
 
 /// Writes both versions into the topology, as far as they are known before a run. Options of the command line override the file.
