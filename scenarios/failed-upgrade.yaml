@@ -32,6 +32,8 @@ steps:
         set -euo pipefail
         intact=$(ctr --namespace k8s.io images list --quiet | grep -- -intact)
         ctr --namespace k8s.io images tag --force "$intact" "${intact%-intact}"
+  # kubeadm refuses to go on until master1 is Ready again.
+  - expect: { nodes: ready, within: 3m }
   - upgrade: masters
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, members: 3, within: 1m }
