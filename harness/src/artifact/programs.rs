@@ -38,6 +38,8 @@ pub(super) struct Project {
     name: &'static str,
     /// The first one reports the version.
     programs: &'static [&'static str],
+    /// Programs that older releases lack.
+    optional: &'static [&'static str],
     /// What it prints before the version.
     prefix: &'static str,
     /// The download site.
@@ -54,6 +56,7 @@ pub(super) struct Project {
 pub(super) static ETCD: Project = Project {
     name: "etcd",
     programs: &["etcd", "etcdctl"],
+    optional: &["etcdutl"],
     prefix: "etcd Version: ",
     upstream: "https://github.com/etcd-io/etcd/releases/download",
     archive: |version| (format!("etcd-v{version}-linux-{}.tar.gz", architecture()), "SHA256SUMS".into()),
@@ -65,6 +68,7 @@ pub(super) static ETCD: Project = Project {
 static CONTAINERD: Project = Project {
     name: "containerd",
     programs: &["containerd", "containerd-shim-runc-v2", "ctr"],
+    optional: &[],
     prefix: "containerd ",
     upstream: "https://github.com/containerd/containerd/releases/download",
     archive: |version| {
@@ -82,6 +86,7 @@ const CONTAINERD_RELEASE: Version = Version::new(2, 3, 8);
 static COREDNS: Project = Project {
     name: "CoreDNS",
     programs: &["coredns"],
+    optional: &[],
     prefix: "CoreDNS-",
     upstream: "https://github.com/coredns/coredns/releases/download",
     archive: |version| {
@@ -187,6 +192,10 @@ impl Component for Needed {
 }
 
 impl Project {
+    fn all_programs(&self) -> impl Iterator<Item = &&'static str> {
+        self.programs.iter().chain(self.optional)
+    }
+
     /// Gets a version from conda-forge, and returns its folder in the cache.
     async fn install(&self, version: &Version, context: &Context) -> Result<PathBuf> {
         let packages = [format!("{}={version}", self.name.to_lowercase())];
@@ -203,8 +212,9 @@ impl Project {
             let sha256 = download::published_checksum(&folder, &sums, &name, context).await?;
             let archive = part.join(&name);
             download::fetch(&format!("{folder}/{name}"), &archive, &sha256, context).await?;
+            let all: Vec<&str> = self.all_programs().copied().collect();
             let wanted =
-                |path: &Path| path.file_name().filter(|name| programs.iter().any(|it| it == name)).map(Into::into);
+                move |path: &Path| path.file_name().filter(|name| all.iter().any(|it| it == name)).map(Into::into);
             download::unpack(archive, context, wanted).await?;
             require_files(&part, programs)
         };
@@ -223,7 +233,7 @@ impl Project {
                 format!("use the programs from a release of {}", self.name),
             )
         })?;
-        let files: Vec<PathBuf> = self.programs.iter().map(|name| folder.join(name)).collect();
+        let files: Vec<PathBuf> = self.all_programs().map(|name| folder.join(name)).filter(|file| file.exists()).collect();
         let sha256 = checksums(&files, cancel).await?;
         Ok(Programs { version, source, folder: Some(folder.to_owned()), sha256 })
     }

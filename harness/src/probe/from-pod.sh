@@ -2,18 +2,17 @@
 # Uses an application four times a second, as a pod on this machine would: from-pod.sh URL|HOST:PORT|NAME|kubernetes:ADDRESS [ATTEMPTS]
 # Prints a line for each attempt: how many milliseconds it took, and the error if there was one.
 set -euo pipefail
-for pid in $(lsns --type net --noheadings --output PID); do
-  # Services may have a network of their own, too.
-  if [ "$pid" != 1 ] && grep -q kubepods "/proc/$pid/cgroup"; then
-    pod=$pid
+# lsns would not do: it names one process for each network, which may be another copy of this script.
+while IFS=/ read -r _ _ pid _; do
+  if [ -e "/proc/$pid/ns/net" ] && [ ! "/proc/$pid/ns/net" -ef /proc/1/ns/net ]; then
+    pod=${pod:-$pid}
     # Some pods use the machine's DNS instead of the cluster's. Those of the cluster's DNS do.
-    files=/proc/$pid/root
-    if grep -qs '^search.* svc\.' "$files/etc/resolv.conf"; then
-      has_dns=1
+    if grep -qs '^search.* svc\.' "/proc/$pid/root/etc/resolv.conf"; then
+      pod=$pid has_dns=1
       break
     fi
   fi
-done
+done < <(grep -ls kubepods /proc/[0-9]*/cgroup | sort --version-sort)
 if [ -z "${pod:-}" ]; then
   echo "no pod here has a network of its own" >&2
   exit 1

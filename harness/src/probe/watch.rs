@@ -170,7 +170,8 @@ fn lease(lease: &Lease, deleted: bool) -> Option<What> {
 /// The holder of a lease is the name of its host, an underscore and a random id.
 /// Source: cmd/kube-scheduler/app/server.go and cmd/kube-controller-manager/app/controllermanager.go of Kubernetes.
 fn component_lease(lease: &Lease, deleted: bool) -> Option<What> {
-    let spec = lease.spec.as_ref()?;
+    // Each API server has a lease of its own, which elects no leader.
+    let spec = lease.spec.as_ref().filter(|_| !lease.labels().contains_key("apiserver.kubernetes.io/identity"))?;
     let holder = spec.holder_identity.clone().filter(|holder| !deleted && !holder.is_empty());
     let host = holder.as_deref().and_then(|holder| holder.rsplit_once('_')).map(|(host, _)| host);
     Some(What::ComponentLease {

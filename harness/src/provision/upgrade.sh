@@ -74,6 +74,7 @@ if [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then require 'the API
 
 echo 'restarting kubelet'
 install -m 755 "$programs"/{kubelet,kubectl} /usr/bin/
+if [[ -e $programs/etcdctl ]]; then install -m 755 "$programs"/etcd[cu]tl /usr/bin/; fi
 systemctl restart kubelet
 # The status of a node stays as it was until its kubelet reports again.
 status='jsonpath={.status.nodeInfo.kubeletVersion} {.status.conditions[?(@.type=="Ready")].status}'

@@ -66,13 +66,8 @@ index() {
   done > "$parts/debs/Packages"
 }
 
-programs() {
-  local pause from to mode
-  pause=$(printf '%s\n' "$@" | grep '/pause:')
-  install -D -m 755 -t "$parts/files/usr/bin" "$kubernetes/kubeadm" "$kubernetes/kubelet" "$kubernetes/kubectl"
-  if [ -n "$containerd" ]; then install -m 755 -t "$parts/files/usr/bin" "$containerd"/{containerd,containerd-shim-runc-v2,ctr}; fi
-  mkdir -p "$parts/files/etc/containerd"
-  sed "s#@PAUSE@#$pause#" "$tools/containerd.toml" > "$parts/files/etc/containerd/config.toml"
+configuration() {
+  local from to mode
   while read -r mode from to; do
     install -D -m "$mode" "$tools/$from" "$parts/files$to"
   done < "$tools/vm-files.txt"
@@ -81,7 +76,7 @@ programs() {
 archive() {
   say 'packing the bundle'
   cp "$tools/install.sh" "$tools/packages.txt" "$parts/"
-  tar -cz --numeric-owner --owner=0 --group=0 -C "$parts" -f "$work/bundle.tar.gz" .
+  tar -c -I 'gzip --fast' --numeric-owner --owner=0 --group=0 -C "$parts" -f "$work/bundle.tar.gz" .
   sync "$work/bundle.tar.gz"
   sha256sum "$work/bundle.tar.gz" | cut -d' ' -f1 > "$out.sha256"
   mv "$work/bundle.tar.gz" "$out"
@@ -91,6 +86,7 @@ archive() {
 take_lock
 packages
 index
-programs "$@"
+configuration
+bash "$tools/programs.sh" "$parts/files" "$kubernetes" "$containerd" "$etcd" "$tools" "$@"
 bash "$tools/images.sh" "$tree" "$kubernetes" "$etcd" "$coredns" "$tools" "$parts/images" "$@"
 archive

@@ -40,15 +40,6 @@ take_lock() {
   mkdir -p "$extra"
 }
 
-additions() {
-  local pause
-  pause=$(printf '%s\n' "$@" | grep '/pause:')
-  install -D -m 755 -t "$extra/usr/bin" "$kubernetes/kubeadm" "$kubernetes/kubelet" "$kubernetes/kubectl"
-  if [ -n "$containerd" ]; then install -m 755 -t "$extra/usr/bin" "$containerd"/{containerd,containerd-shim-runc-v2,ctr}; fi
-  mkdir -p "$extra/etc/containerd"
-  sed "s#@PAUSE@#$pause#" "$tools/containerd.toml" > "$extra/etc/containerd/config.toml"
-}
-
 in_tree() { chroot "$tree" /usr/bin/env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"; }
 ctr() { in_tree ctr --namespace k8s.io "$@"; }
 
@@ -114,7 +105,7 @@ import() {
 }
 
 take_lock
-additions "$@"
+bash "$tools/programs.sh" "$extra" "$kubernetes" "$containerd" "$etcd" "$tools" "$@"
 bash "$tools/images.sh" "$tree" "$kubernetes" "$etcd" "$coredns" "$tools" "$work/archives" "$@"
 preload
 share_layers

@@ -58,6 +58,7 @@ const TREE_FILES: &[(&str, &str)] = &[
 const IMAGE_FILES: &[(&str, &str)] = &[
     ("image.sh", include_str!("image.sh")),
     ("images.sh", include_str!("images.sh")),
+    ("programs.sh", include_str!("programs.sh")),
     ("containerd.toml", include_str!("files/containerd.toml")),
     ("pause.c", include_str!("pause.c")),
     ("sh-cgi-index", include_str!("files/sh-cgi-index")),

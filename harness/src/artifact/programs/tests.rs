@@ -108,14 +108,14 @@ async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
 
 #[tokio::test]
 async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
-    let (url, site) = site("3.6.8", ETCD.programs).serve();
+    let (url, site) = site("3.6.8", &["etcd", "etcdctl", "etcdutl"]).serve();
     let (_temp, cache) = cache();
     let needed = needed_by("1.36.2", "3.6.8-0");
     let mirror = [Source::Debian, Source::Mirror(url.clone())];
     let etcd = obtain_from(&mirror, &needed, &cache).await.unwrap();
     assert_eq!((&etcd.version, &etcd.source), (&Version::new(3, 6, 8), &url));
     let folder = etcd.folder.clone().unwrap();
-    assert_eq!(std::fs::metadata(folder.join("etcdctl")).unwrap().permissions().mode() & 0o777, 0o755);
+    assert_eq!(std::fs::metadata(folder.join("etcdutl")).unwrap().permissions().mode() & 0o777, 0o755);
     assert!(std::fs::read_dir(&folder).unwrap().flatten().all(|entry| entry.path().extension().is_none()));
     for sources in [&mirror[..], &[Source::Cache]] {
         assert_eq!(obtain_from(sources, &needed, &cache).await.unwrap(), etcd);

@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Runs the scenario `upgrade`, and compares its report with two independent sources: the times at which the kernel saw manifests and
+# units change, and curl, which asks each API server ten times a second. Prints the differences in milliseconds.
+#
+# stopwatch-upgrade.sh QUORATE [OPTION...]: options are those of `quorate run`. The measurements stay in the folder of the run.
+set -euo pipefail
+
+said=$(mktemp)
+"$1" run upgrade --provider docker "${@:2}" > "$said" 2>&1 &
+run=$!
+# quorate removes its machines before it exits.
+trap 'kill "$run" 2> /dev/null || true; wait; rm "$said"' EXIT
+is_running() { kill -0 "$run" 2> /dev/null; }
+
+until grep -q '== Scenario' "$said"; do
+  is_running || { cat "$said" >&2; exit 1; }
+  sleep 0.2
+done
+folder=$(sed -n 's#.*--kubeconfig \(.*\)/credentials/kubeconfig.*#\1#p' "$said")
+
+# Runs on the master, so it ends with it.
+measure() {
+  local certificate=/etc/kubernetes/pki/apiserver-kubelet-client status
+  while sleep 2; do
+    stat --format 'changed %.3Z' /etc/kubernetes/manifests/*.yaml /run/systemd/units/invocation:kubelet.service
+  done &
+  curl --silent --insecure --cert $certificate.crt --key $certificate.key --rate 10/s --max-time 4 \
+    --write-out '%{stderr}%{http_code}\n' 'https://127.0.0.1:6443/api/v1/namespaces/default?[1-30000]' 2>&1 > /dev/null |
+    while read -r status; do echo "$status $EPOCHREALTIME"; done
+}
+for master in master{1,2,3}; do
+  docker exec "$(docker ps --quiet --filter "name=${folder##*/}-$master")" bash -c "$(declare -f measure); measure" 2> /dev/null |
+    sed --unbuffered "s/^/$master /" >> "$folder/stopwatch.txt" &
+done
+status=0
+wait "$run" || status=$?
+cat "$said"
+jq --raw-output --slurp --rawfile measured "$folder/stopwatch.txt" --slurpfile report "$folder/report.json" \
+  --from-file "$(dirname "$0")/stopwatch-upgrade.jq" "$folder/events.jsonl"
+exit "$status"
