@@ -9,6 +9,8 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use quorate_connector::Connector;
 
+use crate::problem::Problem;
+
 /// The time limit to connect.
 const CONNECT: Duration = Duration::from_secs(3);
 /// The time limit between two parts of an answer. The balancer cuts watches sooner.
@@ -26,11 +28,9 @@ pub enum AccessError {
     /// The kubeconfig cannot be written.
     #[error("cannot write the cluster's kubeconfig: {0}")]
     File(#[from] std::io::Error),
-    /// The connections of the observers need a certificate.
-    #[error(
-        "the kubeconfig has no client certificate, and Quorate cannot use tokens and plugins\n  fix: use the kubeconfig of an administrator, such as /etc/kubernetes/admin.conf"
-    )]
-    NoCertificate,
+    /// The kubeconfig is valid, but does not suit Quorate.
+    #[error(transparent)]
+    Unsuitable(#[from] Problem),
     /// The address of a server is invalid.
     #[error(transparent)]
     Address(#[from] quorate_connector::InvalidAddress),
@@ -66,7 +66,11 @@ impl Access {
         let mut kubeconfig = Kubeconfig::read_from(path)?;
         let users = kubeconfig.auth_infos.iter().filter_map(|user| user.auth_info.as_ref());
         if !users.into_iter().any(|user| user.client_certificate.is_some() || user.client_certificate_data.is_some()) {
-            return Err(AccessError::NoCertificate);
+            return Err(Problem::new(
+                "the kubeconfig has no client certificate, and Quorate cannot use tokens and plugins",
+                "use the kubeconfig of an administrator, such as /etc/kubernetes/admin.conf",
+            )
+            .into());
         }
         set_server(&mut kubeconfig, server);
         let text = serde_json::to_string(&kubeconfig).map_err(std::io::Error::from)?;

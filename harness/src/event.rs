@@ -305,6 +305,8 @@ pub enum What {
         title: String,
         /// Its line in the scenario file, from 1.
         line: u32,
+        /// What it expects, if it has a check.
+        expects: Option<String>,
     },
     /// An invariant of the scenario. All are recorded before the run starts.
     InvariantPlanned {
@@ -557,6 +559,9 @@ pub enum What {
     RunEnded {
         verdict: Verdict,
         reason: String,
+        /// Whether the reason is a [`What::Violation`]. A step can fail for another reason although there is one.
+        #[serde(default)]
+        violated: bool,
     },
     /// The run was compared with a baseline.
     Compared {

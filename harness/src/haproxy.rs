@@ -13,6 +13,7 @@ use jiff::SpanRelativeTo;
 use jiff::fmt::friendly::SpanParser;
 
 use crate::model::{API_PORT, LoadBalancer, Role, Topology};
+use crate::problem::Problem;
 use crate::syntax::duration::format_duration;
 use crate::template::render;
 
@@ -32,12 +33,11 @@ pub(crate) struct Haproxy {
 pub(crate) enum BadHaproxy {
     #[error(transparent)]
     Template(#[from] minijinja::Error),
-    #[error("{problem}\n  fix: {fix}")]
+    #[error("{problem}")]
     Config {
         /// The line of the rendered file, from 0.
         line: usize,
-        problem: String,
-        fix: String,
+        problem: Problem,
     },
 }
 
@@ -233,7 +233,7 @@ impl<'a> Section<'a> {
 }
 
 fn bad(line: usize, problem: impl Into<String>, fix: impl Into<String>) -> BadHaproxy {
-    BadHaproxy::Config { line, problem: problem.into(), fix: fix.into() }
+    BadHaproxy::Config { line, problem: Problem::new(problem.into(), fix.into()) }
 }
 
 /// Fails if there is such a line.

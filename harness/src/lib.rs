@@ -18,6 +18,7 @@ mod output;
 pub mod paths;
 pub mod plan;
 pub mod probe;
+pub mod problem;
 pub mod process;
 mod provision;
 pub mod record;

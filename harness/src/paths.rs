@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::problem::Problem;
+
 /// The cache for downloads and images: `QUORATE_CACHE`, or the user's cache directory.
 pub fn cache() -> PathBuf {
     folder("QUORATE_CACHE", dirs::cache_dir(), ".cache")
@@ -19,11 +21,8 @@ fn folder(variable: &str, base: Option<PathBuf>, fallback: &str) -> PathBuf {
         .unwrap_or_else(|| base.unwrap_or_else(|| PathBuf::from(fallback)).join("quorate"))
 }
 
-/// The fix to append to an error if the disk is full, and nothing for other errors.
-pub(crate) fn disk_full_fix(error: &std::io::Error) -> &'static str {
-    if error.kind() == std::io::ErrorKind::StorageFull {
-        "\n  fix: free some disk space, or set QUORATE_STATE to a folder on another disk"
-    } else {
-        ""
-    }
+/// The message of an error in the state folder, with the fix if the disk is full.
+pub(crate) fn explain(error: &std::io::Error) -> String {
+    let fix = "free some disk space, or set QUORATE_STATE to a folder on another disk";
+    if error.kind() == std::io::ErrorKind::StorageFull { Problem::new(error, fix).into() } else { error.to_string() }
 }

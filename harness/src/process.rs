@@ -202,7 +202,9 @@ impl Command {
         let ended = ended.map_err(failed)?;
         let [stdout, stderr] = streams.map(Stream::close);
         let output = Output { stdout: stdout.map_err(failed)?, stderr: stderr.map_err(failed)? };
-        let (command, tail, log) = (self.display(), tail(&output), self.log.clone());
+        let command = self.display();
+        let tail = tail(&output);
+        let log = self.log.clone();
         match ended {
             Ended::Itself if status.success() => Ok(output),
             Ended::Itself => Err(ProcessError::Status { command, status, tail, log }),

@@ -22,7 +22,9 @@ impl FakeRun {
     /// Starts a run of a scenario.
     pub fn of(scenario: &str, text: &str) -> Self {
         let mut log = Self { events: Vec::new(), spans: 0 };
-        let (scenario, path, text) = (scenario.to_owned(), "scenarios/example.yaml".to_owned(), text.to_owned());
+        let scenario = scenario.to_owned();
+        let path = "scenarios/example.yaml".to_owned();
+        let text = text.to_owned();
         let (run, version) = ("20261123-060000-0000".to_owned(), "0.1.0".to_owned());
         log.add(
             0.0,
@@ -51,7 +53,8 @@ impl FakeRun {
         let (step, title) = (self.spans as usize, title.to_owned());
         self.spans += 1;
         let (span, phase) = (SpanId(self.spans), Phase::Scenario);
-        self.add(0.0, What::StepPlanned { step, title: title.clone(), line });
+        let expects = title.strip_prefix("expect ").map(str::to_owned);
+        self.add(0.0, What::StepPlanned { step, title: title.clone(), line, expects });
         let step = Some(step);
         self.add(times.0, What::SpanStarted { span, phase, title, machine: None, step });
         let message = (verdict != Verdict::Passed).then(|| "master2 is still Ready".to_owned());
@@ -60,7 +63,9 @@ impl FakeRun {
 
     /// Adds a fault that started half a second before `at`.
     pub fn fault(&mut self, at: f64, verb: Verb, machine: &str, reverted: &[Verb]) {
-        let (machine, proof, reverted) = (machine.to_owned(), "seen".to_owned(), reverted.to_vec());
+        let machine = machine.to_owned();
+        let proof = "seen".to_owned();
+        let reverted = reverted.to_vec();
         self.add(at, What::Fault { step: None, verb, machine, reverted, begun: wall(at - 0.5), proof });
     }
 
@@ -91,7 +96,7 @@ impl FakeRun {
 
     /// Ends the run.
     pub fn end(&mut self, at: f64, verdict: Verdict, reason: &str) {
-        self.add(at, What::RunEnded { verdict, reason: reason.to_owned() });
+        self.add(at, What::RunEnded { verdict, reason: reason.to_owned(), violated: false });
     }
 
     /// The events, ordered by time.
@@ -152,8 +157,22 @@ pub fn hour() -> Vec<Event> {
         run.node(at, &machine, n / 3 % 2 == 0);
         let (member, leader) = (Some(machine.clone()), Some(format!("master{}", n / 50 % 3 + 1)));
         let (healthy, members) = (n % 7 != 0, Some(3));
-        let (term, revision, alarms, error) = (Some(2), Some(u64::from(n)), Vec::new(), None);
-        run.add(at, What::Etcd(Etcd { machine, healthy, member, leader, members, term, revision, alarms, error }));
+        let term = Some(2);
+        let revision = Some(u64::from(n));
+        run.add(
+            at,
+            What::Etcd(Etcd {
+                machine,
+                healthy,
+                member,
+                leader,
+                members,
+                term,
+                revision,
+                alarms: Vec::new(),
+                error: None,
+            }),
+        );
     }
     for n in 0..100_u32 {
         let (at, machine) = (100.0 + f64::from(n) * 34.0, format!("master{}", n % 3 + 1));

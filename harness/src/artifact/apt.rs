@@ -84,7 +84,9 @@ fn parse_list_line(line: &str) -> Option<String> {
         None => ("", rest),
     };
     let mut words = rest.split_whitespace();
-    let (uri, suite, components) = (words.next()?, words.next()?, words.collect::<Vec<_>>().join(" "));
+    let uri = words.next()?;
+    let suite = words.next()?;
+    let components = words.collect::<Vec<_>>().join(" ");
     let mut source = format!("Types: {kind}\nURIs: {uri}\nSuites: {suite}\nComponents: {components}\n");
     for (option, value) in options.split_whitespace().filter_map(|option| option.split_once('=')) {
         let name = match option {
@@ -130,7 +132,9 @@ fn write_config(folder: &Path, sources: &[String]) -> Result<Apt> {
         let sources: IndexSet<String> = sources.iter().map(|source| with_field(source, "Types", types)).collect();
         sources.into_iter().collect::<Vec<_>>().join("\n")
     };
-    let (both, binary, config) = (folder.join("host.sources"), folder.join("tree.sources"), folder.join("apt.conf"));
+    let both = folder.join("host.sources");
+    let binary = folder.join("tree.sources");
+    let config = folder.join("apt.conf");
     write(&both, &with_types("deb deb-src"))?;
     write(&binary, &with_types("deb"))?;
     let quoted = |path: &Path| path.display().to_string();

@@ -45,7 +45,9 @@ pub(super) async fn fetch(url: &str, to: &Path, sha256: &str, context: &Context)
         std::fs::remove_file(to).map_err(ArtifactError::file("remove", to))?;
     }
     let part = to.with_extension("part");
-    let (from, file, shared) = (url.to_owned(), part.clone(), context.clone());
+    let from = url.to_owned();
+    let file = part.clone();
+    let shared = context.clone();
     blocking(cancel, move || receive(&from, &file, &shared)).await?;
     let found = checksum(&part, cancel).await?;
     if found != sha256 {

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::path::Path;
 
+use crate::problem::Problem;
 use crate::process::ProcessError;
 
 pub(super) type Result<T, E = ArtifactError> = std::result::Result<T, E>;
@@ -23,7 +24,7 @@ pub enum ArtifactError {
 
 impl ArtifactError {
     pub(super) fn new(problem: impl Display, fix: impl Display) -> Self {
-        Self::Failed(format!("{problem}\n  fix: {fix}"))
+        Self::Failed(Problem::new(problem, fix).into())
     }
 
     /// For `map_err`: adds the operation and the file to an I/O error.

@@ -190,7 +190,9 @@ pub async fn node_image(
 ) -> Result<NodeImage> {
     let context = &Context::new(Cache::of_user()?.create()?, recorder, cancel);
     let record = |name: &str, Programs { version, source, sha256, .. }: &Programs| {
-        let (name, version, source) = (name.to_owned(), version.to_string(), source.clone());
+        let name = name.to_owned();
+        let version = version.to_string();
+        let source = source.clone();
         recorder.record(What::Artifact(Artifact { name, version, source, sha256: sha256.clone() }));
     };
     let mut software = request.obtain(context).await?;

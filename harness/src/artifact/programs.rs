@@ -233,7 +233,8 @@ impl Project {
                 format!("use the programs from a release of {}", self.name),
             )
         })?;
-        let files: Vec<PathBuf> = self.all_programs().map(|name| folder.join(name)).filter(|file| file.exists()).collect();
+        let files: Vec<PathBuf> =
+            self.all_programs().map(|name| folder.join(name)).filter(|file| file.exists()).collect();
         let sha256 = checksums(&files, cancel).await?;
         Ok(Programs { version, source, folder: Some(folder.to_owned()), sha256 })
     }

@@ -24,6 +24,7 @@ use super::cache::Cache;
 use super::download;
 use super::error::{ArtifactError, Result};
 use crate::event::{Phase, Verdict};
+use crate::problem::Problem;
 use crate::record::{Recorder, Span};
 
 /// A source of Kubernetes, or of other software of a cluster.
@@ -43,10 +44,6 @@ pub enum Source {
     Debian,
 }
 
-/// An attacker on the network could replace the programs and their checksums.
-const PLAIN_HTTP: &str = "plain HTTP is not safe: programs from this site run on this host\n  \
-                          fix: use https://, or download the release yourself and use folder:PATH";
-
 impl FromStr for Source {
     type Err = String;
 
@@ -59,11 +56,20 @@ impl FromStr for Source {
             Some(("folder", path)) if !path.is_empty() => Ok(Self::Folder(path.into())),
             Some(("mirror", url)) if url.starts_with("http://") || url.starts_with("https://") => {
                 let url = url.trim_end_matches('/').to_owned();
-                if download::is_safe(&url) { Ok(Self::Mirror(url)) } else { Err(PLAIN_HTTP.to_owned()) }
+                // An attacker on the network could replace the programs and their checksums.
+                if !download::is_safe(&url) {
+                    let fix = "use https://, or download the release yourself and use folder:PATH";
+                    return Err(
+                        Problem::new("plain HTTP is not safe: programs from this site run on this host", fix).into()
+                    );
+                }
+                Ok(Self::Mirror(url))
             }
-            _ => Err(format!(
-                "`{text}` is not a source\n  fix: use folder:PATH, cache, mirror:URL, upstream, conda-forge or debian"
-            )),
+            _ => Err(Problem::new(
+                format!("`{text}` is not a source"),
+                "use folder:PATH, cache, mirror:URL, upstream, conda-forge or debian",
+            )
+            .into()),
         }
     }
 }
@@ -155,10 +161,13 @@ pub(super) async fn try_all<C: Component>(component: &C, sources: &[Source], con
         }
     }
     let option = format!("--{}-from", component.name().to_lowercase());
-    Err(ArtifactError::Unavailable(format!(
-        "no source has {}:{reasons}\n  fix: check the connection to the internet, or add a source that has it: `{option} mirror:URL`",
-        component.wanted()
-    )))
+    Err(ArtifactError::Unavailable(
+        Problem::new(
+            format!("no source has {}:{reasons}", component.wanted()),
+            format!("check the connection to the internet, or add a source that has it: `{option} mirror:URL`"),
+        )
+        .into(),
+    ))
 }
 
 /// The absolute path of a user's folder, and its description for reports.
@@ -211,7 +220,7 @@ pub(super) mod tests {
         for text in ["", "folder", "folder:", "mirror:", "mirror:ftp://m", "cache:x", "ubuntu"] {
             assert!(text.parse::<Source>().unwrap_err().contains("is not a source"), "{text}");
         }
-        assert_eq!("mirror:http://m/".parse::<Source>(), Err(PLAIN_HTTP.to_owned()));
+        assert!("mirror:http://m/".parse::<Source>().unwrap_err().starts_with("plain HTTP is not safe"));
     }
 
     #[tokio::test]

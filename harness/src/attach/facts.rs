@@ -7,9 +7,10 @@ use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 use tokio_util::sync::CancellationToken;
 
-use super::{Error, fixable};
+use super::Error;
 use crate::machine::Fleet;
 use crate::model::{Layout, MachineName};
+use crate::problem::Problem;
 
 /// The address of the first network card of every VirtualBox machine.
 pub(super) const NAT: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 15);
@@ -31,7 +32,7 @@ pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Facts>
     });
     let facts = futures::future::try_join_all(each).await.map_err(|error| {
         let fix = "start the machine, and check that you can log in to it; Quorate needs root or passwordless `sudo`";
-        fixable(error, fix)
+        Problem::new(error, fix)
     });
     Ok(facts?.into_iter().collect())
 }

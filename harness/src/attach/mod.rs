@@ -5,7 +5,6 @@ mod facts;
 mod file;
 mod lacks;
 
-use std::fmt::Display;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
@@ -22,17 +21,12 @@ use crate::machine::{Fleet, vagrant};
 use crate::model::{
     API_PORT, Attachment, Handle, Layout, Login, Machine, MachineName, Origin, Role, Topology, address_in,
 };
+use crate::problem::{Error, Problem};
 use crate::record::Recorder;
 pub(crate) use access::{api, credentials};
 use facts::{Facts, NAT};
 pub(crate) use file::{Found, FoundMachine, word};
 pub(crate) use lacks::{Needs, lacks};
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
-
-fn fixable(problem: impl Display, fix: impl Display) -> Error {
-    format!("{problem}\n  fix: {fix}").into()
-}
 
 /// Describes the cluster whose Vagrantfile is in a folder, or whose machines have these destinations for `ssh`.
 pub(crate) async fn look(folder: &Path, ssh: &[String], kubeconfig: Option<&Path>) -> Result<Found, Error> {
@@ -53,7 +47,7 @@ pub(crate) async fn look(folder: &Path, ssh: &[String], kubeconfig: Option<&Path
         machines.sort_by(|one, other| one.name.cmp(&other.name));
         if !machines.iter().any(|machine| machine.role == Role::Master) {
             let fix = "name all machines, or check that `kubectl get nodes` shows them";
-            return Err(fixable("none of the machines is a master of the cluster", fix));
+            return Err(Problem::new("none of the machines is a master of the cluster", fix).into());
         }
         let folder = ssh.is_empty().then(|| folder.to_owned());
         let moved_by = virtual_address.map(|(_, program)| program);
@@ -88,7 +82,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
             false => (format!("there is no {folder}/Vagrantfile"), "name the folder of your Vagrantfile"),
         };
         let fix = format!("{fix}, or log in without Vagrant: `quorate attach --ssh root@10.0.0.11,…`");
-        return Err(fixable(problem, fix));
+        return Err(Problem::new(problem, fix).into());
     }
     let unknown = |name: &MachineName| {
         let (role, ip) = (Role::Worker, Ipv4Addr::UNSPECIFIED);
@@ -96,7 +90,9 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
     };
     let machines = logins.iter().map(|(name, _)| unknown(name)).collect();
     let handles = logins.into_iter().map(|(name, login)| (name, Handle { login, power: None })).collect();
-    let (file, vagrant, api_port) = (PathBuf::new(), vagrant.to_owned(), API_PORT);
+    let file = PathBuf::new();
+    let vagrant = vagrant.to_owned();
+    let api_port = API_PORT;
     let attachment = Attachment { file, may_be_broken: false, api: None, api_port, kubeconfig: None, vagrant, handles };
     let attached = Attached::new(&attachment)?;
     let topology = Topology {
@@ -119,13 +115,13 @@ fn visited(attached: Attached, topology: &Topology, temp: &Path) -> std::io::Res
 }
 
 /// The distribution that the machines show traces of.
-fn layout(machines: &IndexMap<MachineName, Facts>) -> Result<&'static Layout, Error> {
+fn layout(machines: &IndexMap<MachineName, Facts>) -> Result<&'static Layout, Problem> {
     let found = machines.values().find_map(Facts::distribution);
     let found = found.and_then(|name| Layout::ALL.into_iter().find(|layout| layout.name == name));
     found.ok_or_else(|| {
         let known = Layout::ALL.map(|layout| layout.name);
         let fix = format!("bring the cluster up first; Quorate knows {}", known.join(", "));
-        fixable("no machine runs the control plane of a known Kubernetes distribution", fix)
+        Problem::new("no machine runs the control plane of a known Kubernetes distribution", fix)
     })
 }
 
@@ -158,18 +154,18 @@ async fn nodes(
         Ok::<_, Error>((client, server, is_local))
     };
     let (client, server, is_local) = connect.await.map_err(|error| {
-        fixable(format!("cannot use the kubeconfig: {error}"), "name another one with `--kubeconfig`")
+        Problem::new(format!("cannot use the kubeconfig: {error}"), "name another one with `--kubeconfig`")
     })?;
     let nodes = Api::<Node>::all(client).list(&ListParams::default()).await.map_err(|error| {
         let reason = if let kube::Error::Api(status) = error { status.message } else { error.to_string() };
         let problem = format!("the API at {server} does not list the nodes: {reason}");
-        fixable(problem, "check `kubectl get nodes` from this host")
+        Problem::new(problem, "check `kubectl get nodes` from this host")
     })?;
     Ok((nodes.items, (!is_local).then_some(server)))
 }
 
 /// The network that all machines share. The nodes report their addresses on it, unless these are behind NAT.
-fn network(machines: &IndexMap<MachineName, Facts>, nodes: &[Node]) -> Result<Ipv4Net, Error> {
+fn network(machines: &IndexMap<MachineName, Facts>, nodes: &[Node]) -> Result<Ipv4Net, Problem> {
     let shared: Vec<Ipv4Net> = facts::shared(machines.values());
     let internal: Vec<Ipv4Addr> = nodes.iter().filter_map(internal_ip).filter(|ip| *ip != NAT).collect();
     let count = |network: &&Ipv4Net| internal.iter().filter(|ip| network.contains(*ip)).count();
@@ -177,7 +173,7 @@ fn network(machines: &IndexMap<MachineName, Facts>, nodes: &[Node]) -> Result<Ip
         .iter()
         .max_by_key(count)
         .copied()
-        .ok_or_else(|| fixable("the machines have no network in common", "name only the machines of one cluster"))
+        .ok_or_else(|| Problem::new("the machines have no network in common", "name only the machines of one cluster"))
 }
 
 /// The address in the URL of the API, and the program that moves it between the machines, if one does.

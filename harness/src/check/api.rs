@@ -257,7 +257,9 @@ pub(super) fn too_many_failures<'a>(
     bound: Share,
 ) -> Option<Violation> {
     let failed: Vec<f64> = requests.clone().filter(|request| !request.ok).map(|request| request.sent).collect();
-    let (failed, all, began) = (failed.len(), requests.count(), failed.into_iter().reduce(f64::min));
+    let began = failed.iter().copied().reduce(f64::min);
+    let failed = failed.len();
+    let all = requests.count();
     let share = 100.0 * failed as f64 / all.max(1) as f64;
     let message = format!("{share:.2} % of {what} failed (limit {bound}): {failed} of {all}");
     (share >= bound.0).then_some(Violation { message, began })

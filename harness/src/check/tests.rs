@@ -485,7 +485,9 @@ fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
 
 #[test]
 fn in_a_recorded_run_pods_count_only_while_all_kubelets_report() {
-    let (mut story, topology, mut turns) = (Story::default(), topology(), Vec::new());
+    let mut story = Story::default();
+    let topology = topology();
+    let mut turns = Vec::new();
     for event in recorded("power") {
         story.0.apply(&event);
         let holds = judge(&PODS(), &topology, &story.0, 0.0) == Judgement::Holds;

@@ -10,6 +10,7 @@ use clap::builder::NonEmptyStringValueParser;
 use super::Exit;
 use crate::attach;
 use crate::output;
+use crate::problem::Problem;
 
 /// Describe your own cluster in a file, so that scenarios can run on it
 ///
@@ -44,7 +45,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     let text = found.to_yaml(&name(&args.output))?;
     File::create_new(&args.output)
         .and_then(|mut file| file.write_all(text.as_bytes()))
-        .map_err(|error| format!("cannot write {path}: {error}\n  fix: name another file with `--output`"))?;
+        .map_err(|error| Problem::new(format!("cannot write {path}: {error}"), "name another file with `--output`"))?;
     let _ = write!(
         output::stdout(),
         "{found}\nwrote {path}. Next steps:\n  1. Read it, and write `may-be-broken: true` if you can afford to lose the cluster.\n  \

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use super::{Exit, which};
 use crate::compare::baseline::Baseline;
 use crate::output;
+use crate::problem::Problem;
 
 /// Save the numbers of runs as a baseline
 ///
@@ -24,19 +25,25 @@ pub(crate) struct Args {
 pub(crate) fn run(args: &Args) -> Exit {
     if !args.file.exists() && which::find(&args.file.to_string_lossy()).is_ok() {
         let fix = "name the file first: `quorate baseline FILE RUN…`";
-        return Err(format!("{} is a run, not a file\n  fix: {fix}", args.file.display()).into());
+        return Err(Problem::new(format!("{} is a run, not a file", args.file.display()), fix).into());
     }
     let mut baseline = which::baseline(args.runs.iter().map(String::as_str))?;
     if args.file.exists() {
         let old = Baseline::read(&args.file)?;
         if old.scenario != baseline.scenario {
-            let (file, old, new) = (args.file.display(), old.scenario, baseline.scenario);
-            return Err(format!("{file} is a baseline of {old}, not of {new}\n  fix: write to another file").into());
+            let file = args.file.display();
+            let old = old.scenario;
+            let new = baseline.scenario;
+            return Err(
+                Problem::new(format!("{file} is a baseline of {old}, not of {new}"), "write to another file").into()
+            );
         }
         baseline = baseline.with_bounds_of(&old);
     }
     baseline.write(&args.file)?;
-    let (file, runs, scenario) = (args.file.display(), baseline.runs.len(), &baseline.scenario);
+    let file = args.file.display();
+    let runs = baseline.runs.len();
+    let scenario = &baseline.scenario;
     let s = if runs == 1 { "" } else { "s" };
     writeln!(output::stdout(), "saved {file}: {} figures from {runs} run{s} of {scenario}", baseline.figures.len())?;
     Ok(ExitCode::SUCCESS)

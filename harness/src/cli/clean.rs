@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Exit, fail, retention};
 use crate::artifact;
 use crate::output;
+use crate::problem::Problem;
 use crate::run::retention::tidy;
 use crate::run::store::{Folder, Owner, StoreError};
 
@@ -41,7 +42,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     let folders = Folder::all()?;
     if let Some(unknown) = args.runs.iter().find(|run| !folders.iter().any(|folder| folder.run() == *run)) {
         let fix = "`quorate ls` lists the runs that left something behind";
-        return Err(format!("no run `{unknown}`\n  fix: {fix}").into());
+        return Err(Problem::new(format!("no run `{unknown}`"), fix).into());
     }
     let mut out = output::stdout();
     let mut code = ExitCode::SUCCESS;

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use super::Exit;
 use crate::output;
+use crate::problem::Problem;
 use crate::scenario::Shipped;
 
 /// The first scenario, which ships with Quorate.
@@ -58,7 +59,9 @@ fn create_all(folder: &Path) -> Result<Vec<PathBuf>, String> {
             Ok(()) => continue,
         };
         let fix = "move it away, or name another folder";
-        return Err(format!("cannot create {}, so nothing was written: {problem}\n  fix: {fix}", path.display()));
+        return Err(
+            Problem::new(format!("cannot create {}, so nothing was written: {problem}", path.display()), fix).into()
+        );
     }
     for (path, text) in &files {
         std::fs::write(path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{Exit, which};
 use crate::history::log;
 use crate::output;
+use crate::problem::Problem;
 use crate::report::logs::{Around, read, window};
 use crate::run::store::EVENTS;
 use crate::scenario::parse_duration;
@@ -34,10 +35,9 @@ pub(crate) fn run(args: &Args) -> Exit {
     let folder = which::find(&args.run)?;
     let log = log::read(&folder.join(EVENTS))?;
     let failure = || log.summary().failure.map(|failure| Around::At(failure.logs_from));
-    let around = args
-        .around
-        .or_else(failure)
-        .ok_or("the run did not fail, so which moment?\n  fix: name a step, for example with `--around 4`")?;
+    let around = args.around.or_else(failure).ok_or_else(|| {
+        Problem::new("the run did not fail, so which moment?", "name a step, for example with `--around 4`")
+    })?;
     let window = window(&log, around, args.margin.as_secs_f64())?;
     let lines = read(&log, &folder, &args.machine, &window)?;
     let mut out = output::stdout();

@@ -14,6 +14,7 @@ use tracing_subscriber::EnvFilter;
 use crate::event::Verdict;
 use crate::machine::{MachineError, providers};
 use crate::output;
+use crate::problem::Problem;
 use crate::scenario::{Problems, Rendering};
 
 mod attach;
@@ -91,8 +92,9 @@ pub fn main() -> ExitCode {
     if let Ok(slowness) = std::env::var("QUORATE_SLOWNESS")
         && !matches!(slowness.parse::<u32>(), Ok(1..))
     {
-        return fail(format!(
-            "QUORATE_SLOWNESS is `{slowness}`\n  fix: set it to a whole number such as `3`, or unset it"
+        return fail(Problem::new(
+            format!("QUORATE_SLOWNESS is `{slowness}`"),
+            "set it to a whole number such as `3`, or unset it",
         ));
     }
     let exit = match cli.command {

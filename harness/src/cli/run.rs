@@ -18,6 +18,7 @@ use crate::event::Verdict;
 use crate::model::KubernetesVersion;
 use crate::output;
 use crate::plan;
+use crate::problem::Problem;
 use crate::record::Recorder;
 use crate::report::terminal::{Mode, Terminal};
 use crate::run::retention::tidy;
@@ -156,7 +157,7 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     }
     if args.scenarios.is_empty() {
         let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
-        return Err(format!("which scenario?\n  fix: {fix}").into());
+        return Err(Problem::new("which scenario?", fix).into());
     }
     for folder in args.summary.iter().chain(&args.junit).filter_map(|file| file.parent()) {
         std::fs::create_dir_all(folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
@@ -186,13 +187,14 @@ pub(crate) async fn run(mut args: Args) -> Exit {
         && !attachment.may_be_broken
     {
         let file = attachment.file.display();
-        return Err(format!(
-            "{file} does not allow Quorate to break the cluster\n  fix: if you can afford to lose it, write `may-be-broken: true` there"
+        return Err(Problem::new(
+            format!("{file} does not allow Quorate to break the cluster"),
+            "if you can afford to lose it, write `may-be-broken: true` there",
         )
         .into());
     }
     if scenarios.len() > 1 && (args.keep || args.baseline.is_some()) {
-        return Err("`--keep` and `--baseline` work with one scenario only\n  fix: name one scenario".into());
+        return Err(Problem::new("`--keep` and `--baseline` work with one scenario only", "name one scenario").into());
     }
     let mut series = Series::new(&scenarios[0].name, args.baseline.as_deref())?;
     let signals = Signals::listen()?;

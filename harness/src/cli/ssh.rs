@@ -1,6 +1,7 @@
 //! `quorate ssh`: opens a shell on a machine of a run.
 
 use super::Exit;
+use crate::problem::Problem;
 use crate::process::Command;
 use crate::run::store::{Folder, Owner};
 
@@ -26,13 +27,22 @@ pub(crate) fn run(args: &Args) -> Exit {
     // `quorate ls` reports runs that cannot be read.
     let has_machines = |folder: &Folder| folder.owner().is_ok_and(|owner| owner != Owner::Nothing);
     let mut folders = Folder::all()?.into_iter().rev();
-    let folder = folders.find(|folder| is_meant(folder) && has_machines(folder)).ok_or(
-        "there are no machines to log in to\n  fix: `quorate run --keep SCENARIO` keeps those of a run; `quorate ls` lists them",
-    )?;
+    let folder = folders.find(|folder| is_meant(folder) && has_machines(folder)).ok_or_else(|| {
+        Problem::new(
+            "there are no machines to log in to",
+            "`quorate run --keep SCENARIO` keeps those of a run; `quorate ls` lists them",
+        )
+    })?;
     let config = folder.path().join("ssh").join(format!("{}.conf", args.machine));
     if !config.is_file() {
-        let (machine, run, known) = (&args.machine, folder.run(), machines(&folder).join(", "));
-        return Err(format!("run {run} has no machine `{machine}`\n  fix: use one of these: {known}").into());
+        let machine = &args.machine;
+        let run = folder.run();
+        let known = machines(&folder).join(", ");
+        return Err(Problem::new(
+            format!("run {run} has no machine `{machine}`"),
+            format!("use one of these: {known}"),
+        )
+        .into());
     }
     let ssh = Command::new("ssh").arg("-F").arg(config).arg(&args.machine).args(&args.command);
     Err(format!("cannot start ssh: {}", ssh.exec()).into())

@@ -8,6 +8,7 @@ use crate::compare::baseline::Baseline;
 use crate::event::Verdict;
 use crate::history::log;
 use crate::output;
+use crate::problem::Problem;
 use crate::run::store::{EVENTS, Folder, StoreError};
 
 /// Finds the folder of a run, or of the newest run of a scenario.
@@ -54,14 +55,16 @@ fn choose(ids: &[&str], run: &str) -> Result<usize, String> {
     let found: Vec<usize> = (0..ids.len()).filter(|index| begins(ids[*index])).collect();
     match found[..] {
         [] if run == "last" => {
-            Err("there are no runs yet\n  fix: start one, for example with `quorate run kill-one-master`".to_owned())
+            Err(Problem::new("there are no runs yet", "start one, for example with `quorate run kill-one-master`")
+                .into())
         }
-        [] => Err(format!("no run `{run}`\n  fix: `quorate runs` lists all runs")),
+        [] => Err(Problem::new(format!("no run `{run}`"), "`quorate runs` lists all runs").into()),
         [newest, ..] if run == "last" || found.len() == 1 => Ok(newest),
-        _ => Err(format!(
-            "{} runs begin with `{run}`\n  fix: write more of the id, or `last`; `quorate runs` lists all runs",
-            found.len()
-        )),
+        _ => Err(Problem::new(
+            format!("{} runs begin with `{run}`", found.len()),
+            "write more of the id, or `last`; `quorate runs` lists all runs",
+        )
+        .into()),
     }
 }
 

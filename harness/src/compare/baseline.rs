@@ -10,6 +10,7 @@ use serde_saphyr::FlowSeq;
 
 use super::{Difference, Unit, figure};
 use crate::event::Verdict;
+use crate::problem::Problem;
 use crate::report::Summary;
 
 /// Version of the format. Increase it if older readers would misread the file.
@@ -95,14 +96,17 @@ impl Baseline {
     }
 
     fn combined(mut runs: impl Iterator<Item = Self>) -> Result<Self, String> {
-        let mut all = runs.next().ok_or(
-            "none of these runs passed, and only runs that passed can be compared\n  fix: `quorate runs` shows which passed",
-        )?;
+        let mut all = runs.next().ok_or_else(|| {
+            Problem::new(
+                "none of these runs passed, and only runs that passed can be compared",
+                "`quorate runs` shows which passed",
+            )
+        })?;
         for run in runs {
             if let Some(difference) = all.differences(&run).first() {
                 let (one, other) = (&all.runs[0], &run.runs[0]);
                 let fix = "choose runs of the same scenario with the same settings";
-                return Err(format!("cannot combine runs {one} and {other}: {difference}\n  fix: {fix}"));
+                return Err(Problem::new(format!("cannot combine runs {one} and {other}: {difference}"), fix).into());
             }
             all.add(&run);
         }
@@ -180,7 +184,7 @@ impl Baseline {
 
 fn unusable(path: &Path, problem: &str) -> String {
     let fix = "check the file, or create a baseline with `quorate baseline FILE RUN…`";
-    format!("cannot use the baseline {}: {problem}\n  fix: {fix}", path.display())
+    Problem::new(format!("cannot use the baseline {}: {problem}", path.display()), fix).into()
 }
 
 #[cfg(test)]

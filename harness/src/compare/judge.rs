@@ -3,6 +3,7 @@
 use super::baseline::{Baseline, Entry, Worse};
 use super::permutation::{lowest_p_value, p_values};
 use super::{Comparison, Finding, Judgement, Side, Spread};
+use crate::problem::Problem;
 
 /// Highest accepted probability that a comparison reports a change where there is none.
 pub const ALPHA: f64 = 0.02;
@@ -33,7 +34,7 @@ pub(crate) fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
     let fix = "choose runs of one scenario; `quorate runs` lists them";
     match before == after {
         true => Ok(()),
-        false => Err(format!("cannot compare scenario {after} with scenario {before}\n  fix: {fix}")),
+        false => Err(Problem::new(format!("cannot compare scenario {after} with scenario {before}"), fix).into()),
     }
 }
 

@@ -141,7 +141,9 @@ mod tests {
 
     fn p_values<const N: usize>(columns: [Vec<Option<f64>>; N], runs: usize, after: usize) -> Vec<f64> {
         let figures = columns.into_iter().enumerate().map(|(column, samples)| {
-            let (unit, worse, allow) = (Unit::Seconds, Worse::Higher, Allow { percent: 5.0, at_least: 0.1 });
+            let unit = Unit::Seconds;
+            let worse = Worse::Higher;
+            let allow = Allow { percent: 5.0, at_least: 0.1 };
             (column.to_string(), Entry { unit, worse, allow, samples: FlowSeq(samples) })
         });
         super::p_values(&figures.collect(), runs, after)

@@ -22,7 +22,9 @@ const SCRIPT: &str = include_str!("lease.sh");
 impl FaultContext<'_> {
     /// Prepares the end of a fault before it is injected.
     pub(super) async fn take_lease(&self, machine: &MachineName, verb: &Verb, script: &Script) -> Result<()> {
-        let (seconds, name, text) = (LEASE.as_secs().to_string(), name(verb), format!("{COMMON}{}", script.text));
+        let seconds = LEASE.as_secs().to_string();
+        let name = name(verb);
+        let text = format!("{COMMON}{}", script.text);
         let args = ["take", &seconds, &name, &text].into_iter().chain(script.undo.iter().map(String::as_str));
         self.lease(machine, &args.collect::<Vec<_>>()).await
     }

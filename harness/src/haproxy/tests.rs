@@ -182,7 +182,10 @@ fn what_cannot_work_is_refused_with_its_line() {
         (&format!("frontend f\n bind *:6443 ssl crt a.pem\n default_backend api\n{api}"), 1, "terminates TLS"),
     ];
     for (text, expected, reason) in cases {
-        let Err(BadHaproxy::Config { line, problem, .. }) = with_file("stacked-3", text) else { panic!("{text}") };
+        let Err(BadHaproxy::Config { line, problem: Problem { what: problem, .. } }) = with_file("stacked-3", text)
+        else {
+            panic!("{text}")
+        };
         assert!(line == expected && problem.contains(reason), "{text}: line {line}, {problem}");
     }
 }

@@ -34,7 +34,9 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
         return;
     }
     let over = inverse(verb).is_none().then_some(event.at);
-    let (verb, machine, proof) = (verb.clone(), machine.clone(), proof.clone());
+    let verb = verb.clone();
+    let machine = machine.clone();
+    let proof = proof.clone();
     faults.push(ActiveFault { verb, machine, begun: event.began(), confirmed: event.at, proof, over });
 }
 

@@ -7,11 +7,12 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use super::MachineError;
-use super::capability::{Capability, Unsupported};
+use super::capability::Capability;
 use super::commands::Commands;
 use super::power::{Power, State};
 use super::{interruptible, providers, vagrant};
 use crate::model::{Attachment, Handle, Login, MachineName};
+use crate::problem::Problem;
 use crate::process::Command;
 
 /// The machines of a cluster that somebody else built.
@@ -64,15 +65,15 @@ impl Attached {
         &self,
         capability: Capability,
         machines: impl IntoIterator<Item = &MachineName>,
-    ) -> Option<Unsupported> {
+    ) -> Option<Problem> {
         let (mut names, mut lacks) = (Vec::new(), None);
         for machine in machines {
             let missing = self.machines.get(machine)?.power.lacks(capability).await;
             names.extend(missing.is_some().then(|| machine.clone()));
             lacks = lacks.or(missing);
         }
-        let Unsupported { reason, alternative } = lacks?;
-        Some(Unsupported::new(format!("{reason} ({})", MachineName::list(&names)), alternative))
+        let Problem { what, fix } = lacks?;
+        Some(Problem::new(format!("{what} ({})", MachineName::list(&names)), fix))
     }
 
     /// Fails if a machine is off, because logging in to it would only time out.

@@ -22,18 +22,3 @@ pub enum Capability {
     /// Limiting the rate of disk writes.
     DiskRate,
 }
-
-/// Why a capability is missing, and what to do instead.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unsupported {
-    /// The reason.
-    pub reason: String,
-    /// What to do instead.
-    pub alternative: String,
-}
-
-impl Unsupported {
-    pub(super) fn new(reason: impl Into<String>, alternative: impl Into<String>) -> Self {
-        Self { reason: reason.into(), alternative: alternative.into() }
-    }
-}

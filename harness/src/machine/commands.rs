@@ -4,9 +4,10 @@ use async_trait::async_trait;
 use ipnet::Ipv4Net;
 
 use super::MachineError;
-use super::capability::{Capability, Unsupported};
+use super::capability::Capability;
 use super::power::{Link, Observed, Power, State, Switch};
 use crate::model::PowerCommands;
+use crate::problem::Problem;
 use crate::process::Command;
 
 /// Commands that switch a machine. Without them, the machine cannot be switched.
@@ -24,7 +25,7 @@ impl Commands {
 
 #[async_trait]
 impl Power for Commands {
-    async fn lacks(&self, capability: Capability) -> Option<Unsupported> {
+    async fn lacks(&self, capability: Capability) -> Option<Problem> {
         match capability {
             Capability::Power if self.0.is_none() => Some(no_power()),
             Capability::Pause => Some(no("pause this machine", "use `kill`, or cut it off with `partition`")),
@@ -65,13 +66,13 @@ impl Power for Commands {
     }
 }
 
-fn no(action: &str, alternative: &str) -> Unsupported {
-    Unsupported::new(format!("Quorate cannot {action} from outside"), alternative)
+fn no(action: &str, alternative: &str) -> Problem {
+    Problem::new(format!("Quorate cannot {action} from outside"), alternative)
 }
 
-fn no_power() -> Unsupported {
+fn no_power() -> Problem {
     let alternative = "add commands to these machines in the cluster file, such as `power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }`";
-    Unsupported::new("without `power`, Quorate cannot switch a machine off and on", alternative)
+    Problem::new("without `power`, Quorate cannot switch a machine off and on", alternative)
 }
 
 /// Reads a state as tools print it: `running`, `shut off`, `Chassis Power is on`.

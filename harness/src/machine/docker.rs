@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use tokio_util::sync::CancellationToken;
 
-use super::capability::{Capability, Unsupported};
+use super::capability::Capability;
 use super::finding::Finding;
 use super::host::Host;
 use super::power::{Link, Observed, Power, State, Switch};
@@ -22,6 +22,7 @@ use super::vagrant::Vagrant;
 use super::{MachineError, cannot, network};
 use crate::artifact::Form;
 use crate::model::{Machine, Topology};
+use crate::problem::Problem;
 use crate::process::Command;
 use cable::Interface;
 
@@ -34,7 +35,7 @@ pub(super) struct Docker;
 
 #[async_trait]
 impl Power for Docker {
-    async fn lacks(&self, capability: Capability) -> Option<Unsupported> {
+    async fn lacks(&self, capability: Capability) -> Option<Problem> {
         kernel::lacks(capability, &Host::here()).await
     }
 

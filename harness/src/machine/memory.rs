@@ -9,7 +9,9 @@ const GIB: f64 = (1_u64 << 30) as f64;
 /// Compares the free memory of a host with what the machines may use. `shortage` is the status if there is too little: virtual
 /// machines soon use all of their memory, but containers do not.
 pub(super) fn findings(host: &Host, topology: &Topology, shortage: Status) -> Option<Finding> {
-    let (part, free, needed) = ("memory", available(&host.read("/proc/meminfo")?)?, topology.memory());
+    let part = "memory";
+    let free = available(&host.read("/proc/meminfo")?)?;
+    let needed = topology.memory();
     let and = if free >= needed { "and" } else { "but only" };
     let found = format!("{} needs up to {}, {and} {} is free", topology.name, gib(needed), gib(free));
     if free >= needed {

@@ -38,10 +38,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::event::What;
 use crate::model::{Login, Machine, MachineName, Topology};
+use crate::problem::Problem;
 use crate::process::{Command, ProcessError, slowness};
 use crate::record::Recorder;
 use attached::Attached;
-use capability::{Capability, Unsupported};
+use capability::Capability;
 use clock::Clock;
 use finding::Finding;
 use power::{Link, Observed, Power, State, Switch};
@@ -64,7 +65,7 @@ pub struct MachineError(String);
 
 impl MachineError {
     fn new(problem: impl Display, fix: impl Display) -> Self {
-        Self(format!("{problem}\n  fix: {fix}"))
+        Problem::new(problem, fix).into()
     }
 
     /// Fails if one of the findings blocks a run.
@@ -80,9 +81,9 @@ impl From<ProcessError> for MachineError {
     }
 }
 
-impl From<Unsupported> for MachineError {
-    fn from(Unsupported { reason, alternative }: Unsupported) -> Self {
-        Self::new(reason, alternative)
+impl From<Problem> for MachineError {
+    fn from(problem: Problem) -> Self {
+        Self(problem.into())
     }
 }
 
@@ -155,7 +156,9 @@ impl Fleet {
     }
 
     fn new(control: Control, topology: &Topology, logins: PathBuf, sockets: PathBuf, recorder: Recorder) -> Self {
-        let (topology, connections, recorded) = (topology.clone(), Mutex::default(), Mutex::default());
+        let topology = topology.clone();
+        let connections = Mutex::default();
+        let recorded = Mutex::default();
         Self { control, topology, logins, sockets, connections, recorded, recorder }
     }
 

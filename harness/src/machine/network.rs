@@ -12,6 +12,7 @@ use super::finding::{Finding, Status};
 use super::host::Host;
 use super::provider::Provider;
 use crate::model::{DEFAULT_NETWORK, Topology};
+use crate::problem::Error;
 
 #[derive(Debug, Deserialize)]
 struct Route {
@@ -85,7 +86,7 @@ fn is_free(routes: &[Route], network: Ipv4Net) -> Finding {
     }
 }
 
-async fn routes(host: &Host) -> Result<Vec<Route>, Box<dyn std::error::Error + Send + Sync>> {
+async fn routes(host: &Host) -> Result<Vec<Route>, Error> {
     let output = host.run("ip", &["-json", "-4", "route", "show", "table", "all"]).await?;
     let mut routes: Vec<Route> = serde_json::from_str(&output.stdout)?;
     if host.has("VBoxManage") {

@@ -5,8 +5,9 @@ use ipnet::Ipv4Net;
 use jiff::Timestamp;
 
 use super::MachineError;
-use super::capability::{Capability, Unsupported};
+use super::capability::Capability;
 pub use crate::model::State;
+use crate::problem::Problem;
 
 /// Controls machines from outside. Quorate may not have created them.
 ///
@@ -14,7 +15,7 @@ pub use crate::model::State;
 #[async_trait]
 pub trait Power: std::fmt::Debug + Send + Sync {
     /// Why the machines lack a capability, or `None` if they have it.
-    async fn lacks(&self, _capability: Capability) -> Option<Unsupported> {
+    async fn lacks(&self, _capability: Capability) -> Option<Problem> {
         None
     }
 

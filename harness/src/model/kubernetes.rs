@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use semver::Version;
 
+use crate::problem::Problem;
+
 /// A minor release of Kubernetes, and what it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Release {
@@ -109,19 +111,9 @@ pub struct KubernetesVersion {
     pub(crate) exact: Option<Version>,
 }
 
-/// Why Quorate cannot use a version.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{problem}\n  fix: {fix}")]
-pub struct BadVersion {
-    /// What is wrong.
-    pub problem: String,
-    /// How to fix it.
-    pub fix: String,
-}
-
 impl KubernetesVersion {
     /// The version that this one is upgraded to: the wanted one if kubeadm allows that, by default the next minor release.
-    pub(crate) fn upgrade(&self, wanted: Option<&Self>) -> Result<Self, BadVersion> {
+    pub(crate) fn upgrade(&self, wanted: Option<&Self>) -> Result<Self, Problem> {
         let next = format!("1.{}", self.release.minor + 1);
         let Some(to) = wanted else { return next.parse() };
         let is_patch = to.release == self.release && self.exact.is_some() && self.exact < to.exact;
@@ -129,7 +121,7 @@ impl KubernetesVersion {
             return Ok(to.clone());
         }
         let fix = format!("upgrade to {next}, or name two patch releases, such as {0}.1 and {0}.2", self.release);
-        Err(BadVersion { problem: format!("cannot upgrade Kubernetes from {self} to {to}"), fix })
+        Err(Problem { what: format!("cannot upgrade Kubernetes from {self} to {to}"), fix })
     }
 
     /// Whether this version is what the user asked for.
@@ -142,9 +134,9 @@ impl KubernetesVersion {
 }
 
 impl FromStr for KubernetesVersion {
-    type Err = BadVersion;
+    type Err = Problem;
 
-    fn from_str(text: &str) -> Result<Self, BadVersion> {
+    fn from_str(text: &str) -> Result<Self, Problem> {
         let text = text.strip_prefix('v').unwrap_or(text);
         let exact = Version::parse(text).ok();
         let version =
@@ -152,9 +144,9 @@ impl FromStr for KubernetesVersion {
         let Some(version) = version.filter(|version| version.build.is_empty()) else {
             let newest = Release::newest(|_| true);
             let fix = format!("write it like {newest}.2, or {newest} for its newest patch release");
-            return Err(BadVersion { problem: format!("`{text}` is not a version of Kubernetes"), fix });
+            return Err(Problem { what: format!("`{text}` is not a version of Kubernetes"), fix });
         };
-        let release = Release::of(&version).ok_or_else(|| BadVersion::unsupported(text))?;
+        let release = Release::of(&version).ok_or_else(|| Release::unsupported(text))?;
         Ok(Self { release, exact })
     }
 }
@@ -167,12 +159,12 @@ impl From<Version> for KubernetesVersion {
     }
 }
 
-impl BadVersion {
-    /// For a version that Quorate does not support.
-    pub(crate) fn unsupported(version: impl fmt::Display) -> Self {
+impl Release {
+    /// The problem with a version that Quorate does not support.
+    pub(crate) fn unsupported(version: impl fmt::Display) -> Problem {
         let [oldest, next, .., newest] = &RELEASES;
         let fix = format!("use Kubernetes {next} to {newest}, or {oldest}");
-        Self { problem: format!("Quorate does not support Kubernetes {version}"), fix }
+        Problem { what: format!("Quorate does not support Kubernetes {version}"), fix }
     }
 }
 
@@ -211,10 +203,10 @@ mod tests {
         for text in
             ["", "v", "1", "latest", "1.x", "1.20.2.1", "1.20.-2", "1.20.2-", "1.20.2-../..", "1.2/../..", "1.20-rc.1"]
         {
-            assert!(refusal(text).problem.contains("is not a version"), "{text:?}");
+            assert!(refusal(text).what.contains("is not a version"), "{text:?}");
         }
         for text in ["1.14.10", "1.25", "1.99", "2.1", "0.20.2"] {
-            assert_eq!(refusal(text), BadVersion::unsupported(text));
+            assert_eq!(refusal(text), Release::unsupported(text));
         }
         assert_eq!(refusal("1.25").fix, "use Kubernetes 1.30 to 1.38, or 1.20");
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crate::fault;
 use crate::fault::Fault;
+use crate::problem::Problem;
 use crate::scenario::{Action, Problems, Scenario, Step};
 pub use provider::unsupported;
 use walk::Walk;
@@ -19,8 +20,8 @@ pub fn check(scenario: &Scenario) -> Problems {
     let mut walk = Walk::new(&scenario.topology);
     let mut problems = Problems::default();
     for step in scenario.steps.iter().chain(&scenario.finally) {
-        if let Err((problem, fix)) = walk.step(step) {
-            problems.error(&step.place, problem).fix(fix);
+        if let Err(Problem { what, fix }) = walk.step(step) {
+            problems.error(&step.place, what).fix(fix);
         } else {
             walk.check_invariants(&scenario.always, step);
         }

@@ -8,14 +8,15 @@ use crate::check::Check;
 use crate::fault::Direction;
 use crate::fault::{Fault, Verb};
 use crate::machine::attached::Attached;
-use crate::machine::capability::{Capability, Unsupported};
+use crate::machine::capability::Capability;
 use crate::machine::provider::Provider;
 use crate::model::{MachineName, Service};
+use crate::problem::{Error, Problem};
 use crate::scenario::{Problems, Scenario, Step};
 
 const SSH: u16 = 22;
 
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+type Result<T> = std::result::Result<T, Error>;
 
 /// A step with a fault, and what it needs.
 struct Use<'a> {
@@ -27,7 +28,7 @@ struct Use<'a> {
     needed: Vec<&'static str>,
 }
 
-/// The steps that the machines do not support, with the reason and an alternative. `provider` creates the machines, unless somebody
+/// The steps that the machines do not support, with the reason and an fix. `provider` creates the machines, unless somebody
 /// else built the cluster. In that case, this logs in to the machines, but changes nothing.
 pub async fn unsupported(
     scenario: &Scenario,
@@ -60,10 +61,10 @@ pub async fn unsupported(
             }
         };
         // `start` lacks the same as `kill`.
-        if let Some(Unsupported { reason, alternative }) = lacks
+        if let Some(Problem { what: reason, fix }) = lacks
             && !reported.contains(&reason)
         {
-            problems.error(&step.place, format!("{who} cannot `{}`: {reason}", verb.as_str())).fix(alternative);
+            problems.error(&step.place, format!("{who} cannot `{}`: {reason}", verb.as_str())).fix(fix);
             reported.push(reason);
         }
         if attached.is_some()

@@ -9,13 +9,11 @@ use crate::fault::active::ActiveFaults;
 use crate::fault::{Fault, Peers, Verb};
 use crate::haproxy::Haproxy;
 use crate::model::{Machine, MachineName, Part, Role, Service, Target, Topology};
+use crate::problem::Problem;
 use crate::scenario::{Action, Problems, Procedure, Snapshot, Step};
 
-/// Why a step cannot work, and what to write instead.
-type Invalid = (String, String);
-
-fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, Invalid> {
-    Err((problem.into(), fix.into()))
+fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, Problem> {
+    Err(Problem::new(problem.into(), fix.into()))
 }
 
 /// What a fault acts on, as far as this is known before the run.
@@ -74,14 +72,14 @@ impl<'a> Walk<'a> {
     }
 
     /// Checks the next step and updates the active faults.
-    pub(super) fn step(&mut self, step: &Step) -> Result<(), Invalid> {
+    pub(super) fn step(&mut self, step: &Step) -> Result<(), Problem> {
         match &step.action {
             Action::Hold { check: None, .. } => Ok(()),
             Action::Run(procedure) => self.run(procedure, step.line()),
             Action::Expect { check, .. } | Action::Hold { check: Some(check), .. } => {
                 // Only a warning, because such a scenario can show how a check fails.
-                if let Err((problem, fix)) = self.can_succeed(check) {
-                    self.warnings.warning(&step.place, problem).fix(fix);
+                if let Err(Problem { what, fix }) = self.can_succeed(check) {
+                    self.warnings.warning(&step.place, what).fix(fix);
                 }
                 if self.refused.is_empty() { self.check(check) } else { Ok(()) }
             }
@@ -100,7 +98,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn run(&mut self, procedure: &Procedure, line: u32) -> Result<(), Invalid> {
+    fn run(&mut self, procedure: &Procedure, line: u32) -> Result<(), Problem> {
         if procedure.upgrade.is_some() {
             self.can_upgrade(procedure.on.as_ref())?;
         }
@@ -118,7 +116,9 @@ impl<'a> Walk<'a> {
             let inverse = fault::inverse(verb);
             let ends_too = |(on, other): &&ActiveFault| subjects.contains(on) && fault::inverse(other) == inverse;
             if let Some(other) = self.active.0.iter().find(ends_too) {
-                let (name, on, line) = (other.1.as_str(), &other.0, self.line(other));
+                let name = other.1.as_str();
+                let on = &other.0;
+                let line = self.line(other);
                 let problem = format!("the end of this step would also revert `{name}` on {on}, from line {line}");
                 return invalid(problem, self.revert_first(&[other]));
             }
@@ -135,7 +135,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Fails if Quorate cannot upgrade Kubernetes on these machines.
-    fn can_upgrade(&self, on: Option<&Target>) -> Result<(), Invalid> {
+    fn can_upgrade(&self, on: Option<&Target>) -> Result<(), Problem> {
         if self.topology.attachment().is_some() {
             let fix = "upgrade yours the usual way, in a `run` step";
             return invalid("Quorate upgrades only clusters that it built", fix);
@@ -152,7 +152,7 @@ impl<'a> Walk<'a> {
 
     /// Fails if the check needs a service that an active fault disables. Succeeds if that depends on choices of the run, or on what the
     /// user's procedures did.
-    fn can_succeed(&self, check: &Check) -> Result<(), Invalid> {
+    fn can_succeed(&self, check: &Check) -> Result<(), Problem> {
         if self.any_procedure || matches!(check, Check::Not(_)) {
             return Ok(());
         }
@@ -219,7 +219,7 @@ impl<'a> Walk<'a> {
         subjects.contains(subject) || matches!(subject, Subject::Chosen(part, ..) if all(part))
     }
 
-    fn check(&self, check: &Check) -> Result<(), Invalid> {
+    fn check(&self, check: &Check) -> Result<(), Problem> {
         if let Facts { on: Some(Target::Chosen(name)), roles, .. } = check.facts() {
             let what = if roles.contains(&Role::Worker) { "node of the cluster" } else { "API server" };
             self.has(self.chosen(name.as_ref())?, roles, what)?;
@@ -238,7 +238,7 @@ impl<'a> Walk<'a> {
         self.topology.recipe().is_some_and(|recipe| recipe.load_balancer.kube_vip.is_some())
     }
 
-    fn has_virtual_address(&self) -> Result<(), Invalid> {
+    fn has_virtual_address(&self) -> Result<(), Problem> {
         match self.topology.virtual_address() {
             Some(_) => Ok(()),
             None => invalid("the cluster has no virtual address", "use the topology `stacked-3-vip`"),
@@ -280,7 +280,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Injects a fault or reverts one, and returns what it acts on.
-    fn act(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Invalid> {
+    fn act(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
         let subjects = self.subjects(verb, on, line)?;
         if self.has_kube_vip() && verb.facts().acts_on == Some(Service::Haproxy) {
             return invalid("this cluster has kube-vip instead of HAProxy", "use `kill-process` with `name: kube-vip`");
@@ -304,7 +304,7 @@ impl<'a> Walk<'a> {
     }
 
     /// What a fault or its revert acts on.
-    fn subjects(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Invalid> {
+    fn subjects(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
         if matches!(on, Target::Part { .. }) && verb.reverts() {
             let problem = format!("`{}` cannot choose machines: it reverts an earlier fault", verb.as_str());
             return invalid(problem, self.instead(verb, &[]));
@@ -320,7 +320,7 @@ impl<'a> Walk<'a> {
     }
 
     /// What a target means. Remembers a new choice.
-    fn choose(&mut self, target: &Target, line: u32) -> Result<Vec<Subject>, Invalid> {
+    fn choose(&mut self, target: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
         let (part, name) = match target {
             Target::Machines(machines) => return Ok(machines.iter().cloned().map(Subject::Machine).collect()),
             Target::Chosen(name) => return Ok(vec![self.chosen(name.as_ref())?.clone()]),
@@ -346,7 +346,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The latest choice, or the one with this name.
-    fn chosen(&self, name: Option<&String>) -> Result<&Subject, Invalid> {
+    fn chosen(&self, name: Option<&String>) -> Result<&Subject, Problem> {
         let is_meant = |choice: &&Subject| {
             name.is_none() || matches!(choice, Subject::Chosen(.., known) if known.as_ref() == name)
         };
@@ -364,7 +364,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Fails if the chosen machines have none of these roles. `what` is the missing part, for the message.
-    fn has(&self, subject: &Subject, roles: &[Role], what: &str) -> Result<(), Invalid> {
+    fn has(&self, subject: &Subject, roles: &[Role], what: &str) -> Result<(), Problem> {
         let Subject::Chosen(part, line, _) = subject else { return Ok(()) };
         let role = part.role(self.topology.roles());
         if roles.contains(&role) {
@@ -378,7 +378,9 @@ impl<'a> Walk<'a> {
     /// How many machines of a role these are: those that steps name, and those that steps choose. They may be the same ones.
     fn count<'s>(&self, role: Role, subjects: impl Iterator<Item = &'s Subject>) -> (usize, usize) {
         let of = self.topology.of_role(role).count();
-        let (mut named, mut chosen, mut seen) = (0, 0, Vec::new());
+        let mut named = 0;
+        let mut chosen = 0;
+        let mut seen = Vec::new();
         for subject in subjects {
             match subject {
                 _ if seen.contains(&subject) => {}
@@ -398,7 +400,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Fails if etcd may lose its quorum when these members are wiped: without quorum, no member can join again.
-    fn keeps_quorum(&self, wiped: &[Subject]) -> Result<(), Invalid> {
+    fn keeps_quorum(&self, wiped: &[Subject]) -> Result<(), Problem> {
         let lost = self.active.0.iter().filter(|(_, verb)| verb.facts().takes_etcd()).map(|(subject, _)| subject);
         let (named, chosen) = self.count(self.topology.roles().etcd, wiped.iter().chain(lost));
         let (count, members) = (named + chosen, self.topology.members().count());
@@ -412,14 +414,16 @@ impl<'a> Walk<'a> {
     }
 
     /// Fails if the machine is not in the state that the step needs.
-    fn allows(&self, verb: &Verb, subject: &Subject) -> Result<(), Invalid> {
+    fn allows(&self, verb: &Verb, subject: &Subject) -> Result<(), Problem> {
         if !matches!(verb, Verb::Start | Verb::Resume) {
             self.is_running(subject)?;
         }
         let mut active = self.active.0.iter().filter(|(on, _)| on == subject);
         if let Some(other) = active.clone().find(|(_, active)| fault::conflict(active, verb)) {
             let what = other.1.facts().subject.map(|what| format!(" {what}")).unwrap_or_default();
-            let (step, name, line) = (fault::describe(verb, subject), other.1.as_str(), self.line(other));
+            let step = fault::describe(verb, subject);
+            let name = other.1.as_str();
+            let line = self.line(other);
             let problem = format!("cannot `{step}` while `{name}{what}` is active there, since line {line}");
             return invalid(problem, self.revert_first(&[other]));
         }
@@ -435,7 +439,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Fails if a fault has switched off or paused the machine.
-    fn is_running(&self, subject: &Subject) -> Result<(), Invalid> {
+    fn is_running(&self, subject: &Subject) -> Result<(), Problem> {
         let Some(fault) = self.active.0.iter().find(|(on, verb)| on == subject && verb.halts()) else { return Ok(()) };
         let state = if fault.1 == Verb::Pause { "paused" } else { "off" };
         let problem = format!("{subject} has been {state} since line {}", self.line(fault));
@@ -443,7 +447,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Reverts all faults on these machines that `restore` can revert. Some of the machines may have no fault.
-    fn restore(&mut self, subjects: &[Subject]) -> Result<(), Invalid> {
+    fn restore(&mut self, subjects: &[Subject]) -> Result<(), Problem> {
         let ends = |(subject, verb): &ActiveFault| {
             fault::inverse(verb) == Some(Verb::Restore) && self.includes(subjects, subject)
         };
@@ -461,7 +465,9 @@ impl<'a> Walk<'a> {
                 on == subject && matches!(other, Verb::StopService { service } if needed.contains(service))
             };
             if let Some(other) = self.active.0.iter().find(is_stopped) {
-                let (fault, stop, line) = (verb.as_str(), fault::describe(&other.1, subject), self.line(other));
+                let fault = verb.as_str();
+                let stop = fault::describe(&other.1, subject);
+                let line = self.line(other);
                 let problem = format!("`restore` cannot revert `{fault}` while `{stop}` is active, since line {line}");
                 return invalid(problem, self.revert_first(&[other]));
             }

@@ -64,7 +64,9 @@ async fn list(client: Client) -> Result<Found, kube::Error> {
 /// The writes that were lost, those whose revision differs from the acknowledged one or did not increase, and those that should be gone
 /// since a snapshot was restored. Even then, revisions must not decrease: clients that watch the API would miss changes.
 fn compare(writes: &[Write], found: &Found) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
-    let (mut lost, mut disordered, mut leftover) = (Vec::new(), Vec::new(), Vec::new());
+    let mut lost = Vec::new();
+    let mut disordered = Vec::new();
+    let mut leftover = Vec::new();
     let mut last = 0;
     for write in writes {
         let name = object(write.seq);

@@ -17,7 +17,8 @@ use crate::haproxy::Haproxy;
 use crate::machine::Fleet;
 use crate::model::Release;
 use crate::model::{API_PORT, Machine, Recipe, Topology};
-use crate::paths::disk_full_fix;
+use crate::paths;
+use crate::problem::Error;
 use crate::process::Command;
 use crate::record::{Recorder, Span};
 
@@ -61,7 +62,7 @@ impl Secrets {
 }
 
 /// The result of a step, or of a part of it.
-pub(super) type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+pub(super) type Result<T = ()> = std::result::Result<T, Error>;
 
 impl Provisioner {
     /// The master that initializes the cluster.
@@ -163,7 +164,7 @@ pub(super) fn save(path: &Path, content: &str) -> Result {
         let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
         file.write_all(content.as_bytes())
     };
-    write().map_err(|error| format!("cannot write {}: {error}{}", path.display(), disk_full_fix(&error)).into())
+    write().map_err(|error| format!("cannot write {}: {}", path.display(), paths::explain(&error)).into())
 }
 
 fn random(alphabet: &[u8], length: usize) -> String {

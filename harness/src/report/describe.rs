@@ -276,12 +276,22 @@ mod tests {
         log.etcd(1.1, "master2", "b2", "a1");
         log.etcd(1.2, "master2", "b2", "c3");
         let (machine, member) = ("master2".to_owned(), Some("b2".to_owned()));
-        let (leader, members, term, revision) = (member.clone(), None, None, None);
+        let leader = member.clone();
         let error = Some("memberID:161 alarm:NOSPACE ".to_owned());
         let alarms = vec!["NOSPACE".to_owned()];
         log.add(
             2.0,
-            What::Etcd(Etcd { machine, healthy: false, member, leader, members, term, revision, alarms, error }),
+            What::Etcd(Etcd {
+                machine,
+                healthy: false,
+                member,
+                leader,
+                members: None,
+                term: None,
+                revision: None,
+                alarms,
+                error,
+            }),
         );
         assert_eq!(
             described(log),

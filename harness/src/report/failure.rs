@@ -24,9 +24,9 @@ impl Failure {
         }
         let span = decisive(summary);
         let ended = span.and_then(|span| span.end).unwrap_or(summary.run.seconds);
-        // A step can fail for another reason although an invariant is violated.
-        let mut violated = summary.always.iter().filter_map(|always| Some((always, always.violation.as_ref()?)));
-        let violated = violated.find(|(_, violation)| failed && summary.reason.contains(&violation.message));
+        let is_violated = events.iter().any(|event| matches!(event.what, What::RunEnded { violated: true, .. }));
+        let violated = summary.always.iter().find_map(|always| Some((always, always.violation.as_ref()?)));
+        let violated = violated.filter(|_| is_violated);
         let at = violated.map_or(ended, |(_, violation)| violation.at);
         let (expected, instead) = match violated {
             Some((Always { invariant, line, .. }, it)) => (format!("{invariant} (line {line})"), it.message.as_str()),
@@ -143,9 +143,8 @@ fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) 
     let message = span.filter(|span| span.outcome == summary.verdict.into()).and_then(|span| span.message.as_ref());
     let step = summary.steps.iter().find(|step| span.is_some_and(|span| span.step == Some(step.step)));
     let expected = match (step, span) {
-        (Some(Step { step, title, line, .. }), _) => {
-            let check = ["expect ", "hold "].iter().find_map(|verb| title.strip_prefix(verb));
-            let expected = check.filter(|_| summary.verdict == Verdict::Failed).unwrap_or(title);
+        (Some(Step { step, title, line, expects, .. }), _) => {
+            let expected = expects.as_ref().filter(|_| summary.verdict == Verdict::Failed).unwrap_or(title);
             format!("{expected} (step {}, line {line})", step + 1)
         }
         (None, Some(span)) => label(None, span.machine.as_deref(), &span.title),
@@ -270,9 +269,10 @@ mod tests {
         let killed: Vec<_> = testing::failed().into_iter().filter(|event| event.at < 110.0).collect();
         // Two of three masters are off.
         let mut no_quorum: Vec<_> = testing::recorded("quorum-lost").into_iter().filter(|it| it.at < 50.0).collect();
-        let (last, verdict, reason) =
-            (no_quorum.last().unwrap().clone(), Verdict::Failed, "the API does not answer".to_owned());
-        no_quorum.push(Event { what: What::RunEnded { verdict, reason }, ..last });
+        let last = no_quorum.last().unwrap().clone();
+        let verdict = Verdict::Failed;
+        let reason = "the API does not answer".to_owned();
+        no_quorum.push(Event { what: What::RunEnded { verdict, reason, violated: false }, ..last });
         for (name, events) in [
             ("failed", testing::failed()),
             ("violated", testing::violated()),

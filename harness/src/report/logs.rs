@@ -12,6 +12,7 @@ use jiff::Timestamp;
 
 use super::describe::story;
 use crate::history::Log;
+use crate::problem::Problem;
 
 /// A line of a log.
 #[derive(Debug, Clone, PartialEq)]
@@ -71,8 +72,16 @@ pub fn read(log: &Log, folder: &Path, machine: &str, window: &RangeInclusive<f64
         let mut known: Vec<String> = entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
         known.sort();
         return Err(match known.as_slice() {
-            [] => "this run has no logs: it ended before its machines ran, or they were deleted\n  fix: choose another run with `--run`".to_owned(),
-            _ => format!("there are no logs of `{machine}`\n  fix: choose a machine with logs: {}", known.join(", ")),
+            [] => Problem::new(
+                "this run has no logs: it ended before its machines ran, or they were deleted",
+                "choose another run with `--run`",
+            )
+            .into(),
+            _ => Problem::new(
+                format!("there are no logs of `{machine}`"),
+                format!("choose a machine with logs: {}", known.join(", ")),
+            )
+            .into(),
         });
     }
     let events = story(&log.events, &log.summary()).into_iter().filter(|line| window.contains(&line.at));

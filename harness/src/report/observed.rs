@@ -122,7 +122,10 @@ mod tests {
         let audit = WritesAudit { server, acknowledged: 3, last: 4, lost: 1, disordered: 0, leftover: 2, examples };
         log.add(15.0, What::WritesAudit(audit));
         let observed = observed(&History::of(&log.finish()), 10.0, 20.0);
-        let (acknowledged, unacknowledged, lost, disordered) = (2, 1, Some(1), Some(0));
+        let acknowledged = 2;
+        let unacknowledged = 1;
+        let lost = Some(1);
+        let disordered = Some(0);
         let writes = Writes { acknowledged, unacknowledged, longest_gap: 2.0, lost, disordered, leftover: 2 };
         let watch = Watch { cuts: 1, longest_gap: 2.5, ..Watch::default() };
         assert_eq!(observed, Observed { writes: Some(writes), watch: Some(watch), leader_elections: 1 });

@@ -36,7 +36,9 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
 fn regression(finding: &Finding) -> Option<String> {
     let (before, after) = finding.before.zip(finding.after).filter(|_| finding.judgement == Judgement::Regressed)?;
     let value = |number| value(number, finding.unit);
-    let (before, after, allowed) = (value(before.median), value(after.median), value(finding.allowed));
+    let before = value(before.median);
+    let after = value(after.median);
+    let allowed = value(finding.allowed);
     Some(format!("REGRESSED  {}: {after} instead of {before} (a change of {allowed} is allowed)", finding.figure))
 }
 

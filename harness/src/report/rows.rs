@@ -136,8 +136,12 @@ mod tests {
     #[test]
     fn writes_and_their_watch_have_rows() {
         let mut summary = Summary::of(&testing::failed());
-        let (acknowledged, unacknowledged, longest_gap) = (480, 3, 12.25);
-        let (lost, disordered, leftover) = (Some(1), Some(2), 3);
+        let acknowledged = 480;
+        let unacknowledged = 3;
+        let longest_gap = 12.25;
+        let lost = Some(1);
+        let disordered = Some(2);
+        let leftover = 3;
         summary.observed.writes =
             Some(Writes { acknowledged, unacknowledged, longest_gap, lost, disordered, leftover });
         let watch = Watch { cuts: 4, longest_gap: 13.0, missed: 5, repeated: 6, relisted: 1 };

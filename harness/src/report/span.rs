@@ -78,6 +78,9 @@ pub struct Step {
     pub title: String,
     /// Its line in the scenario file, from 1.
     pub line: u32,
+    /// What it expects, if it has a check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expects: Option<String>,
     /// Its outcome.
     pub outcome: Outcome,
     /// When it started.

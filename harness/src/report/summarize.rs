@@ -70,12 +70,13 @@ impl Summary {
                     always.violation.get_or_insert(Violation { begun, at, message });
                 }
             }
-            What::StepPlanned { step, title, line } => {
+            What::StepPlanned { step, title, line, expects } => {
                 let outcome = Outcome::NotReached;
                 self.steps.push(Step {
                     step,
                     title,
                     line,
+                    expects,
                     outcome,
                     start: None,
                     seconds: None,
@@ -85,8 +86,18 @@ impl Summary {
                 });
             }
             What::SpanStarted { span: id, phase, title, machine, step } => {
-                let (start, end, seconds, outcome, message) = (at, None, 0.0, Outcome::Unfinished, None);
-                self.spans.push(Span { id, phase, title, machine, step, start, end, seconds, outcome, message });
+                self.spans.push(Span {
+                    id,
+                    phase,
+                    title,
+                    machine,
+                    step,
+                    start: at,
+                    end: None,
+                    seconds: 0.0,
+                    outcome: Outcome::Unfinished,
+                    message: None,
+                });
             }
             What::SpanEnded { span: id, verdict, took, message } => {
                 if let Some(span) = self.spans.iter_mut().rfind(|span| span.id == id) {
@@ -94,7 +105,7 @@ impl Summary {
                     (span.outcome, span.message) = (verdict.into(), message);
                 }
             }
-            What::RunEnded { verdict, reason } => {
+            What::RunEnded { verdict, reason, .. } => {
                 (self.verdict, self.reason, self.run.ended) = (verdict, reason, true);
             }
             _ => {}
@@ -116,7 +127,9 @@ fn caveats(summary: &Summary) -> Vec<String> {
     let messages = failed.map(|span| (span, span.message.as_deref().unwrap_or("no reason given")));
     let messages = messages.filter(|(_, message)| *message != summary.reason);
     let api = summary.api.iter().filter(|api| summary.verdict == Verdict::Passed && api.failed > 0).map(|api| {
-        let (failed, all, outage) = (api.failed, api.samples, time(api.longest_outage));
+        let failed = api.failed;
+        let all = api.samples;
+        let outage = time(api.longest_outage);
         format!("{failed} of {all} requests to the API failed; the longest outage was {outage}")
     });
     messages.map(|(span, message)| format!("could not {}: {message}", span.title)).chain(api).collect()

@@ -68,8 +68,13 @@ impl LogBuilder {
 
     pub(crate) fn work(&mut self, Work { phase, title, from, to, machine, step, verdict, message }: &Work<'_>) {
         self.spans += 1;
-        let (span, phase, step, verdict) = (SpanId(self.spans), *phase, *step, *verdict);
-        let (title, machine, message) = ((*title).to_owned(), machine.map(str::to_owned), message.map(str::to_owned));
+        let span = SpanId(self.spans);
+        let phase = *phase;
+        let step = *step;
+        let verdict = *verdict;
+        let title = (*title).to_owned();
+        let machine = machine.map(str::to_owned);
+        let message = message.map(str::to_owned);
         self.add(*from, What::SpanStarted { span, phase, title, machine, step });
         self.add(*to, What::SpanEnded { span, verdict, took: to - from, message });
     }
@@ -80,14 +85,16 @@ impl LogBuilder {
     }
 
     pub(crate) fn write(&mut self, at: f64, acknowledged: bool) {
-        let (seq, object, revision, error) = (1, "w-1".to_owned(), None, None);
-        self.add(at, What::Write { seq, object, acknowledged, revision, latency_ms: 4.0, error });
+        let seq = 1;
+        let object = "w-1".to_owned();
+        self.add(at, What::Write { seq, object, acknowledged, revision: None, latency_ms: 4.0, error: None });
     }
 
     pub(crate) fn stream(&mut self, at: f64, state: StreamState, gap: f64) {
         let error = (state == StreamState::Cut).then(|| "its server ended it".to_owned());
-        let (revision, delivered, missed, repeated, relisted) = (7, 7, 0, 0, 0);
-        self.add(at, What::Stream { state, gap, revision, delivered, missed, repeated, relisted, error });
+        let revision = 7;
+        let delivered = 7;
+        self.add(at, What::Stream { state, gap, revision, delivered, missed: 0, repeated: 0, relisted: 0, error });
     }
 
     pub(crate) fn file(&mut self, at: f64, path: &str, role: FileRole, machine: Option<&str>, text: Option<&str>) {
@@ -103,7 +110,9 @@ impl LogBuilder {
 
     /// A watch is cut by an error, or reconnects.
     pub(crate) fn watch(&mut self, at: f64, of: &str, error: Option<&str>) {
-        let (of, connected, error) = (of.to_owned(), error.is_none(), error.map(str::to_owned));
+        let of = of.to_owned();
+        let connected = error.is_none();
+        let error = error.map(str::to_owned);
         self.add(at, What::Watch { of, connected, error });
     }
 
@@ -114,7 +123,9 @@ impl LogBuilder {
     /// An etcd member follows a leader. `b` is elected after `a`, and so on.
     pub(crate) fn etcd(&mut self, at: f64, machine: &str, member: &str, leader: &str) {
         let term = leader.bytes().next().map(u64::from);
-        let (machine, member, leader) = (machine.to_owned(), Some(member.to_owned()), Some(leader.to_owned()));
+        let machine = machine.to_owned();
+        let member = Some(member.to_owned());
+        let leader = Some(leader.to_owned());
         self.add(at, What::Etcd(Etcd { machine, healthy: true, member, leader, term, ..Etcd::default() }));
     }
 
@@ -125,8 +136,9 @@ impl LogBuilder {
 
     /// The same, but the fault began before it was confirmed.
     pub(crate) fn fault_since(&mut self, begun: f64, at: f64, verb: Verb, machine: &str) {
-        let (step, machine, reverted, proof) = (None, machine.to_owned(), Vec::new(), "seen".to_owned());
-        self.add(at, What::Fault { step, verb, machine, reverted, begun: wall(begun), proof });
+        let machine = machine.to_owned();
+        let proof = "seen".to_owned();
+        self.add(at, What::Fault { step: None, verb, machine, reverted: Vec::new(), begun: wall(begun), proof });
     }
 
     pub(crate) fn machine(&mut self, at: f64, machine: &str, state: State) {
@@ -139,7 +151,7 @@ impl LogBuilder {
     }
 
     pub(crate) fn end(&mut self, at: f64, verdict: Verdict, reason: &str) {
-        self.add(at, What::RunEnded { verdict, reason: reason.to_owned() });
+        self.add(at, What::RunEnded { verdict, reason: reason.to_owned(), violated: false });
     }
 
     /// The events in order of time. Reverts list the faults that they ended.
@@ -156,7 +168,8 @@ impl LogBuilder {
     }
 
     pub(crate) fn step(&mut self, step: usize, title: &str, times: (f64, f64), verdict: Verdict, message: &str) {
-        self.add(0.0, What::StepPlanned { step, title: title.to_owned(), line: 1 });
+        let expects = title.strip_prefix("expect ").map(str::to_owned);
+        self.add(0.0, What::StepPlanned { step, title: title.to_owned(), line: 1, expects });
         let message = (verdict != Verdict::Passed).then_some(message);
         let work = work(Phase::Scenario, title, times.0, times.1);
         self.work(&Work { step: Some(step), verdict, message, ..work });

@@ -24,20 +24,19 @@ use crate::machine::power::State;
 use crate::machine::{Fleet, vagrant};
 use crate::model::Login;
 use crate::model::{Attachment, Machine, MachineName};
+use crate::problem::{Error, Problem};
 use crate::record::Recorder;
 use crate::scenario::{self, Rendering};
 
 /// The time limit for connecting to the cluster, and for deleting what the observers created in it.
 const LIMIT: Duration = Duration::from_secs(120);
 
-type Error = Box<dyn std::error::Error + Send + Sync>;
-
 /// Locks a cluster file, so that two runs never break the same cluster.
 pub(super) fn lock(path: &Path) -> Result<File, StoreError> {
     let file = File::open(path).map_err(StoreError::file(path))?;
     file.try_lock().map_err(|_| {
         let fix = "wait until it has ended";
-        StoreError::Other(format!("another run is using the cluster of {}\n  fix: {fix}", path.display()))
+        StoreError::from(Problem::new(format!("another run is using the cluster of {}", path.display()), fix))
     })?;
     Ok(file)
 }

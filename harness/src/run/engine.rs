@@ -21,6 +21,7 @@ use crate::fault::{Fault, Peers, Verb};
 use crate::machine::Fleet;
 use crate::model::{MachineName, Target};
 use crate::probe::Observers;
+use crate::problem::Problem;
 use crate::record::{Recorder, Span};
 use crate::scenario::{Action, Procedure, Scenario, Snapshot, Step};
 
@@ -83,12 +84,8 @@ impl Engine {
             let span = self.recorder.span_about(Phase::Scenario, step.to_string(), None, Some(index));
             let task = Task { engine: self, observers, span: &span };
             let ended = end(&span, task.step(index, step).await);
-            // An invariant can be violated during any step.
-            let place = match self.monitor.is_violated() {
-                true => String::new(),
-                false => format!("step {} (line {}, {step}): ", index + 1, step.line()),
-            };
-            ended.map_err(|failure| failure.map(|reason| format!("{place}{reason}")))?;
+            let place = format!("step {} (line {}, {step})", index + 1, step.line());
+            ended.map_err(|failure| failure.map(|reason| format!("{place}: {reason}")))?;
         }
         Ok(())
     }
@@ -119,7 +116,7 @@ impl Engine {
         let judge = async {
             // After a timeout, the invariants decide whether enough was read back.
             tokio::time::timeout(deadline, settle).await.unwrap_or(Ok(()))?;
-            self.monitor.verdict(self.fleet.timeout(FIRST)).await.map_or(Ok(()), |it| Err(Failure::Failed(it)))
+            self.monitor.verdict(self.fleet.timeout(FIRST)).await
         };
         end(&span, self.cancel.run_until_cancelled(judge).await.unwrap_or(Err(Failure::Interrupted)))
     }
@@ -227,10 +224,10 @@ impl Task<'_> {
             Some(Snapshot::Restored) => {
                 let is_provable = observers.restored(engine.saved.get(), acknowledged);
                 if !is_provable {
-                    return Err(broken(
-                        "no write was made between the snapshot and the restore, so nobody can tell whether it was restored\n  \
-                         fix: add `- hold: 10s` between them",
-                    ));
+                    return Err(broken(Problem::new(
+                        "no write was made between the snapshot and the restore, so nobody can tell whether it was restored",
+                        "add `- hold: 10s` between them",
+                    )));
                 }
             }
             None => {}

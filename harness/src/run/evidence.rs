@@ -14,9 +14,8 @@ use super::engine::Engine;
 use crate::event::{FileRole, Phase, Verdict, What};
 use crate::machine::power::State;
 use crate::model::MachineName;
+use crate::problem::Error;
 use crate::process::Command;
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 /// The time limit for connecting to a machine for the first time. It is short, because the user may have interrupted the run.
@@ -63,7 +62,9 @@ async fn record_warnings(engine: &Engine) -> Result<(), Error> {
 }
 
 async fn collect_from(engine: &Engine, name: &MachineName) -> Result<(), Error> {
-    let (fleet, relative, cancel) = (&engine.fleet, format!("machines/{name}"), CancellationToken::new());
+    let fleet = &engine.fleet;
+    let relative = format!("machines/{name}");
+    let cancel = CancellationToken::new();
     let (folder, deadline) = (engine.folder.path().join(&relative), fleet.timeout(DEADLINE));
     std::fs::create_dir_all(&folder)?;
     let observed = fleet.state(name, &cancel).await?;
@@ -99,7 +100,9 @@ async fn collect_from(engine: &Engine, name: &MachineName) -> Result<(), Error> 
         let command = session.script(include_str!("crashed.sh"), &[]).label(format!("finding crashes on {name}"));
         let found = command.deadline(deadline).run_async(&cancel).await?.stdout;
         if let Some((since, message)) = found.trim().split_once(' ') {
-            let (machine, since, message) = (name.to_string(), since.parse()?, message.to_owned());
+            let machine = name.to_string();
+            let since = since.parse()?;
+            let message = message.to_owned();
             engine.recorder.record(What::Crash { machine, since, message });
         }
         Ok(())

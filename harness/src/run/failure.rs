@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use crate::event::{INTERRUPTED, Verdict};
+use crate::problem::Problem;
 use crate::record::Span;
 
 pub(super) type Result<T, E = Failure> = std::result::Result<T, E>;
@@ -16,6 +17,8 @@ pub(super) type Result<T, E = Failure> = std::result::Result<T, E>;
 pub(super) enum Failure {
     /// The cluster misbehaved.
     Failed(String),
+    /// The cluster violated an invariant, whichever step was under way.
+    Violated(String),
     /// Quorate or its host could not do its job.
     Broken(String),
     /// The user stopped the run.
@@ -25,7 +28,7 @@ pub(super) enum Failure {
 impl Failure {
     pub(super) fn verdict(&self) -> Verdict {
         match self {
-            Self::Failed(_) => Verdict::Failed,
+            Self::Failed(_) | Self::Violated(_) => Verdict::Failed,
             Self::Broken(_) => Verdict::Broken,
             Self::Interrupted => Verdict::Interrupted,
         }
@@ -33,17 +36,17 @@ impl Failure {
 
     pub(super) fn reason(&self) -> String {
         match self {
-            Self::Failed(reason) | Self::Broken(reason) => reason.clone(),
+            Self::Failed(reason) | Self::Violated(reason) | Self::Broken(reason) => reason.clone(),
             Self::Interrupted => INTERRUPTED.into(),
         }
     }
 
-    /// The same failure with another reason.
+    /// Adds to the reason, unless the failure has nothing to do with the work that it ended.
     pub(super) fn map(self, reason: impl FnOnce(String) -> String) -> Self {
         match self {
             Self::Failed(failed) => Self::Failed(reason(failed)),
             Self::Broken(broken) => Self::Broken(reason(broken)),
-            Self::Interrupted => Self::Interrupted,
+            Self::Violated(_) | Self::Interrupted => self,
         }
     }
 }
@@ -61,7 +64,10 @@ pub(super) fn stopped(error: &impl Display, cancel: &CancellationToken) -> Failu
 /// Turns a panic into a failure.
 pub(super) fn bug(panic: &(dyn Any + Send)) -> Failure {
     let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-    broken(format!("bug in Quorate: {}\n  fix: please report it", message.unwrap_or("panic without a message")))
+    broken(Problem::new(
+        format!("bug in Quorate: {}", message.unwrap_or("panic without a message")),
+        "please report it",
+    ))
 }
 
 /// Ends a span with the result of its work, and returns the result.

@@ -102,13 +102,7 @@ impl Gate<'_> {
         let span = self.span(title);
         let task = Task { engine: self.engine, observers: self.observers, span: &span };
         let result = task.wait(check, self.limit()).await;
-        self.end(
-            &span,
-            result.map_err(|failure| match self.engine.monitor.is_violated() {
-                true => failure,
-                false => failure.map(|reason| format!("expected {check}: {reason}")),
-            }),
-        )
+        self.end(&span, result.map_err(|failure| failure.map(|reason| format!("expected {check}: {reason}"))))
     }
 
     /// Tries again until an attempt succeeds or the time is up. The last attempt decides whether the run has failed or is broken.

@@ -50,7 +50,9 @@ impl Monitor {
     ) -> Self {
         let (sender, known) = watch::channel(Known { unjudged: invariants.clone(), ..Known::default() });
         let armed = Arc::new(OnceLock::new());
-        let (mut events, since, log) = (recorder.follow(), Arc::clone(&armed), recorder.clone());
+        let mut events = recorder.follow();
+        let since = Arc::clone(&armed);
+        let log = recorder.clone();
         let (watched, machines) = (invariants.clone(), topology.clone());
         let task = tokio::spawn(async move {
             while let Some(event) = events.recv().await {
@@ -76,11 +78,6 @@ impl Monitor {
     /// Watches the invariants from now on. Returns whether this was the first call; later ones do nothing.
     pub(super) fn arm(&self) -> bool {
         self.armed.set(self.recorder.now()).is_ok()
-    }
-
-    /// Whether an invariant has been violated.
-    pub(super) fn is_violated(&self) -> bool {
-        self.known.borrow().violation.is_some()
     }
 
     /// The history up to now.
@@ -149,7 +146,7 @@ impl Monitor {
     /// Waits for the next event or the end of a step, and returns whether it was the end. Fails if an invariant is violated.
     async fn is_over(&self, end: Pin<&mut Sleep>, known: &mut watch::Receiver<Known>) -> Result<bool> {
         if let Some(violation) = &known.borrow().violation {
-            return Err(Failure::Failed(violation.clone()));
+            return Err(Failure::Violated(violation.clone()));
         }
         tokio::select! {
             changed = known.changed() => changed.map(|()| false).map_err(broken),
@@ -166,24 +163,23 @@ impl Monitor {
         })
     }
 
-    /// Judges all invariants at the end, after the last write. Returns the problem, if there is one. Waits up to `patience` for
-    /// missing data.
-    pub(super) async fn verdict(&self, patience: Duration) -> Option<String> {
+    /// Judges all invariants at the end, after the last write. Waits up to `patience` for missing data.
+    pub(super) async fn verdict(&self, patience: Duration) -> Result<()> {
         let (mut known, latest) = (self.known.clone(), self.recorder.latest());
         let complete = known.wait_for(|Known { history, violation, unjudged }| {
             history.now >= latest && (violation.is_some() || unjudged.is_empty())
         });
         let _ = tokio::time::timeout(patience, complete).await;
         let Known { history, violation, unjudged } = &*self.known.borrow();
-        if violation.is_some() {
-            return violation.clone();
+        if let Some(violation) = violation {
+            return Err(Failure::Violated(violation.clone()));
         }
         let since = self.armed.get().copied();
         let violated =
             |invariant| Some((invariant, check::final_violation(invariant, &self.topology, history, since?)?));
         if let Some((invariant, violation)) = self.invariants.iter().find_map(violated) {
             self.recorder.record(violation_event(invariant, &violation, since.unwrap_or_default()));
-            return Some(violation.message);
+            return Err(Failure::Violated(violation.message));
         }
         // An earlier audit says nothing about later writes.
         let is_audited =
@@ -192,7 +188,11 @@ impl Monitor {
             unjudged.contains(invariant) || **invariant == Invariant::WritesNoneLost && !is_audited
         };
         let unjudged: Vec<String> = self.invariants.iter().filter(is_unjudged).map(ToString::to_string).collect();
-        (!unjudged.is_empty()).then(|| format!("no data to judge: {}", unjudged.join("; ")))
+        if unjudged.is_empty() {
+            Ok(())
+        } else {
+            Err(Failure::Failed(format!("no data to judge: {}", unjudged.join("; "))))
+        }
     }
 }
 

@@ -50,7 +50,9 @@ async fn run_on(
     machine: Option<&MachineName>,
     cancel: &CancellationToken,
 ) -> Result<()> {
-    let (text, title, variables) = (&procedure.command, procedure.title(), variables(engine)?);
+    let text = &procedure.command;
+    let title = procedure.title();
+    let variables = variables(engine)?;
     let folder = engine.scenario.path.parent().unwrap_or(Path::new(""));
     let (command, log) = match machine {
         None => {

@@ -13,8 +13,7 @@ use super::engine::Engine;
 use super::failure::{Result, broken, end, within};
 use crate::event::Phase;
 use crate::probe::NAMESPACE;
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
+use crate::problem::{Error, Problem};
 
 /// The time limit for deleting what the previous run wrote.
 const CLEAR: Duration = Duration::from_secs(60);
@@ -41,7 +40,7 @@ pub(super) async fn clear_until_done(client: Client, report: impl Fn(String)) ->
             && (status.code == 401 || status.message.contains("system:anonymous"))
         {
             let fix = "check the expiry of its certificate, or set `kubeconfig` in the cluster file to that of an administrator";
-            return Err(format!("the API rejects this kubeconfig: {}\n  fix: {fix}", status.message).into());
+            return Err(Problem::new(format!("the API rejects this kubeconfig: {}", status.message), fix).into());
         }
         report(format!("cannot delete what the previous run wrote: {error}"));
         tokio::time::sleep(PAUSE).await;

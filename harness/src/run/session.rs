@@ -8,7 +8,7 @@ use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
-use super::failure::{Result, broken, bug, end};
+use super::failure::{Failure, Result, broken, bug, end};
 use super::store::{EVENTS, Folder, StoreError};
 use super::{Ending, Options};
 use crate::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, Verdict, What};
@@ -69,14 +69,15 @@ impl Session {
         };
         let cleaned_up = self.clean_up(ending).await;
         let ended = match self.recorder.failure() {
-            Some(error) => Err(broken(format!("cannot write the event log: {error}{}", paths::disk_full_fix(&error)))),
+            Some(error) => Err(broken(format!("cannot write the event log: {}", paths::explain(&error)))),
             None => ended.and(cleaned_up),
         };
+        let violated = matches!(ended, Err(Failure::Violated(_)));
         let (verdict, reason) = match ended {
             Ok(()) => (Verdict::Passed, "all checks passed".to_owned()),
             Err(failure) => (failure.verdict(), failure.reason()),
         };
-        self.recorder.record(What::RunEnded { verdict, reason });
+        self.recorder.record(What::RunEnded { verdict, reason, violated });
         (ending == Ending::Leave).then(|| self.left.unwrap_or(self.own))
     }
 
@@ -126,7 +127,12 @@ impl Session {
             self.recorder.notice(notice);
         }
         for (index, step) in self.scenario.steps.iter().enumerate() {
-            self.recorder.record(What::StepPlanned { step: index, title: step.to_string(), line: step.line() });
+            self.recorder.record(What::StepPlanned {
+                step: index,
+                title: step.to_string(),
+                line: step.line(),
+                expects: step.expects(),
+            });
         }
         for always in &self.scenario.always {
             self.recorder.record(What::InvariantPlanned { invariant: always.invariant.to_string(), line: always.line });

@@ -163,7 +163,9 @@ impl Session {
         setting: Option<&str>,
         get: impl AsyncFnOnce(&Engine) -> Result<()>,
     ) -> (bool, Result<()>) {
-        let (scenario, recorder, own) = (&self.scenario, &self.recorder, &self.own.folder);
+        let scenario = &self.scenario;
+        let recorder = &self.recorder;
+        let own = &self.own.folder;
         let mut settings = settings::of(scenario);
         settings.extend(setting.map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
         recorder.record(What::Settings { settings });

@@ -23,6 +23,7 @@ use crate::machine::{MachineError, providers, site};
 use crate::model::MachineName;
 use crate::model::named::named;
 use crate::paths;
+use crate::problem::Problem;
 
 /// The event log of a run, in its folder.
 pub(crate) const EVENTS: &str = "events.jsonl";
@@ -74,19 +75,25 @@ struct Line {
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The machines are on another host that shares the state folder.
-    #[error(
-        "run {run} left machines on another host, {host}\n  fix: run `quorate clean` there. If that host no longer exists, delete {path}",
-        run = folder.run, path = folder.path.display()
-    )]
+    #[error("{}", Problem::new(
+        format!("run {} left machines on another host, {host}", folder.run),
+        format!("run `quorate clean` there. If that host no longer exists, delete {}", folder.path.display()),
+    ))]
     OtherHost { host: String, folder: Folder },
     #[error("{0}")]
     Other(String),
 }
 
+impl From<Problem> for StoreError {
+    fn from(problem: Problem) -> Self {
+        Self::Other(problem.into())
+    }
+}
+
 impl StoreError {
     pub(super) fn file(path: &Path) -> impl FnOnce(std::io::Error) -> Self + use<> {
         let path = path.display().to_string();
-        move |error| Self::Other(format!("{path}: {error}{}", paths::disk_full_fix(&error)))
+        move |error| Self::Other(format!("{path}: {}", paths::explain(&error)))
     }
 }
 
@@ -230,12 +237,12 @@ impl Folder {
         let (mut entries, mut elsewhere) = (Vec::new(), None);
         for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter() {
             let Line { entry, host } = line.map_err(|error| {
-                let (run, prefix, path) = (&self.run, site::prefix(&self.run), path.display());
-                StoreError::Other(format!(
-                    "{path} is damaged, so it is unclear what run {run} left behind: {error}\n  fix: if a newer version wrote it, use \
+                let run = &self.run;
+                let prefix = site::prefix(&self.run);
+                let path = path.display();
+                StoreError::from(Problem::new(format!("{path} is damaged, so it is unclear what run {run} left behind: {error}"), format!("if a newer version wrote it, use \
                      that. Otherwise delete the damaged line, run `quorate clean {run}`, and remove everything whose name starts \
-                     with {prefix}"
-                ))
+                     with {prefix}")))
             })?;
             if entry == Entry::Removed {
                 (entries, elsewhere) = (Vec::new(), None);
@@ -314,10 +321,13 @@ impl Folder {
                 Entry::Attached { file } => {
                     let released = attach::release(self, file, active_faults(&ledger)).await;
                     notes.extend(released.map_err(|error| {
-                        let (run, file, path) = (&self.run, file.display(), self.path.display());
+                        let run = &self.run;
+                        let file = file.display();
+                        let path = self.path.display();
                         let fix = format!("if the cluster no longer exists, delete {path}");
-                        StoreError::Other(format!(
-                            "cannot restore the cluster of {file} after run {run}: {error}\n  fix: {fix}"
+                        StoreError::from(Problem::new(
+                            format!("cannot restore the cluster of {file} after run {run}: {error}"),
+                            fix,
                         ))
                     })?);
                 }
@@ -346,7 +356,7 @@ impl Folder {
     }
 
     fn in_progress(&self) -> StoreError {
-        StoreError::Other(format!("run {} is still in progress\n  fix: stop it first with Ctrl-C", self.run))
+        StoreError::from(Problem::new(format!("run {} is still in progress", self.run), "stop it first with Ctrl-C"))
     }
 
     /// Locks the run until the result is dropped. Returns `None` if it is in progress.

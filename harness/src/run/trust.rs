@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::store::StoreError;
+use crate::problem::Problem;
 
 /// Refuses paths that another user owns or can write to. Each path must be inside the previous one. Missing paths are allowed.
 pub(super) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(), StoreError> {
@@ -17,7 +18,7 @@ pub(super) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(),
             found => found.map_err(StoreError::file(path))?,
         };
         if let Some((problem, fix)) = distrust(path, found.uid(), found.mode(), me, private) {
-            return Err(StoreError::Other(format!("{} {problem}\n  fix: {fix}", path.display())));
+            return Err(StoreError::from(Problem::new(format!("{} {problem}", path.display()), fix)));
         }
         private |= found.mode() & 0o077 == 0;
     }

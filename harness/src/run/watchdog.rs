@@ -39,7 +39,7 @@ pub(super) async fn guard(engine: &Engine, work: impl Future<Output = Result<()>
     };
     // The cluster is neither to blame nor to praise if somebody else has just switched off a machine.
     match ended {
-        Ok(()) | Err(Failure::Failed(_)) => {
+        Ok(()) | Err(Failure::Failed(_) | Failure::Violated(_)) => {
             unexpected_change(engine, &mut known).await.map_or(ended, |change| Err(Failure::Broken(change)))
         }
         Err(_) => ended,

@@ -182,6 +182,8 @@ fn decode_handle(Entry { key, value: node, .. }: &Entry, problems: &mut Problems
 fn decode_power(node: &Node, problems: &mut Problems) -> Option<PowerCommands> {
     let fields = POWER.open(node, problems)?;
     let mut command = |name| fields.read(name, problems, |n, p| text(n, p).map(str::to_owned));
-    let (off, on, state) = (command("off"), command("on"), command("state"));
+    let off = command("off");
+    let on = command("on");
+    let state = command("state");
     Some(PowerCommands { off: off?, on: on?, state: state? })
 }

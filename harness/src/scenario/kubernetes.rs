@@ -6,7 +6,8 @@ use ipnet::Ipv4Net;
 use serde_json::{Value as Json, json};
 
 use super::{LoadOptions, network, network_plugin};
-use crate::model::{BadVersion, Kubernetes, KubernetesVersion, NetworkPlugin};
+use crate::model::{Kubernetes, KubernetesVersion, NetworkPlugin};
+use crate::problem::Problem;
 use crate::syntax::{Field, Node, Problems, Table};
 
 pub(super) static KUBERNETES: Table = Table {
@@ -66,5 +67,5 @@ pub(super) fn version_schema() -> Json {
 
 pub(super) fn decode_version(node: &Node, problems: &mut Problems) -> Option<KubernetesVersion> {
     let version = node.scalar().unwrap_or_default().parse();
-    version.map_err(|BadVersion { problem, fix }| _ = problems.error(&node.place, problem).fix(fix)).ok()
+    version.map_err(|Problem { what, fix }| _ = problems.error(&node.place, what).fix(fix)).ok()
 }

@@ -8,6 +8,7 @@ use serde_json::Value as Json;
 
 use crate::haproxy::{self, BadHaproxy, Haproxy};
 use crate::model::{LoadBalancer, Machine, Role, Topology};
+use crate::problem::Problem;
 use crate::syntax::{
     Field, Node, Place, Problems, Scope, Source, Table, Words, duration, listed, number, number_schema, quoted, text,
     text_schema,
@@ -119,7 +120,7 @@ pub(super) fn check_template(topology: &Topology, settings: &LoadBalancer, probl
     let Some(template) = &settings.template else { return };
     match Haproxy::of(topology, settings) {
         Ok(_) => {}
-        Err(BadHaproxy::Config { line, problem, fix }) => {
+        Err(BadHaproxy::Config { line, problem: Problem { what: problem, fix } }) => {
             problems.error(&template.line(line), problem).fix(fix);
         }
         Err(BadHaproxy::Template(error)) => {

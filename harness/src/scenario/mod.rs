@@ -28,7 +28,7 @@ use crate::fault::Fault;
 use crate::machine::capability::Capability;
 use crate::model::{App, Part, Target, Topology};
 pub use crate::syntax::duration::{format_duration, parse_duration};
-pub use crate::syntax::problem::{Problem, Problems, Rendering};
+pub use crate::syntax::problem::{Diagnostic, Problems, Rendering};
 pub use crate::syntax::rate::format_rate;
 pub use crate::syntax::size::{format_size, parse_size};
 pub use crate::syntax::source::Place;

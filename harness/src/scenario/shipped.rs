@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::library::{Kind, shipped_path};
-use crate::syntax::{Problem, Problems, Source, did_you_mean, quoted};
+use crate::syntax::{Diagnostic, Problems, Source, did_you_mean, quoted};
 
 /// A scenario that ships with Quorate.
 #[derive(Debug)]
@@ -188,7 +188,7 @@ pub(super) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> 
     None
 }
 
-fn unknown<'a>(name: &str, problems: &'a mut Problems) -> &'a mut Problem {
+fn unknown<'a>(name: &str, problems: &'a mut Problems) -> &'a mut Diagnostic {
     let fix = did_you_mean(name, Shipped::all().map(|scenario| scenario.name))
         .unwrap_or_else(|| "`quorate scenarios` lists all names; for a file, write its path".to_owned());
     problems.option_error(format!("no scenario named {} comes with Quorate", quoted(name))).fix(fix)

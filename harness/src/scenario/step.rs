@@ -99,12 +99,23 @@ impl fmt::Display for Load {
     }
 }
 
+impl Step {
+    /// Its check and its time, if it has a check.
+    pub(crate) fn expects(&self) -> Option<String> {
+        match &self.action {
+            Action::Expect { check, within } => Some(format!("{check} within {}", format_duration(*within))),
+            Action::Hold { check: Some(check), time } => Some(format!("{check} for {}", format_duration(*time))),
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.action {
-            Action::Expect { check, within } => write!(f, "expect {check} within {}", format_duration(*within)),
+            Action::Expect { .. } => write!(f, "expect {}", self.expects().unwrap_or_default()),
             Action::Hold { check: None, time } => write!(f, "hold for {}", format_duration(*time)),
-            Action::Hold { check: Some(check), time } => write!(f, "hold {check} for {}", format_duration(*time)),
+            Action::Hold { .. } => write!(f, "hold {}", self.expects().unwrap_or_default()),
             Action::Run(procedure @ Procedure { on, during, repairs, .. }) => {
                 if let (Some(_), Some(on)) = (&procedure.upgrade, on) {
                     write!(f, "upgrade {on}")?;

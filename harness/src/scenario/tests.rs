@@ -14,7 +14,9 @@ const END: &str = "<!-- end -->";
 
 /// The mappings whose keys make up one table.
 fn mappings(table: &str) -> Vec<Json> {
-    let (scenario, mut topology, cluster) = (Kind::Scenario.schema(), Kind::Topology.schema(), Kind::Cluster.schema());
+    let scenario = Kind::Scenario.schema();
+    let mut topology = Kind::Topology.schema();
+    let cluster = Kind::Cluster.schema();
     // The required keys of a topology without `extends`.
     topology["required"] = topology["else"]["required"].clone();
     let steps = scenario["properties"]["steps"]["items"]["oneOf"].as_array().unwrap();

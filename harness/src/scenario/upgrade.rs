@@ -6,7 +6,8 @@ use serde_json::{Value as Json, json};
 
 use super::procedure::{AT_ONCE, FAILS_WITH, WHILE, decode_common};
 use super::{LoadOptions, Procedure, Scenario, kubernetes};
-use crate::model::{BadVersion, KubernetesVersion, Origin};
+use crate::model::{KubernetesVersion, Origin};
+use crate::problem::Problem;
 use crate::syntax::{Field, Node, Problems, Scope, Table, target};
 
 /// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run a second time.
@@ -74,9 +75,9 @@ pub(super) fn choose_versions(scenario: &mut Scenario, options: &LoadOptions, pr
     let Some(from) = options.upgraded_from.clone().or(kubernetes.upgraded_from.take()) else { return };
     match from.upgrade(kubernetes.version.as_ref()) {
         Ok(to) => kubernetes.version = Some(to),
-        Err(BadVersion { problem, fix }) => match first {
-            Some((step, _)) => _ = problems.error(&step.place, problem).fix(fix),
-            None => _ = problems.option_error(problem).fix(fix),
+        Err(Problem { what, fix }) => match first {
+            Some((step, _)) => _ = problems.error(&step.place, what).fix(fix),
+            None => _ = problems.option_error(what).fix(fix),
         },
     }
     kubernetes.upgraded_from = Some(from);

@@ -15,7 +15,7 @@ pub(crate) mod target;
 mod unit;
 pub(crate) mod yaml;
 
-pub(crate) use problem::{Problem, Problems, did_you_mean, listed, quoted};
+pub(crate) use problem::{Diagnostic, Problems, did_you_mean, listed, quoted};
 pub(crate) use size::format_size;
 pub(crate) use source::{Place, Source};
 pub(crate) use table::{

@@ -9,13 +9,14 @@ use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnost
 
 use super::{Node, Place};
 use crate::output;
+use crate::problem::Problem;
 
 /// Longer lines are not shown.
 const LONGEST_LINE: usize = 400;
 
 /// An error or a warning.
 #[derive(Debug, Clone)]
-pub struct Problem {
+pub struct Diagnostic {
     is_error: bool,
     message: String,
     help: Option<String>,
@@ -23,7 +24,7 @@ pub struct Problem {
     place: Option<Place>,
 }
 
-impl Problem {
+impl Diagnostic {
     /// What is wrong.
     pub fn message(&self) -> &str {
         &self.message
@@ -104,7 +105,7 @@ impl Rendering {
 
 /// The errors and warnings about some files.
 #[derive(Debug, Clone, Default)]
-pub struct Problems(Vec<Problem>);
+pub struct Problems(Vec<Diagnostic>);
 
 impl Problems {
     /// Whether there are neither errors nor warnings.
@@ -118,7 +119,7 @@ impl Problems {
     }
 
     /// All of them, errors first.
-    pub fn iter(&self) -> impl Iterator<Item = &Problem> {
+    pub fn iter(&self) -> impl Iterator<Item = &Diagnostic> {
         self.0.iter()
     }
 
@@ -148,7 +149,7 @@ impl Problems {
     /// Two lines for each, without the lines that they are about.
     pub(crate) fn brief(&self) -> String {
         let brief =
-            |problem: &Problem| format!("{}\n  fix: {}", problem.with_place(), problem.help().unwrap_or_default());
+            |problem: &Diagnostic| Problem::new(problem.with_place(), problem.help().unwrap_or_default()).to_string();
         self.0.iter().map(brief).collect::<Vec<_>>().join("\n")
     }
 
@@ -158,31 +159,31 @@ impl Problems {
         self.0.dedup_by(|a, b| a.order() == b.order() && a.message == b.message);
     }
 
-    pub(crate) fn error(&mut self, place: &Place, message: impl Into<String>) -> &mut Problem {
+    pub(crate) fn error(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
         self.push(true, Some(place), message)
     }
 
-    pub(crate) fn warning(&mut self, place: &Place, message: impl Into<String>) -> &mut Problem {
+    pub(crate) fn warning(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
         self.push(false, Some(place), message)
     }
 
     /// An error about a value of the wrong kind.
-    pub(crate) fn expected(&mut self, what: &str, node: &Node) -> &mut Problem {
+    pub(crate) fn expected(&mut self, what: &str, node: &Node) -> &mut Diagnostic {
         self.error(&node.place, format!("expected {what}, found {}", node.describe()))
     }
 
     /// An error about a whole file.
-    pub(crate) fn file_error(&mut self, path: &Path, message: &str) -> &mut Problem {
+    pub(crate) fn file_error(&mut self, path: &Path, message: &str) -> &mut Diagnostic {
         self.option_error(format!("{}: {message}", path.display()))
     }
 
     /// An error about an option of the command line.
-    pub(crate) fn option_error(&mut self, message: impl Into<String>) -> &mut Problem {
+    pub(crate) fn option_error(&mut self, message: impl Into<String>) -> &mut Diagnostic {
         self.push(true, None, message)
     }
 
-    fn push(&mut self, is_error: bool, place: Option<&Place>, message: impl Into<String>) -> &mut Problem {
-        self.0.push(Problem { is_error, message: message.into(), help: None, place: place.cloned() });
+    fn push(&mut self, is_error: bool, place: Option<&Place>, message: impl Into<String>) -> &mut Diagnostic {
+        self.0.push(Diagnostic { is_error, message: message.into(), help: None, place: place.cloned() });
         let last = self.0.len() - 1;
         &mut self.0[last]
     }

@@ -19,14 +19,16 @@ const SLACK: f64 = 10.0;
 
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) {
     if let Some(impossible) = rig.provider().lacks(Capability::OwnClock).await {
-        POINTS.into_iter().for_each(|point| findings.record(point, Finding::NotOffered(impossible.reason.clone())));
+        POINTS.into_iter().for_each(|point| findings.record(point, Finding::NotOffered(impossible.what.clone())));
     } else if let Err(reason) = observe(rig, findings).await {
         findings.not_reached(&POINTS, &reason);
     }
 }
 
 async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
-    let (recorder, active, layout) = (Recorder::unwritten(), Active::default(), Layout::KUBEADM);
+    let recorder = Recorder::unwritten();
+    let active = Active::default();
+    let layout = Layout::KUBEADM;
     let access = Access::new(rig.site.folder.clone(), 6443);
     let faults = FaultContext {
         fleet: &rig.fleet,

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use quorate::artifact::Form;
 use quorate::machine::MachineError;
-use quorate::machine::capability::{Capability, Unsupported};
+use quorate::machine::capability::Capability;
 use quorate::machine::finding::Finding;
 use quorate::machine::host::Host;
 use quorate::machine::power::{Link, Observed, Power, State, Switch};
@@ -17,6 +17,7 @@ use quorate::machine::provider::Provider;
 use quorate::machine::site::Site;
 use quorate::machine::vagrant::Vagrant;
 use quorate::model::{Machine, Topology};
+use quorate::problem::Problem;
 use quorate::process::Command;
 use tokio_util::sync::CancellationToken;
 
@@ -247,7 +248,7 @@ impl Power for Liar {
         Ok(if self.tells(Lie::ReportsCableUp) { Link { up: true, ..link } } else { link })
     }
 
-    async fn lacks(&self, capability: Capability) -> Option<Unsupported> {
+    async fn lacks(&self, capability: Capability) -> Option<Problem> {
         self.honest.lacks(capability).await
     }
 

@@ -81,7 +81,9 @@ impl Rig {
         };
         let fleet = Fleet::built(tested, site.clone(), &topology, sockets.path().to_owned(), recorder);
         let cancel = cancel.clone();
-        let (_alive, _reservation, _sockets) = (alive, reservation, sockets);
+        let _alive = alive;
+        let _reservation = reservation;
+        let _sockets = sockets;
         Ok(Self { fleet, real_provider, site, cancel, topology, run, _alive, _reservation, _sockets })
     }
 

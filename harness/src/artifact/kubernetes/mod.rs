@@ -15,7 +15,7 @@ use super::error::{ArtifactError, Result};
 use super::programs::Programs;
 use super::source::{Component, Context, Source, upstream_url, user_folder};
 use super::{cache, conda, parse_version};
-use crate::model::{BadVersion, KubernetesVersion, Release};
+use crate::model::{KubernetesVersion, Release};
 use crate::process::Command;
 
 pub use default::DefaultKubernetes;
@@ -148,7 +148,7 @@ impl Kubernetes {
     async fn inspect(folder: &Path, source: String, cancel: &CancellationToken) -> Result<Self> {
         let version = ask_version(folder, cancel).await?;
         if Release::of(&version).is_none() {
-            return Err(ArtifactError::Failed(BadVersion::unsupported(&version).to_string()));
+            return Err(ArtifactError::Failed(Release::unsupported(&version).to_string()));
         }
         let images = ask_images(folder, &version, cancel).await?;
         let sha256 = checksums(&PROGRAMS.map(|name| folder.join(name)), cancel).await?;

@@ -13,12 +13,16 @@ use crate::model::{App, Service};
 impl Story {
     fn write(self, seq: u64, sent: f64, done: f64, acknowledged: bool) -> Self {
         let error = (!acknowledged).then(|| "etcdserver: request timed out".to_owned());
-        let (object, revision, latency_ms) = (format!("w-{seq}"), acknowledged.then_some(seq), (done - sent) * 1000.0);
+        let object = format!("w-{seq}");
+        let revision = acknowledged.then_some(seq);
+        let latency_ms = (done - sent) * 1000.0;
         self.add(done, What::Write { seq, object, acknowledged, revision, latency_ms, error })
     }
 
     fn audit(self, at: f64, acknowledged: usize, [lost, disordered, leftover]: [usize; 3]) -> Self {
-        let (server, last, examples) = ("master1".to_owned(), 9, vec!["write 3".to_owned()]);
+        let server = "master1".to_owned();
+        let last = 9;
+        let examples = vec!["write 3".to_owned()];
         let audit = WritesAudit { server, acknowledged, last, lost, disordered, leftover, examples };
         self.add(at, What::WritesAudit(audit))
     }
@@ -29,7 +33,9 @@ impl Story {
     }
 
     pub(super) fn readyz(self, at: f64, machine: &str, error: Option<&str>) -> Self {
-        let (machine, ready, error) = (machine.to_owned(), error.is_none(), error.map(str::to_owned));
+        let machine = machine.to_owned();
+        let ready = error.is_none();
+        let error = error.map(str::to_owned);
         self.add(at, What::Readyz(Readyz { machine, ready, status: None, error }))
     }
 

@@ -135,19 +135,33 @@ impl Story {
         started: f64,
         terminating: bool,
     ) -> Self {
-        let (owner, pod, node) = (owner.to_owned(), pod.to_owned(), node.map(str::to_owned));
-        let (phase, ready, started) = ("Running".to_owned(), !terminating, Some(wall(started)));
+        let owner = owner.to_owned();
+        let pod = pod.to_owned();
+        let node = node.map(str::to_owned);
+        let phase = "Running".to_owned();
+        let ready = !terminating;
+        let started = Some(wall(started));
         self.add(at, What::Pod(Pod { owner, pod, node, phase, ready, terminating, address: None, started }))
     }
 
     /// An etcd member: its leader and the number of members that it knows, or its error.
     pub(super) fn etcd(self, at: f64, machine: &str, is: Result<(&str, usize), &str>) -> Self {
         let (leader, members) = is.map_or((None, None), |(leader, members)| (Some(leader.to_owned()), Some(members)));
-        let (machine, member, error) = (machine.to_owned(), None, is.err().map(str::to_owned));
-        let (term, revision, alarms) = (None, None, Vec::new());
+        let machine = machine.to_owned();
+        let error = is.err().map(str::to_owned);
         self.add(
             at,
-            What::Etcd(Etcd { machine, healthy: is.is_ok(), member, leader, members, term, revision, alarms, error }),
+            What::Etcd(Etcd {
+                machine,
+                healthy: is.is_ok(),
+                member: None,
+                leader,
+                members,
+                term: None,
+                revision: None,
+                alarms: Vec::new(),
+                error,
+            }),
         )
     }
 
@@ -172,7 +186,9 @@ impl Story {
     pub(super) fn fault(self, begun: f64, at: f64, verb: Verb, machine: &str) -> Self {
         let active = self.0.faults.iter().filter(|fault| fault.machine == machine && fault.over.is_none());
         let reverted = active.map(|fault| fault.verb.clone()).filter(|active| reverts(&verb, active)).collect();
-        let (machine, proof, begun) = (machine.to_owned(), String::new(), wall(begun));
+        let machine = machine.to_owned();
+        let proof = String::new();
+        let begun = wall(begun);
         self.add(at, What::Fault { step: None, verb, machine, reverted, begun, proof })
     }
 

@@ -84,7 +84,7 @@ pub(super) async fn limits(host: &Host) -> Vec<Finding> {
     for (fault, capability) in FAULTS {
         findings.push(match kernel::lacks(capability, host).await {
             None => Finding::ok(fault, "available"),
-            Some(unsupported) => Finding::new(fault, Status::Limited, unsupported.reason, unsupported.alternative),
+            Some(unsupported) => Finding::new(fault, Status::Limited, unsupported.what, unsupported.fix),
         });
     }
     findings

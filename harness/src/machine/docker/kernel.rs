@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::machine::capability::{Capability, Unsupported};
+use crate::machine::capability::Capability;
 use crate::machine::host::Host;
+use crate::problem::Problem;
 
 /// Why containers on a host lack a capability, if they do.
-pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Unsupported> {
+pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem> {
     let (reason, alternative) = match capability {
         Capability::OwnClock => {
             ("containers share the host's clock".to_owned(), "use virtual machines, for example `--provider libvirt`")
@@ -32,7 +33,7 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Unsuppo
         ),
         _ => return None,
     };
-    Some(Unsupported::new(reason, alternative))
+    Some(Problem::new(reason, alternative))
 }
 
 /// Tries a queueing discipline in a temporary network namespace. Returns the error if it fails.
@@ -80,6 +81,6 @@ mod tests {
     #[tokio::test]
     async fn containers_have_no_clock_of_their_own() {
         let refused = lacks(Capability::OwnClock, &Host::here()).await.unwrap();
-        assert!(refused.reason.contains("clock") && refused.alternative.contains("virtual machines"), "{refused:?}");
+        assert!(refused.what.contains("clock") && refused.fix.contains("virtual machines"), "{refused:?}");
     }
 }

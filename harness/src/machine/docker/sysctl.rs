@@ -13,6 +13,7 @@ use super::objects;
 use crate::artifact::{ArtifactError, cache};
 use crate::machine::{MachineError, site};
 use crate::paths;
+use crate::problem::Error;
 use crate::process::Command;
 
 /// The number of inotify instances that a user can have. All machines share this limit. Each needs about twelve instances, and
@@ -76,7 +77,7 @@ async fn unrestored() -> std::io::Result<Option<Settings>> {
 }
 
 /// Restores the settings if no machine of any run is left. [`pending`] lists those that could not be written.
-pub(super) async fn restore_if_unused() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+pub(super) async fn restore_if_unused() -> Result<(), Error> {
     let _lock = lock(&CancellationToken::new()).await?;
     let Some(settings) = unrestored().await? else { return Ok(()) };
     for (name, value) in settings {

@@ -61,7 +61,7 @@ fn text_from_events_cannot_become_markup() {
     let evil = || EVIL.to_owned();
     log.sample(2.0, true, 5.0);
     log.add(2.1, What::ApiSample { ok: false, status: None, latency_ms: 5.0, server: None, error: Some(evil()) });
-    log.add(1.0, What::StepPlanned { step: 0, title: evil(), line: 1 });
+    log.add(1.0, What::StepPlanned { step: 0, title: evil(), line: 1, expects: Some(evil()) });
     log.add(1.0, What::Machine { machine: evil(), state: State::Running, proof: evil(), since: None });
     log.add(1.0, What::Watch { of: evil(), connected: false, error: Some(evil()) });
     let sha256 = [(evil(), evil())].into();

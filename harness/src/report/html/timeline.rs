@@ -53,7 +53,9 @@ pub(super) struct Lane {
 /// The rows at the top: steps, restarts, faults and violations.
 pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
     let steps = summary.steps.iter().filter_map(|step| {
-        let (from, seconds, name) = (step.start?, step.seconds?, format!("{} {}", step.step + 1, step.title));
+        let from = step.start?;
+        let seconds = step.seconds?;
+        let name = format!("{} {}", step.step + 1, step.title);
         let title = format!("step {name}: {} after {}", step.outcome, time(seconds));
         Some(Bar { from, to: from + seconds, ..bar(step.outcome.as_str(), &name, title) })
     });
@@ -366,9 +368,14 @@ mod tests {
         for (at, pod, phase, ready) in
             [(1.0, "old", "Running", true), (2.0, "new", "Running", true), (3.0, "old", "absent", false)]
         {
-            let (owner, pod, phase) = ("sh-cgi".to_owned(), pod.to_owned(), phase.to_owned());
-            let (node, terminating, address, started) = (Some("m1".to_owned()), false, None, None);
-            log.add(at, What::Pod(Pod { owner, pod, node, phase, ready, terminating, address, started }));
+            let owner = "sh-cgi".to_owned();
+            let pod = pod.to_owned();
+            let phase = phase.to_owned();
+            let node = Some("m1".to_owned());
+            log.add(
+                at,
+                What::Pod(Pod { owner, pod, node, phase, ready, terminating: false, address: None, started: None }),
+            );
         }
         log.end(9.0, crate::event::Verdict::Passed, "");
         expect(log, "m1", &[("machine", 0.5, 9.0, "running"), ("pod of sh-cgi", 1.0, 9.0, "ready")]);
