@@ -11,7 +11,7 @@ def line($name): map(. * 1000 | round) | sort
     | map({ key: .[0][0], value: (map((.[2] | tonumber) - $zero) | unique) }) | from_entries;
   times("changed") as $changes
 | times("200") as $answers
-| [$report[0].steps[].restarts[]?] as $restarts
+| [$report[0].summary.steps[].restarts[]?] as $restarts
 | map(select(.kind == "api-sample" and .server and .at > $restarts[0].start and .at < $restarts[-1].end)) as $requests
 | ($restarts | map($changes[.machine] as $times | .start | distance($times)) | line("restarts")),
   # When a master answered Quorate, it should have answered curl too.

@@ -18,18 +18,19 @@ until grep -q '== Scenario' "$said"; do
 done
 folder=$(sed -n 's#.*--kubeconfig \(.*\)/credentials/kubeconfig.*#\1#p' "$said")
 
-# Runs on the master, so it ends with it.
+# Runs on the master, so it ends with it. Its input is Quorate's certificate and key.
 measure() {
-  local certificate=/etc/kubernetes/pki/apiserver-kubelet-client status
+  cat > /run/stopwatch.pem
   while sleep 2; do
     stat --format 'changed %.3Z' /etc/kubernetes/manifests/*.yaml /run/systemd/units/invocation:kubelet.service
   done &
-  curl --silent --insecure --cert $certificate.crt --key $certificate.key --rate 10/s --max-time 4 \
+  curl --silent --insecure --cert /run/stopwatch.pem --rate 10/s --max-time 4 \
     --write-out '%{stderr}%{http_code}\n' 'https://127.0.0.1:6443/api/v1/namespaces/default?[1-30000]' 2>&1 > /dev/null |
     while read -r status; do echo "$status $EPOCHREALTIME"; done
 }
 for master in master{1,2,3}; do
-  docker exec "$(docker ps --quiet --filter "name=${folder##*/}-$master")" bash -c "$(declare -f measure); measure" 2> /dev/null |
+  awk '/client-(certificate|key)-data/ { print $2 }' "$folder/credentials/kubeconfig" | base64 --decode |
+    docker exec --interactive "quorate-${folder##*/}-$master" bash -c "$(declare -f measure); measure" 2> /dev/null |
     sed --unbuffered "s/^/$master /" >> "$folder/stopwatch.txt" &
 done
 status=0

@@ -48,6 +48,7 @@ impl Event {
     pub fn began(&self) -> f64 {
         let (What::Fault { begun, .. }
         | What::Machine { since: Some(begun), .. }
+        | What::Restart { since: Some(begun), .. }
         | What::Crash { since: begun, .. }
         | What::Warning { since: begun, .. }) = &self.what
         else {
@@ -383,6 +384,8 @@ pub enum What {
     Restart {
         machine: String,
         service: Service,
+        /// When that happened, by the host's clock, if the machine knows it.
+        since: Option<Timestamp>,
     },
     /// Machines were chosen for a fault.
     Choice {

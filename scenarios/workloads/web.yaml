@@ -36,6 +36,7 @@ spec:
         readinessProbe:
           httpGet: {path: /, port: 8080}
           periodSeconds: 1
+          timeoutSeconds: 5
 ---
 # Clients reach the pods at port 30081 of every node.
 apiVersion: v1

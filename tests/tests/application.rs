@@ -20,7 +20,11 @@ fn longest_outage(url: &str, stopped: &AtomicBool) -> RangeInclusive<f64> {
     while !stopped.load(Ordering::Relaxed) {
         let sent = begun.elapsed();
         let mut curl = Command::new("curl");
-        let mut curl = curl.args(["--silent", "--fail", "--max-time", "4", url]).stdout(Stdio::null()).spawn().unwrap();
+        let mut curl = curl
+            .args(["--silent", "--fail", "--connect-timeout", "3", "--max-time", "4", url])
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap();
         requests.push(std::thread::spawn(move || (sent, curl.wait().unwrap().success(), begun.elapsed())));
         std::thread::sleep(Duration::from_millis(100));
     }
@@ -29,8 +33,9 @@ fn longest_outage(url: &str, stopped: &AtomicBool) -> RangeInclusive<f64> {
     // The outage began between the last request that was answered and the first that was not.
     let outages = requests[works..].chunk_by(|(_, one, _), (_, other, _)| one == other).collect::<Vec<_>>();
     let outages = outages.windows(3).filter(|around| !around[1][0].1).map(|around| {
-        let [before, failed, after] = [around[0], around[1], around[2]];
-        let answered = after.iter().map(|(.., done)| *done).min().unwrap();
+        let (before, failed) = (around[0], around[1]);
+        let after = requests.iter().filter(|(sent, ok, _)| *ok && *sent > failed[0].0);
+        let answered = after.map(|(.., done)| *done).min().unwrap();
         (answered - failed[0].0, answered - before[before.len() - 1].0)
     });
     let (least, most) = outages.max().unwrap_or_default();

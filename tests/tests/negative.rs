@@ -41,7 +41,7 @@ fn an_unexpectedly_acknowledged_write_is_named() {
 
 #[test]
 fn the_holder_of_a_lease_that_does_not_move_is_named() {
-    let run = assert_fails("lease-not-moved.yaml", &["step 7", "the lease of kube-scheduler moved within 25s"]);
+    let run = assert_fails("lease-not-moved.yaml", &["step 8", "the lease of kube-scheduler moved within 25s"]);
     // Newer schedulers give up their lease when they are stopped.
     let holders = [
         "still holds the lease of kube-scheduler, as before `stop-service`",

@@ -7,7 +7,8 @@ if [ -e /.dockerenv ]; then options=(--ignore-preflight-errors=all); fi
 
 if [ ! -e /etc/kubernetes/kubelet.conf ]; then
   kubeadm join "$NETWORK.200:6443" --control-plane --apiserver-advertise-address "$ADDRESS" \
-    --token "$TOKEN" --discovery-token-unsafe-skip-ca-verification --certificate-key "$CERTIFICATE_KEY" "${options[@]}"
+    --token "$TOKEN" --discovery-token-unsafe-skip-ca-verification --certificate-key "$CERTIFICATE_KEY" \
+    --skip-phases control-plane-join/mark-control-plane "${options[@]}"
 fi
 install -D -m 600 /etc/kubernetes/admin.conf ~/.kube/config
 
@@ -21,12 +22,14 @@ retry() {
 
 # The balancer sends requests to the new API server before it can answer them.
 retry curl --silent --fail --insecure --output /dev/null "https://$ADDRESS:6443/readyz"
-kubectl patch node "$HOSTNAME" --type merge --patch '{"spec": {"taints": null}}'
+# kubeadm gives up if one request of this phase fails.
+retry kubeadm join phase control-plane-join mark-control-plane --control-plane
+retry kubectl patch node "$HOSTNAME" --type merge --patch '{"spec": {"taints": null}}'
 
 if [ "$HOSTNAME" = master2 ]; then
   # When the second master joins, the controllers of Kubernetes 1.20 can stop noticing new objects. Taking the lease away from the
   # controller manager restarts it.
-  kubectl --namespace kube-system patch lease kube-controller-manager \
+  retry kubectl --namespace kube-system patch lease kube-controller-manager \
     --type merge --patch '{"spec": {"holderIdentity": "nobody"}}'
 fi
 

@@ -51,7 +51,11 @@ impl ArtifactError {
 const KNOWN: &[(&[&str], &str)] = &[
     (&["No space left on device", "no space left on device"], DISK_FULL),
     (
-        &["Cannot connect to the Docker daemon", "permission denied while trying to connect"],
+        &[
+            "Cannot connect to the Docker daemon",
+            "failed to connect to the docker API",
+            "permission denied while trying to connect",
+        ],
         "start the docker daemon, or join the group docker and log in again: `sudo usermod -aG docker $USER`",
     ),
     (

@@ -28,7 +28,7 @@ struct Use<'a> {
     needed: Vec<&'static str>,
 }
 
-/// The steps that the machines do not support, with the reason and an fix. `provider` creates the machines, unless somebody
+/// The steps that the machines do not support, with the reason and a fix. `provider` creates the machines, unless somebody
 /// else built the cluster. In that case, this logs in to the machines, but changes nothing.
 pub async fn unsupported(
     scenario: &Scenario,

@@ -17,7 +17,7 @@ if [ -z "${pod:-}" ]; then
   echo "no pod here has a network of its own" >&2
   exit 1
 fi
-if [ -z "${has_dns:-}" ] && [[ $1 != *:* ]]; then
+if [ -z "${has_dns:-}" ] && [[ $1 != *:* || $1 == *.svc[.:/]* || $1 == *.svc ]]; then
   echo "no pod here uses the cluster's DNS" >&2
   exit 1
 fi

@@ -4,6 +4,9 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use jiff::Timestamp;
 
 use super::Context;
 use crate::event::What;
@@ -19,13 +22,21 @@ pub(super) async fn watch(layout: &Layout, machine: MachineName, fleet: Arc<Flee
     let states = Arc::new(Mutex::new(HashMap::new()));
     let report = move |line: &str| {
         let Some(&service) = line.split(' ').next().and_then(|file| services.get(file)) else { return };
-        let before = states.lock().unwrap_or_else(PoisonError::into_inner).insert(service, line.to_owned());
-        if before.is_some_and(|before| before != line) {
-            recorder.record(What::Restart { machine: name.clone(), service });
+        let Some((state, times)) = line.split_once(';') else { return };
+        let before = states.lock().unwrap_or_else(PoisonError::into_inner).insert(service, state.to_owned());
+        if before.is_some_and(|before| before != state) {
+            let since = age(times).and_then(|age| Timestamp::now().checked_sub(age).ok());
+            recorder.record(What::Restart { machine: name.clone(), service, since });
         }
     };
     let files: Vec<&str> = files.iter().map(String::as_str).collect();
     context.keep_running(include_str!("restarts.sh"), &files, &machine, &fleet, report).await;
+}
+
+/// How long ago a file changed. The clock of its machine may differ from the host's.
+fn age(times: &str) -> Option<Duration> {
+    let (changed, now) = times.split_once(' ')?;
+    Duration::try_from_secs_f64(now.parse::<f64>().ok()? - changed.parse::<f64>().ok()?).ok()
 }
 
 /// The file that changes when a service is stopped or replaced.

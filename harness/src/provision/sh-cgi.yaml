@@ -20,6 +20,7 @@ spec:
         readinessProbe:
           httpGet: {path: /, port: 8080}
           periodSeconds: 1
+          timeoutSeconds: 5
 ---
 apiVersion: v1
 kind: Service

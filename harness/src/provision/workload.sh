@@ -19,8 +19,13 @@ untaint() {
   kubectl get nodes -o jsonpath='{range .items[*]}{.metadata.name}{" "}{.spec.taints[*].key}{"\n"}{end}' |
     awk '/node-role.kubernetes.io\/(master|control-plane)/ { print "still tainted: " $1; bad = 1 } END { exit bad }'
 }
+# A node is Ready a moment before it loses this taint.
+all_ready() {
+  local taints
+  taints=$(kubectl get nodes -o 'jsonpath={.items[*].spec.taints[*].key}') && [[ $taints != *node.kubernetes.io/not-ready* ]]
+}
 
 retry untaint
 # Otherwise, all pods go to the nodes that are ready first. A later check names a node that is not.
-kubectl wait --for=condition=Ready nodes --all --timeout=30s || true
+retry all_ready || true
 retry kubectl apply -f "$1"

@@ -42,12 +42,13 @@ pub(super) fn restarts(events: &[Event], history: &History, from: f64, to: f64) 
     }
     let mut begun = Vec::new();
     for event in events() {
-        let What::Restart { machine, service } = &event.what else { continue };
+        let What::Restart { machine, service, .. } = &event.what else { continue };
         // To stop a service and to start it again is one restart.
         if begun.iter().rfind(|(_, other, _)| *other == machine).is_none_or(|(.., last)| *last != service) {
-            begun.push((event.at, machine, service));
+            begun.push((event.began().max(from), machine, service));
         }
     }
+    begun.sort_by(|one, other| one.0.total_cmp(&other.0));
     let restarts = begun.iter().enumerate().map(|(index, &(start, machine, service))| {
         let later = &begun[index + 1..];
         let next = later.iter().find(|(_, other, _)| *other == machine).or(later.first());
@@ -85,7 +86,7 @@ mod tests {
             (15.0, "m2", Kubelet),
         ];
         for (at, machine, service) in seen {
-            log.add(at, What::Restart { machine: machine.to_owned(), service });
+            log.add(at, What::Restart { machine: machine.to_owned(), service, since: None });
         }
         log.sample(12.0, false, 4000.0);
         log.sample(13.0, true, 5.0);

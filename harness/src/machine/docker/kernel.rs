@@ -38,12 +38,23 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem
 
 /// Tries a queueing discipline in a temporary network namespace. Returns the error if it fails.
 async fn try_queue(host: &Host, queue: &[&str]) -> Option<String> {
+    // Users may be unable to try: `tc` is not on their PATH on Debian, and Ubuntu restricts user namespaces.
+    if has_module(host, &format!("sch_{}", queue[0])) {
+        return None;
+    }
     // Without root, this needs a user namespace.
     let add = ["--user", "--map-root-user", "--net", "tc", "qdisc", "add", "dev", "lo", "root"];
     let add = if rustix::process::geteuid().is_root() { &add[2..] } else { &add[..] };
     let error = host.run("unshare", &[add, queue].concat()).await.err()?;
     let why = error.tail().first().cloned().unwrap_or_else(|| error.to_string());
     Some(format!("`tc qdisc add … {}` failed: {why}", queue[0]))
+}
+
+/// Whether the running kernel has a module, loadable or built in.
+fn has_module(host: &Host, name: &str) -> bool {
+    let release = host.read("/proc/sys/kernel/osrelease").unwrap_or_default();
+    let list = |kind| host.read(&format!("/lib/modules/{}/modules.{kind}", release.trim()));
+    ["dep", "builtin"].into_iter().filter_map(list).any(|modules| modules.contains(&format!("/{name}.ko")))
 }
 
 /// Whether cgroup v2 or v1 can limit disk writes.
@@ -76,6 +87,21 @@ mod tests {
         std::fs::create_dir_all(at.join("blkio/child")).unwrap();
         std::fs::write(at.join("blkio/child/blkio.throttle.write_bps_device"), "").unwrap();
         assert!(throttles(at));
+    }
+
+    #[tokio::test]
+    async fn users_who_cannot_run_tc_may_use_the_modules_of_their_kernel() {
+        let root = tempfile::tempdir().unwrap();
+        let host = Host::at(root.path(), "");
+        for (path, text) in [
+            ("/proc/sys/kernel/osrelease", "6.12\n"),
+            ("/lib/modules/6.12/modules.dep", "kernel/net/sched/sch_netem.ko.xz:\n"),
+        ] {
+            std::fs::create_dir_all(host.file(path).parent().unwrap()).unwrap();
+            std::fs::write(host.file(path), text).unwrap();
+        }
+        assert_eq!(lacks(Capability::NetworkDelay, &host).await, None);
+        assert!(lacks(Capability::NetworkRate, &host).await.is_some());
     }
 
     #[tokio::test]
