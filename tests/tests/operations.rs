@@ -79,6 +79,20 @@ mod full {
     }
 
     #[test]
+    fn upgrading_a_master_before_the_previous_one_is_back_costs_etcd_its_quorum() {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(&fixture("upgrade-too-early.yaml"), &DOCKER);
+        run.assert(Verdict::Failed).assert_reason(&["the API did not answer"]).assert_clean(&bench);
+        run.assert_cause("a quorum needs 2");
+    }
+
+    #[test]
+    fn services_work_on_hosts_without_br_netfilter() {
+        let bench = Bench::new(QUORATE);
+        bench.run(&fixture("no-br-netfilter.yaml"), &DOCKER).assert(Verdict::Passed).assert_clean(&bench);
+    }
+
+    #[test]
     fn a_dead_master_prevents_an_upgrade() {
         let bench = Bench::new(QUORATE);
         let run = bench.run(&fixture("upgrade-without-master3.yaml"), &DOCKER);

@@ -196,12 +196,12 @@ mod tests {
 
     #[test]
     fn the_address_is_found_with_old_and_new_releases_of_docker() {
-        // Docker 20.10 to 28 also report the address outside of the networks, 29 does not.
-        for old in [r#""IPAddress":"172.17.0.2","IPPrefixLen":16,"#, ""] {
-            let networks =
-                r#""Networks":{"bridge":{"Gateway":"172.17.0.1","IPAddress":"172.17.0.2","IPPrefixLen":16}}"#;
-            let settings = format!(r#"{{"Bridge":"",{old}{networks}}}"#);
-            assert_eq!(address(&settings), Some(Ipv4Addr::new(172, 17, 0, 2)));
+        for (settings, expected) in [
+            (include_str!("docker/inspected/20.10.json"), "172.17.0.5"),
+            (include_str!("docker/inspected/26.1.json"), "172.17.0.4"),
+            (include_str!("docker/inspected/29.7.json"), "172.17.0.5"),
+        ] {
+            assert_eq!(address(settings).unwrap().to_string(), expected);
         }
         // A stopped container has an empty address.
         assert_eq!(address(r#"{"Networks":{"bridge":{"IPAddress":""}}}"#), None);

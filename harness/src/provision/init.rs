@@ -17,7 +17,7 @@ pub(super) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
     let work = |_| async {
         let config = kubeadm::init(provisioner, machine, driver)?;
         provisioner.upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config).await?;
-        let args = [kubeadm::ignored(driver), kubeadm::SKIPPED];
+        let args = [&kubeadm::ignored(provisioner), kubeadm::SKIPPED];
         provisioner.script(machine, "init", include_str!("init.sh"), &args).await?;
         provisioner.script(machine, "credentials", include_str!("credentials.sh"), &[]).await?;
         fetch(provisioner, machine, "/etc/kubernetes/quorate.conf", &provisioner.access.kubeconfig()).await?;

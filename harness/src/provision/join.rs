@@ -16,33 +16,33 @@ const DEADLINE: Duration = Duration::from_secs(300);
 const RESTART: Duration = Duration::from_secs(60);
 
 /// Joins all nodes but the first.
-pub(super) async fn join(provisioner: &Provisioner, driver: &str, ca_hash: &str) -> Result {
+pub(super) async fn join(provisioner: &Provisioner, ca_hash: &str) -> Result {
     let first = provisioner.first_master();
     let others = provisioner.topology.nodes().filter(|machine| machine.name != first.name);
-    try_join_all(others.map(|machine| prepare(provisioner, machine, driver, ca_hash))).await?;
+    try_join_all(others.map(|machine| prepare(provisioner, machine, ca_hash))).await?;
     let external_etcd = provisioner.topology.external_etcd();
     let title = if external_etcd { "start the control plane" } else { "add the etcd member" };
     let others: Vec<&Machine> = provisioner.topology.masters().skip(1).collect();
     for machine in &others {
-        let work = |_| run(provisioner, machine, driver, "enter");
+        let work = |_| run(provisioner, machine, "enter");
         provisioner.step(title, Some(machine), DEADLINE, work).await?;
     }
     if others.is_empty() || external_etcd { Ok(()) } else { restart_controller_manager(provisioner).await }
 }
 
 /// Runs all phases that do not change etcd. For a node without a control plane, these are all.
-async fn prepare(provisioner: &Provisioner, machine: &Machine, driver: &str, ca_hash: &str) -> Result {
+async fn prepare(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) -> Result {
     let work = |_| async {
         let config = kubeadm::join(provisioner, machine, ca_hash)?;
         provisioner.upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config).await?;
         let part = if machine.role == Role::Master { "prepare" } else { "node" };
-        run(provisioner, machine, driver, part).await
+        run(provisioner, machine, part).await
     };
     provisioner.step("join the cluster", Some(machine), DEADLINE, work).await
 }
 
-async fn run(provisioner: &Provisioner, machine: &Machine, driver: &str, part: &str) -> Result {
-    let args = [part, kubeadm::ignored(driver)];
+async fn run(provisioner: &Provisioner, machine: &Machine, part: &str) -> Result {
+    let args = [part, &kubeadm::ignored(provisioner)];
     provisioner.script(machine, &format!("join-{part}"), include_str!("join.sh"), &args).await.map(drop)
 }
 

@@ -8,14 +8,16 @@ use super::context::Provisioner;
 use crate::model::{Machine, Role};
 use crate::template::render;
 
-/// The preflight errors to ignore. Images are already on the machines, and there is no registry. New releases reject cgroup v1, which
-/// containers have if their host has it: <https://git.k8s.io/enhancements/keps/sig-node/5573-remove-cgroup-v1>. They also reject external
-/// members that cannot be upgraded to etcd 3.6 yet, such as Debian's, but work with them.
-pub(super) fn ignored(driver: &str) -> &'static str {
-    match is_cgroup_v1(driver) {
-        true => "ExternalEtcdVersion,ImagePull,NumCPU,SystemVerification",
-        false => "ExternalEtcdVersion,ImagePull,NumCPU",
+/// The preflight errors to ignore.
+pub(super) fn ignored(provisioner: &Provisioner) -> String {
+    // Images are already on the machines, and there is no registry. New releases reject external members that cannot be upgraded to
+    // etcd 3.6 yet, such as Debian's, but work with them.
+    let mut ignored = vec!["ExternalEtcdVersion", "ImagePull", "NumCPU"];
+    // These are about the host's kernel. Containers cannot read its configuration, and it may have cgroup v1, swap, or no br_netfilter.
+    if provisioner.in_containers() {
+        ignored.extend(["SystemVerification", "Swap", "FileContent--proc-sys-net-bridge-bridge-nf-call-iptables"]);
     }
+    ignored.join(",")
 }
 
 /// Whether machines with this cgroup driver have cgroup v1. With v2, systemd is the driver.

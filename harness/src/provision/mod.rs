@@ -29,7 +29,7 @@ impl Provisioner {
         let (driver, ..) = try_join3(node::prepare(self), balancer::start(self), etcd_disk::create(self)).await?;
         etcd::start(self, &driver).await?;
         let ca_hash = init::init(self, &driver).await?;
-        try_join(network::connect(self), join::join(self, &driver, &ca_hash)).await?;
+        try_join(network::connect(self), join::join(self, &ca_hash)).await?;
         try_join3(balancer::extend(self), dns::start(self), workload::apply(self)).await?;
         software::stage(self).await
     }

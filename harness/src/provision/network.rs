@@ -65,7 +65,7 @@ async fn configure(provisioner: &Provisioner, nodes: &[&Machine], subnets: &BTre
         let others = known.iter().filter(|(other, _)| other.name != machine.name);
         let routes: Vec<Value> =
             others.map(|(other, subnet)| context! { to => subnet.as_str(), via => other.ip.to_string() }).collect();
-        let unit = render(include_str!("pod-routes.service"), context! { routes })?;
+        let unit = render(include_str!("pod-routes.service"), context! { routes, own => subnet.as_str() })?;
         let bridge = render(include_str!("bridge.conflist"), context! { pod_cidr => subnet.as_str() })?;
         provisioner.upload(machine, "/etc/systemd/system/pod-routes.service", "644", &unit).await?;
         provisioner.script(machine, "network", include_str!("network.sh"), &[]).await?;

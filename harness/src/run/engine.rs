@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -121,6 +122,22 @@ impl Engine {
         end(&span, self.cancel.run_until_cancelled(judge).await.unwrap_or(Err(Failure::Interrupted)))
     }
 
+    /// Runs the procedure of a step. A violated invariant stops an upgrade, but not a command of the user's: that could leave their
+    /// cluster half changed.
+    async fn run_procedure(&self, step: usize, procedure: &Procedure, on: Option<&[MachineName]>) -> Result<()> {
+        let name = format!("step-{}", step + 1);
+        let stop = self.cancel.child_token();
+        let mut work = pin!(procedure::run(self, &name, procedure, on, &stop));
+        let ended = tokio::select! {
+            ended = &mut work => ended,
+            () = self.monitor.violation(), if procedure.upgrade.is_some() => {
+                stop.cancel();
+                work.await
+            }
+        };
+        self.monitor.no_violation().and(ended)
+    }
+
     /// Fails if machines still had a fault. They have none afterwards.
     async fn expect_repaired(&self, on: &[MachineName]) -> Result<()> {
         let Ended { reverted, failed, .. } =
@@ -217,7 +234,7 @@ impl Task<'_> {
             None => None,
         };
         let before = observers.acknowledged();
-        procedure::run(engine, &format!("step-{}", index + 1), procedure, on.as_deref(), &engine.cancel).await?;
+        engine.run_procedure(index, procedure, on.as_deref()).await?;
         let acknowledged = (before, observers.acknowledged());
         match procedure.snapshot {
             Some(Snapshot::Saved) => engine.saved.set(acknowledged),

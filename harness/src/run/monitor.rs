@@ -80,6 +80,17 @@ impl Monitor {
         self.armed.set(self.recorder.now()).is_ok()
     }
 
+    /// Fails if an invariant has been violated.
+    pub(super) fn no_violation(&self) -> Result<()> {
+        self.known.borrow().violation.clone().map_or(Ok(()), |violation| Err(Failure::Violated(violation)))
+    }
+
+    /// Waits until an invariant is violated.
+    pub(super) async fn violation(&self) {
+        // The sender lives as long as the monitor.
+        let _ = self.known.clone().wait_for(|known| known.violation.is_some()).await;
+    }
+
     /// The history up to now.
     pub(super) fn history(&self) -> History {
         self.known.borrow().history.clone()
@@ -145,9 +156,7 @@ impl Monitor {
 
     /// Waits for the next event or the end of a step, and returns whether it was the end. Fails if an invariant is violated.
     async fn is_over(&self, end: Pin<&mut Sleep>, known: &mut watch::Receiver<Known>) -> Result<bool> {
-        if let Some(violation) = &known.borrow().violation {
-            return Err(Failure::Violated(violation.clone()));
-        }
+        self.no_violation()?;
         tokio::select! {
             changed = known.changed() => changed.map(|()| false).map_err(broken),
             () = self.cancel.cancelled() => Err(Failure::Interrupted),
