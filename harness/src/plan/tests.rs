@@ -182,6 +182,13 @@ fn steps_that_work_together_are_planned() {
 }
 
 #[test]
+fn half_of_the_members_are_no_quorum() {
+    let fourth = "master4: { role: master, ip: 172.27.11.40, memory: 2GiB, cpus: 2 }";
+    let problems = plan(&format!("{{ extends: stacked-3, machines: {{ {fourth} }} }} | wipe: [master1, master2]"));
+    assert_only(&problems, "0: etcd would lose its quorum: 2 of 4", "wipe fewer", "four members");
+}
+
+#[test]
 fn steps_that_cannot_work_are_refused_with_their_line_and_a_fix() {
     for case in BAD.trim().lines() {
         let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else { panic!("{case}") };

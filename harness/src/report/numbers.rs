@@ -200,6 +200,19 @@ mod tests {
     }
 
     #[test]
+    fn machines_that_fail_together_each_get_their_number() {
+        let mut log = LogBuilder::new("together");
+        for (machine, killed) in [("master1", 10.0), ("master2", 11.0)] {
+            log.node(1.0, machine, Ready::True);
+            log.fault(killed, crate::fault::Verb::Kill, machine);
+            log.node(50.0, machine, Ready::Unknown);
+        }
+        let numbers = Summary::of(&log.finish()).numbers;
+        let noticed = numbers.iter().filter(|number| number.name == Name::FaultToNotReady);
+        assert_eq!(noticed.map(|number| number.seconds).collect::<Vec<_>>(), [40.0, 39.0]);
+    }
+
+    #[test]
     fn only_a_change_of_the_status_counts() {
         type Case<'a> = (&'a str, &'a [(f64, Ready)], bool, Option<f64>);
         let cases: [Case<'_>; 8] = [

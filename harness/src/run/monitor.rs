@@ -225,8 +225,38 @@ fn is_observation(what: &What) -> bool {
 mod tests {
     use super::*;
     use crate::check::ApiIs;
-    use crate::event::Phase;
+    use crate::event::{Phase, WritesAudit};
     use crate::scenario::{LoadOptions, load_topology};
+
+    #[tokio::test]
+    async fn an_audit_says_nothing_about_later_writes() {
+        let (recorder, topology) = (Recorder::unwritten(), load_topology(None, &LoadOptions::default()).unwrap());
+        let monitor = Monitor::start(&recorder, vec![Invariant::WritesNoneLost], topology, CancellationToken::new());
+        monitor.arm();
+        let write = |seq| What::Write {
+            seq,
+            object: format!("w-{seq}"),
+            acknowledged: true,
+            revision: None,
+            latency_ms: 0.0,
+            error: None,
+        };
+        recorder.record(write(1));
+        recorder.record(What::WritesAudit(WritesAudit {
+            server: "master1".into(),
+            acknowledged: 1,
+            last: 1,
+            lost: 0,
+            disordered: 0,
+            leftover: 0,
+            examples: Vec::new(),
+        }));
+        assert_eq!(monitor.verdict(Duration::from_secs(60)).await, Ok(()));
+        recorder.record(write(2));
+        monitor.find(|history| history.writes.get(1).map(drop)).await;
+        let reason = monitor.verdict(Duration::from_secs(60)).await.unwrap_err().reason();
+        assert!(reason.starts_with("no data to judge"), "{reason}");
+    }
 
     #[tokio::test]
     async fn connections_that_nobody_could_test_say_nothing_about_the_cluster() {
