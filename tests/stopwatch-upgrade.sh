@@ -19,6 +19,7 @@ done
 folder=$(sed -n 's#.*--kubeconfig \(.*\)/credentials/kubeconfig.*#\1#p' "$said")
 
 # Runs on the master, so it ends with it. Its input is Quorate's certificate and key.
+# shellcheck disable=SC2317,SC2329 # `declare` sends it there
 measure() {
   cat > /run/stopwatch.pem
   while sleep 2; do
