@@ -13,7 +13,7 @@ shaped() { tc qdisc show dev "$interface" | awk '/ root / && ($2 == "tbf" || $2 
 measure() {
   local peer before after times
   for peer in "$@"; do
-    times=$(ping -n -q -c 3 -i 0.2 -W 2 "$peer" | awk -F / '/^rtt/ { print $5 }' || true)
+    times=$(ping -n -q -c 3 -i 0.2 -W "$((2 + ${delay/-/0} / 1000))" "$peer" | awk -F / '/^rtt/ { print $5 }' || true)
     [ -n "$times" ] || continue
     before=$(cat "/sys/class/net/$interface/statistics/tx_bytes")
     ping -n -q -f -l 60 -s 1400 -w 1 "$peer" > /dev/null 2>&1 || true
@@ -49,8 +49,10 @@ add)
   shaped > "$state"
   [ -s "$state" ] || fail "$interface still has no traffic shaping"
   if ! after=$(measure "$@"); then
-    if [ "$loss" != 100 ]; then exit 1; fi
-    echo "$(cat "$state"): no machine answers any more"
+    # Any loss can hit all three pings.
+    dropped=$(tc -statistics qdisc show dev "$interface" | sed -n 's/.*(dropped \([0-9]*\).*/\1/p')
+    if [ "$loss" = - ] || [ "${dropped:-0}" = 0 ]; then exit 1; fi
+    echo "$(cat "$state"): dropped $dropped packets, and no ping was answered"
     exit
   fi
   read -r kbits time peer <<< "$after"
