@@ -199,6 +199,7 @@ mod tests {
         for (settings, expected) in [
             (include_str!("docker/inspected/20.10.json"), "172.17.0.5"),
             (include_str!("docker/inspected/26.1.json"), "172.17.0.4"),
+            (include_str!("docker/inspected/28.5.json"), "172.17.0.3"),
             (include_str!("docker/inspected/29.7.json"), "172.17.0.5"),
         ] {
             assert_eq!(address(settings).unwrap().to_string(), expected);
