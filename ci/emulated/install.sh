@@ -37,9 +37,6 @@ vagrant() {
   folder=$(dirname "$(find /usr/lib -path '*/gems/vagrant-2*/version.txt')")
   sed -i 's/^\( *\)"7.0" => Version_7_0,/&\n\1"7.2" => Version_7_0,/' "$folder/plugins/providers/virtualbox/driver/meta.rb"
   echo 2.4.9 > "$folder/version.txt"
-  # While a machine boots, Vagrant asks for its state and address every second, which slows it down a lot.
-  sed -i '0,/sleep 1$/s//sleep 60/' "$folder/lib/vagrant/action/builtin/wait_for_communicator.rb"
-  find /usr/share -path '*/vagrant-libvirt/driver.rb' -exec sed -i 's/^\( *\)domain.wait_for(2) do/\1sleep 60\n&/' {} +
 }
 
 configure() {

@@ -326,6 +326,18 @@ async fn a_provider_with_a_problem_is_never_chosen() {
     assert!(error.starts_with("vagrant is not on the PATH") && error.contains("fix: install it"), "{error}");
 }
 
+#[tokio::test]
+async fn a_run_says_why_it_skips_a_provider_that_is_installed() {
+    let fake = Fake::libvirt();
+    assert_eq!(providers::choose(&fake.host(), None, &topology()).await.unwrap().skipped, [""; 0]);
+    fake.vboxmanage("7.0.20r163906", "");
+    let choice = providers::choose(&fake.host(), None, &topology()).await.unwrap();
+    assert_eq!(choice.provider.name(), "libvirt");
+    let [notice] = &choice.skipped[..] else { panic!("{:?}", choice.skipped) };
+    assert!(notice.starts_with("not using virtualbox: VirtualBox's kernel module vboxdrv is not loaded"), "{notice}");
+    assert!(notice.contains("fix: `sudo modprobe vboxdrv`"), "{notice}");
+}
+
 /// Runs the real command. It uses the real host, except for the PATH.
 fn quorate(fake: &Fake, args: &[&str]) -> Output {
     command(fake, args).output().unwrap()

@@ -411,7 +411,7 @@ impl Fleet {
             };
             let reached = tokio::time::timeout(self.timeout(REACHABLE), reached);
             let Some(Err(_)) = cancel.run_until_cancelled(reached).await else { return Ok(()) };
-            let fix = "check the firewall of this host; if libvirt runs on another host, follow docs/how-to/use-virtual-machines.md";
+            let fix = "check the firewall of this host";
             let problem = format!("cannot reach {} at {} from this host, but it is running", machine.name, machine.ip);
             Err(MachineError::new(problem, fix))
         });

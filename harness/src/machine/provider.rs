@@ -22,7 +22,8 @@ pub trait Provider: Power {
     /// Its name, which is also Vagrant's name for it.
     fn name(&self) -> &'static str;
 
-    /// Checks whether it works on a host, and whether the host is big enough for a topology.
+    /// Checks whether it works on a host, and whether the host is big enough for a topology. The first finding is about the
+    /// provider's own program.
     async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding>;
 
     /// Finds features that do not work on this host although the provider itself does. Slower than [`Provider::findings`].

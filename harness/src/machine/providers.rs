@@ -1,7 +1,7 @@
 //! Lists all providers, and chooses one for a run.
 
 use super::MachineError;
-use super::finding::Finding;
+use super::finding::{Finding, Status};
 use super::host::Host;
 use super::provider::Provider;
 use super::vm::Vms;
@@ -35,6 +35,8 @@ pub struct Choice {
     pub provider: Box<dyn Provider>,
     /// Why it was chosen.
     pub reason: &'static str,
+    /// What is wrong with each provider that is installed and would have been preferred.
+    pub skipped: Vec<String>,
 }
 
 /// Chooses the requested provider, or else the first one that works on the host and can run the topology.
@@ -43,14 +45,19 @@ pub async fn choose(host: &Host, requested: Option<&str>, topology: &Topology) -
     if let Some(name) = requested {
         let provider = by_name(name)?;
         MachineError::check(&findings(provider.as_ref(), host, topology).await)?;
-        return Ok(Choice { provider, reason: "as requested" });
+        return Ok(Choice { provider, reason: "as requested", skipped: Vec::new() });
     }
     let mut problems = String::new();
+    let mut skipped = Vec::new();
     for provider in all() {
         let findings = findings(provider.as_ref(), host, topology).await;
-        match findings.iter().find(|finding| finding.blocks()) {
-            None => return Ok(Choice { provider, reason: "the first provider that works on this host" }),
-            Some(Finding { found, .. }) => problems += &format!("\n  {}: {found}", provider.name()),
+        let Some(problem) = findings.iter().find(|finding| finding.blocks()) else {
+            return Ok(Choice { provider, reason: "the first provider that works on this host", skipped });
+        };
+        problems += &format!("\n  {}: {}", provider.name(), problem.found);
+        let is_installed = findings[0].status != Status::Missing;
+        if is_installed {
+            skipped.push(format!("not using {}: {problem}", provider.name()));
         }
     }
     let fix =

@@ -4,6 +4,9 @@ use super::finding::{Finding, Status};
 use super::host::Host;
 use crate::artifact::tools::{Tool, all_missing};
 
+/// Where HashiCorp explains how to install Vagrant. Ubuntu and Debian testing no longer have a package of it.
+pub(super) const VAGRANT_SITE: &str = "https://developer.hashicorp.com/vagrant/install";
+
 /// The tools that every provider needs: name, Debian package, purpose.
 const TOOLS: &[(&str, &str, &str)] = &[
     ("vagrant", "vagrant", "create machines"),
@@ -19,7 +22,13 @@ pub(super) fn findings(host: &Host) -> Vec<Finding> {
         true => Finding::ok(tool, "installed"),
         false => {
             let found = format!("{tool} is not on the PATH; Quorate needs it to {purpose}");
-            Finding::new(tool, Status::Missing, found, install(package))
+            let fix = match *tool {
+                "vagrant" => format!(
+                    "install it from {VAGRANT_SITE}, or on Debian 12 and 13 with `sudo apt-get install vagrant`"
+                ),
+                _ => install(package),
+            };
+            Finding::new(tool, Status::Missing, found, fix)
         }
     };
     TOOLS.iter().map(check).collect()

@@ -196,8 +196,7 @@ fn has_box(listed: &str, name: &str, provider: &str) -> bool {
     listed.lines().any(|line| of(line) == Some(true))
 }
 
-/// A Vagrant command. For machines on another host, Vagrant may leave a proxy process behind, which must not delay the end of the
-/// command.
+/// A Vagrant command. Processes that Vagrant leaves behind must not delay its end.
 fn command(verb: &str) -> Command {
     Command::new("vagrant")
         .kill_leftovers()

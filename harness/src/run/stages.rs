@@ -106,7 +106,8 @@ impl Session {
         let choose = async {
             let (host, requested) = (Host::here(), self.options.provider.as_deref());
             let choice = self.cancel.run_until_cancelled(providers::choose(&host, requested, &self.scenario.topology));
-            let Choice { provider, reason } = choice.await.ok_or(Failure::Interrupted)?.map_err(broken)?;
+            let Choice { provider, reason, skipped } = choice.await.ok_or(Failure::Interrupted)?.map_err(broken)?;
+            skipped.into_iter().for_each(|notice| self.recorder.notice(notice));
             let (name, reason) = (provider.name().to_owned(), reason.to_owned());
             self.recorder.record(What::Provider(event::Provider { name, reason }));
             self.refuse_unsupported(Some(provider.as_ref())).await?;

@@ -85,9 +85,10 @@ async fn half_created(rig: &Rig, findings: &mut Findings) -> Result<(), String> 
 /// Waits until Vagrant has created something, kills all its processes, and returns what exists then.
 async fn kill_vagrant(rig: &Rig, resources: &Resources) -> Result<Vec<String>, String> {
     let started = Instant::now();
+    let timeout = rig.fleet.timeout(CREATION_TIMEOUT);
     while !resources.list().iter().any(|name| name.contains(&format!("{}-", rig.site.prefix()))) {
-        if started.elapsed() > CREATION_TIMEOUT || rig.cancel.is_cancelled() {
-            return Err(format!("Vagrant created nothing within {CREATION_TIMEOUT:?}:\n{}", rig.vagrant_output()));
+        if started.elapsed() > timeout || rig.cancel.is_cancelled() {
+            return Err(format!("Vagrant created nothing within {timeout:?}:\n{}", rig.vagrant_output()));
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

@@ -162,7 +162,7 @@ impl Rig {
             if self.is_reachable().await? == reached {
                 return Ok(asked);
             }
-            if started.elapsed() > within {
+            if started.elapsed() > self.fleet.timeout(within) {
                 let can = if reached { "cannot" } else { "can still" };
                 let (subject, witness) = (self.subject(), self.witness());
                 return Err(format!("{witness} {can} reach {subject} after {:.1} s", asked.as_secs_f64()));

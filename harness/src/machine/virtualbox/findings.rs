@@ -74,7 +74,7 @@ async fn vagrant(host: &Host, virtualbox: &Version) -> Option<Finding> {
         return Some(Finding::ok("Vagrant", format!("Vagrant {vagrant} supports VirtualBox {virtualbox}")));
     }
     let found = format!("Vagrant {vagrant} does not support VirtualBox {virtualbox}");
-    let fix = format!("install Vagrant {needed} or newer from https://developer.hashicorp.com/vagrant/install");
+    let fix = format!("install Vagrant {needed} or newer from {}", tools::VAGRANT_SITE);
     Some(Finding::new("Vagrant", Status::TooOld, found, fix))
 }
 
