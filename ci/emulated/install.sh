@@ -52,6 +52,9 @@ configure() {
   echo 'blacklist kvm_amd' > /etc/modprobe.d/kvm.conf
   # By default, VirtualBox's timer fires 16,384 times a second, and the machine hardly moves.
   VBoxManage setextradata global VBoxInternal/TM/HostHzMax 200
+  # Otherwise a machine stops whenever it reads its clock or first uses a page of memory, and each stop is slow to emulate.
+  VBoxManage setextradata global VBoxInternal/TM/TSCMode RealTSCOffset
+  VBoxManage setextradata global VBoxInternal/HM/EnableLargePages 1
 }
 
 virtualbox

@@ -56,21 +56,6 @@ dns:
 apiServer:
   timeoutForControlPlane: {{ timeout }}m0s
 {%- endif %}
-{%- if timeout %}
-# This host is too slow for the default leases.
-{%- for component in ["controllerManager", "scheduler"] %}
-{{ component }}:
-  extraArgs:
-{%- for name, seconds in [("lease-duration", 120), ("renew-deadline", 80), ("retry-period", 16)] %}
-{%- if api == "v1beta4" %}
-  - name: leader-elect-{{ name }}
-    value: {{ seconds }}s
-{%- else %}
-    leader-elect-{{ name }}: {{ seconds }}s
-{%- endif %}
-{%- endfor %}
-{%- endfor %}
-{%- endif %}
 networking:
   podSubnet: {{ pod_subnet }}
 ---
