@@ -86,7 +86,8 @@ impl Resources {
             }
             _ => [["list", "vms"], ["list", "hdds"]].map(|list| output("VBoxManage", &list)).concat(),
         };
-        let name = |line: &str| line.split_whitespace().find(|word| word.contains(&self.prefix)).map(str::to_owned);
+        // VBoxManage quotes the names of machines, and keeps their disks in folders with these names.
+        let name = |line: &str| line.split([' ', '"', '/']).find(|word| word.contains(&self.prefix)).map(str::to_owned);
         let mut found: Vec<String> = output_of_tool.lines().filter_map(name).collect();
         if !self.volumes.is_empty() {
             let existing = output("docker", &["volume", "ls", "--quiet"]);
