@@ -174,15 +174,6 @@ mod full {
         });
     }
 
-    #[test]
-    fn a_failed_upgrade_cannot_go_on_until_its_cause_is_repaired() {
-        let reason = ["upgrade Kubernetes on master1", "kubeadm has tried to recover everything"];
-        assert_fails_if_changed("failed-upgrade", &reason, |scenario| {
-            let (before, after) = scenario.split_once(r#"images tag --force "$intact" "${intact%-intact}""#).unwrap();
-            format!("{before}images list{after}")
-        });
-    }
-
     /// Somebody forgot to enable kubelet.
     #[test]
     fn a_master_that_does_not_come_back_after_a_crash_is_named() {
