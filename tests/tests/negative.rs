@@ -174,6 +174,15 @@ mod full {
         });
     }
 
+    #[test]
+    fn a_failed_upgrade_cannot_go_on_while_the_image_is_damaged() {
+        let reason = ["step 8", "upgrade Kubernetes on master1", "kubeadm has tried to recover everything"];
+        assert_fails_if_changed("failed-upgrade", &reason, |scenario| {
+            let (before, after) = scenario.split_once(r#"tag --force "$intact" "${intact%-intact}""#).unwrap();
+            format!("{before}list{after}")
+        });
+    }
+
     /// Somebody forgot to enable kubelet.
     #[test]
     fn a_master_that_does_not_come_back_after_a_crash_is_named() {
