@@ -18,7 +18,7 @@ const READ: Duration = Duration::from_secs(15);
 
 /// Why a client could not be created.
 #[derive(Debug, thiserror::Error)]
-pub enum AccessError {
+pub(crate) enum AccessError {
     /// The kubeconfig is invalid.
     #[error("cannot use the cluster's kubeconfig: {0}")]
     Kubeconfig(#[from] kube::config::KubeconfigError),
@@ -50,19 +50,19 @@ impl Access {
     }
 
     /// The administrator's kubeconfig. Its server is the balancer.
-    pub fn kubeconfig(&self) -> PathBuf {
+    pub(crate) fn kubeconfig(&self) -> PathBuf {
         self.folder.join("kubeconfig")
     }
 
     /// The address of the API in a kubeconfig.
-    pub fn server(path: &Path) -> Result<String, AccessError> {
+    pub(crate) fn server(path: &Path) -> Result<String, AccessError> {
         let kubeconfig = Kubeconfig::read_from(path)?;
         let server = kubeconfig.clusters.into_iter().find_map(|named| named.cluster?.server);
         server.ok_or(AccessError::Kubeconfig(kube::config::KubeconfigError::MissingClusterUrl))
     }
 
     /// Uses a kubeconfig that somebody else wrote, with another address of the API.
-    pub fn use_kubeconfig(&self, path: &Path, server: &str) -> Result<(), AccessError> {
+    pub(crate) fn use_kubeconfig(&self, path: &Path, server: &str) -> Result<(), AccessError> {
         let mut kubeconfig = Kubeconfig::read_from(path)?;
         let users = kubeconfig.auth_infos.iter().filter_map(|user| user.auth_info.as_ref());
         if !users.into_iter().any(|user| user.client_certificate.is_some() || user.client_certificate_data.is_some()) {
@@ -78,27 +78,27 @@ impl Access {
     }
 
     /// A file of etcd's client credentials: `ca.crt`, `client.crt` or `client.key`.
-    pub fn etcd(&self, file: &str) -> PathBuf {
+    pub(crate) fn etcd(&self, file: &str) -> PathBuf {
         self.folder.join("etcd").join(file)
     }
 
     /// A client that goes through the balancer, like any client of the cluster. It never retries.
-    pub async fn through_balancer(&self) -> Result<Client, AccessError> {
+    pub(crate) async fn through_balancer(&self) -> Result<Client, AccessError> {
         client(Kubeconfig::read_from(self.kubeconfig())?).await
     }
 
     /// A client for one API server, without the balancer.
-    pub async fn directly(&self, address: Ipv4Addr) -> Result<Client, AccessError> {
+    pub(crate) async fn directly(&self, address: Ipv4Addr) -> Result<Client, AccessError> {
         client(self.kubeconfig_of(address)?).await
     }
 
     /// Connects to the balancer without the `kube` client.
-    pub async fn balancer_connector(&self) -> Result<Connector, AccessError> {
+    pub(crate) async fn balancer_connector(&self) -> Result<Connector, AccessError> {
         connector(Kubeconfig::read_from(self.kubeconfig())?).await
     }
 
     /// Connects to the API server at an address without the `kube` client.
-    pub async fn api_server_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
+    pub(crate) async fn api_server_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
         connector(self.kubeconfig_of(address)?).await
     }
 
@@ -109,7 +109,7 @@ impl Access {
     }
 
     /// Connects to the etcd member at an address.
-    pub async fn etcd_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
+    pub(crate) async fn etcd_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
         let path = |file: &str| self.etcd(file).display().to_string();
         let kubeconfig = serde_json::json!({
             "clusters": [{ "name": "etcd", "cluster": {
@@ -133,7 +133,7 @@ fn set_server(kubeconfig: &mut Kubeconfig, server: &str) {
 }
 
 /// Connects to an HTTP or HTTPS server outside of the cluster.
-pub fn connector_for(url: &str) -> Result<Connector, AccessError> {
+pub(crate) fn connector_for(url: &str) -> Result<Connector, AccessError> {
     let uri: http::Uri = url.parse().unwrap_or_default();
     if uri.scheme_str() == Some("https") {
         return Ok(Connector::new(&uri, None, Config::new(uri.clone()).rustls_client_config()?)?);

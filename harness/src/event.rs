@@ -2,7 +2,6 @@
 //!
 //! Checks, reports and numbers are all computed from them. [`crate::record`] writes events, and [`crate::history`] turns them into the
 //! state of the cluster over time.
-#![allow(missing_docs, reason = "most names are self-explanatory")]
 
 use std::collections::BTreeMap;
 
@@ -21,7 +20,7 @@ use crate::model::{Part, Service, State};
 pub const FORMAT: u32 = 2;
 
 /// The reason that an interrupted run reports.
-pub const INTERRUPTED: &str = "the run was interrupted";
+pub(crate) const INTERRUPTED: &str = "the run was interrupted";
 
 /// Vagrant's output while it removed the machines, in the folder of the run that created them.
 pub const REMOVAL_LOG: &str = "logs/removal.log";
@@ -45,7 +44,7 @@ pub struct Event {
 
 impl Event {
     /// When the reported change began, in seconds since the run started. Faults and state changes are reported after they happened.
-    pub fn began(&self) -> f64 {
+    pub(crate) fn began(&self) -> f64 {
         let (What::Fault { begun, .. }
         | What::Machine { since: Some(begun), .. }
         | What::Restart { since: Some(begun), .. }
@@ -115,7 +114,6 @@ pub enum Phase {
 /// The status of a node's Ready condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Ready {
-    /// Ready.
     True,
     /// NotReady, reported by its kubelet.
     False,
@@ -213,6 +211,9 @@ pub struct Etcd {
     #[serde(default)]
     pub alarms: Vec<String>,
     pub error: Option<String>,
+    /// Whether its machine refused the connection, which means that the member does not run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refused: bool,
 }
 
 /// A comparison of all writes in the cluster with the acknowledged ones.

@@ -1,30 +1,36 @@
 //! Quorate: does failover of your highly available Kubernetes still work?
 
-pub mod artifact;
+#![allow(missing_docs, reason = "only tests use this library, and a comment that repeats a name helps nobody")]
+#![allow(rustdoc::private_intra_doc_links, reason = "maintainers read it with `--document-private-items`")]
+
+mod artifact;
 mod attach;
 mod balance;
-pub mod check;
-pub mod cli;
-pub mod cluster;
-pub mod compare;
-pub mod event;
-pub mod fault;
+mod check;
+mod cli;
+mod cluster;
+mod compare;
+mod event;
+mod fault;
 mod haproxy;
-pub mod history;
-pub mod machine;
+mod history;
+mod machine;
 mod member;
-pub mod model;
+mod model;
 mod output;
-pub mod paths;
-pub mod plan;
-pub mod probe;
-pub mod problem;
-pub mod process;
+mod paths;
+mod plan;
+mod probe;
+mod problem;
+mod process;
 mod provision;
-pub mod record;
-pub mod report;
-pub mod run;
-pub mod scenario;
+mod record;
+mod report;
+mod run;
+mod scenario;
 mod schema;
 mod syntax;
 mod template;
+pub mod testing;
+
+pub use cli::main;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::problem::Problem;
 
 /// The cache for downloads and images: `QUORATE_CACHE`, or the user's cache directory.
-pub fn cache() -> PathBuf {
+pub(crate) fn cache() -> PathBuf {
     folder("QUORATE_CACHE", dirs::cache_dir(), ".cache")
 }
 

@@ -74,7 +74,7 @@ impl Command {
     }
 
     /// A program that needs root. Other users run it with `sudo`, without a password.
-    pub fn as_root(program: impl AsRef<OsStr>) -> Self {
+    pub(crate) fn as_root(program: impl AsRef<OsStr>) -> Self {
         if rustix::process::geteuid().is_root() { Self::new(program) } else { Self::new("sudo").arg("-n").arg(program) }
     }
 
@@ -97,7 +97,7 @@ impl Command {
     }
 
     /// Sets the working directory.
-    pub fn dir(mut self, dir: impl Into<PathBuf>) -> Self {
+    pub(crate) fn dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.dir = Some(dir.into());
         self
     }
@@ -109,7 +109,7 @@ impl Command {
     }
 
     /// Reads the standard input from a file.
-    pub fn stdin_file(mut self, path: impl Into<PathBuf>) -> Self {
+    pub(crate) fn stdin_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.stdin = Some(Input::File(path.into()));
         self
     }
@@ -122,7 +122,7 @@ impl Command {
 
     /// Kills background processes that still hold its output open a few seconds after it has ended. By default, they count as
     /// part of the program. Daemons with their own session survive, but are not waited for.
-    pub fn kill_leftovers(mut self) -> Self {
+    pub(crate) fn kill_leftovers(mut self) -> Self {
         self.kills_leftovers = true;
         self
     }
@@ -140,7 +140,7 @@ impl Command {
     }
 
     /// Writes its standard output to a file, byte for byte.
-    pub fn stdout_to(mut self, path: impl Into<PathBuf>) -> Self {
+    pub(crate) fn stdout_to(mut self, path: impl Into<PathBuf>) -> Self {
         self.stdout = Some(path.into());
         self
     }
@@ -162,7 +162,7 @@ impl Command {
     }
 
     /// Replaces Quorate with the program. Returns only if that fails.
-    pub fn exec(&self) -> std::io::Error {
+    pub(crate) fn exec(&self) -> std::io::Error {
         std::process::Command::new(&self.program).args(&self.args).exec()
     }
 
@@ -397,7 +397,7 @@ impl fmt::Debug for Command {
 }
 
 /// How many times slower than normal this host is: the value of `QUORATE_SLOWNESS`, or 1.
-pub fn slowness() -> u32 {
+pub(crate) fn slowness() -> u32 {
     static SLOWNESS: LazyLock<u32> = LazyLock::new(|| {
         std::env::var("QUORATE_SLOWNESS").ok().and_then(|value| value.parse().ok()).unwrap_or(1).max(1)
     });

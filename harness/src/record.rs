@@ -48,7 +48,7 @@ impl Recorder {
     }
 
     /// Receives all events from now on. The channel closes when the last clone of the recorder is dropped.
-    pub fn follow(&self) -> mpsc::UnboundedReceiver<Event> {
+    pub(crate) fn follow(&self) -> mpsc::UnboundedReceiver<Event> {
         let (sender, receiver) = mpsc::unbounded_channel();
         self.log().followers.push(sender);
         receiver
@@ -60,7 +60,7 @@ impl Recorder {
     }
 
     /// The time of the latest event, in seconds since the run started.
-    pub fn latest(&self) -> f64 {
+    pub(crate) fn latest(&self) -> f64 {
         self.log().latest
     }
 
@@ -91,19 +91,19 @@ impl Recorder {
     }
 
     /// Records a log file at `path` in the run's folder.
-    pub fn log_file(&self, path: impl Into<String>, role: FileRole, machine: Option<&str>) {
+    pub(crate) fn log_file(&self, path: impl Into<String>, role: FileRole, machine: Option<&str>) {
         let (path, machine) = (path.into(), machine.map(str::to_owned));
         self.record(What::File { path, role, machine, text: None });
     }
 
     /// Records a configuration file at `path` in the run's folder.
-    pub fn config_file(&self, path: impl Into<String>, machine: Option<&str>, text: &str) {
+    pub(crate) fn config_file(&self, path: impl Into<String>, machine: Option<&str>, text: &str) {
         let (machine, text) = (machine.map(str::to_owned), Some(text.to_owned()));
         self.record(What::File { path: path.into(), role: FileRole::Config, machine, text });
     }
 
     /// Starts a span. It ends with [`Span::end`], or as interrupted when it is dropped.
-    pub fn span(&self, phase: Phase, title: impl Into<String>) -> Span {
+    pub(crate) fn span(&self, phase: Phase, title: impl Into<String>) -> Span {
         self.span_about(phase, title.into(), None, None)
     }
 
@@ -138,7 +138,7 @@ fn write(file: &mut File, event: &Event) -> std::io::Result<()> {
 }
 
 /// Adds an event to the log of a run that has ended, and returns it.
-pub fn append(path: &Path, end: &Event, what: What) -> std::io::Result<Event> {
+pub(crate) fn append(path: &Path, end: &Event, what: What) -> std::io::Result<Event> {
     let wall = Timestamp::now();
     let since = wall.duration_since(end.wall).as_secs_f64().max(0.0);
     let event = Event { at: rounded(end.at + since), wall, what };
@@ -149,7 +149,7 @@ pub fn append(path: &Path, end: &Event, what: What) -> std::io::Result<Event> {
 
 /// A span of work in progress.
 #[derive(Debug)]
-pub struct Span {
+pub(crate) struct Span {
     id: SpanId,
     recorder: Recorder,
     started: Instant,
@@ -159,27 +159,27 @@ pub struct Span {
 
 impl Span {
     /// Reports what the span is doing or waiting for.
-    pub fn progress(&self, message: impl Into<String>) {
+    pub(crate) fn progress(&self, message: impl Into<String>) {
         let message = message.into();
         *self.last_progress.lock().unwrap_or_else(PoisonError::into_inner) = Some(message.clone());
         self.recorder.record(What::Progress { span: self.id, message, done: None, total: None, unit: None });
     }
 
     /// The message for a span that exceeded its time limit, with its last progress.
-    pub fn overdue(&self, limit: Duration) -> String {
+    pub(crate) fn overdue(&self, limit: Duration) -> String {
         let progress = self.last_progress.lock().unwrap_or_else(PoisonError::into_inner);
         let progress = progress.as_ref().map_or(String::new(), |progress| format!(": {progress}"));
         format!("not done within {}{progress}", format_duration(limit))
     }
 
     /// Reports how much is done.
-    pub fn advance(&self, message: impl Into<String>, done: u64, total: Option<u64>, unit: &str) {
+    pub(crate) fn advance(&self, message: impl Into<String>, done: u64, total: Option<u64>, unit: &str) {
         let unit = Some(unit.to_owned());
         self.recorder.record(What::Progress { span: self.id, message: message.into(), done: Some(done), total, unit });
     }
 
     /// Ends the span. Only the first call counts.
-    pub fn end(&self, verdict: Verdict, message: Option<String>) {
+    pub(crate) fn end(&self, verdict: Verdict, message: Option<String>) {
         if self.ended.swap(true, Ordering::Relaxed) {
             return;
         }

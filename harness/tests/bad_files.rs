@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use quorate::scenario::{LoadOptions, Rendering, load, validate};
+use quorate::testing::{LoadOptions, Rendering, load, validate};
 
 fn messages(path: &Path) -> String {
     let diagnostics = match validate(path, &LoadOptions::default()) {

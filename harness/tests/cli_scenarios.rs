@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use quorate::scenario::Shipped;
+use quorate::testing::Shipped;
 use tempfile::TempDir;
 
 /// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.

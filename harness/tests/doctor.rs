@@ -8,12 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use quorate::machine::doctor::{self, Examination};
-use quorate::machine::finding::{Finding, Status};
-use quorate::machine::host::Host;
-use quorate::machine::providers;
-use quorate::model::Topology;
-use quorate::scenario::{LoadOptions, load_topology};
+use quorate::testing::{Examination, Finding, Host, LoadOptions, Status, Topology, examine, load_topology, providers};
 use tempfile::TempDir;
 
 /// A made-up host.
@@ -118,7 +113,7 @@ impl Fake {
     }
 
     async fn examine(&self, provider: Option<&str>) -> Examination {
-        doctor::examine(&self.host(), provider, &topology()).await.unwrap()
+        examine(&self.host(), provider, &topology()).await.unwrap()
     }
 
     /// All problems with a provider.

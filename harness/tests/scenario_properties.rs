@@ -6,10 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use quorate::check::Check;
-use quorate::check::EtcdIs;
-use quorate::model::Target;
-use quorate::scenario::{Action, LoadOptions, Rendering, load, load_topology, validate};
+use quorate::testing::{Action, Check, EtcdIs, LoadOptions, Rendering, Target, load, load_topology, validate};
 
 fn shipped_files() -> Vec<PathBuf> {
     ["../scenarios", "../scenarios/topologies"]

@@ -1,9 +1,7 @@
 //! Made-up event logs, to test the HTML report.
 
 use jiff::{SignedDuration, Timestamp};
-use quorate::event::{Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, Verdict, What};
-use quorate::fault::Verb;
-use quorate::model::State;
+use quorate::testing::{Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, State, Verb, Verdict, What};
 
 /// Builds the event log of a run. Events can be added in any order.
 #[derive(Debug)]
@@ -159,20 +157,7 @@ pub fn hour() -> Vec<Event> {
         let (healthy, members) = (n % 7 != 0, Some(3));
         let term = Some(2);
         let revision = Some(u64::from(n));
-        run.add(
-            at,
-            What::Etcd(Etcd {
-                machine,
-                healthy,
-                member,
-                leader,
-                members,
-                term,
-                revision,
-                alarms: Vec::new(),
-                error: None,
-            }),
-        );
+        run.add(at, What::Etcd(Etcd { machine, healthy, member, leader, members, term, revision, ..Etcd::default() }));
     }
     for n in 0..100_u32 {
         let (at, machine) = (100.0 + f64::from(n) * 34.0, format!("master{}", n % 3 + 1));

@@ -81,7 +81,7 @@ impl Resources {
             .concat(),
             "libvirt" => {
                 [["list", "--all", "--name"].as_slice(), &["net-list", "--all", "--name"], &["vol-list", "default"]]
-                    .map(|list| output("virsh", &[&["--connect", quorate::machine::libvirt::URI], list].concat()))
+                    .map(|list| output("virsh", &[&["--connect", quorate::testing::LIBVIRT_URI], list].concat()))
                     .concat()
             }
             _ => [["list", "vms"], ["list", "hdds"]].map(|list| output("VBoxManage", &list)).concat(),

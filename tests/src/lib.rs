@@ -21,13 +21,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ipnet::Ipv4Net;
-use quorate::event::{Event, Verdict, What};
-use quorate::history::log;
-use quorate::machine::host::Host;
-use quorate::machine::network::{self, Reservation};
-use quorate::machine::providers;
-use quorate::report::Summary;
-use quorate::scenario::{LoadOptions, load_topology};
+use quorate::testing::{
+    Event, Host, LoadOptions, Reservation, Summary, Verdict, What, load_topology, providers, read_log, reserve_network,
+};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
@@ -52,7 +48,7 @@ pub fn free_network() -> (Ipv4Net, Reservation) {
     let mut topology = load_topology(None, &LoadOptions::default()).unwrap();
     let (host, docker) = (Host::here(), providers::by_name("docker").unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let reservation = runtime.block_on(network::reserve(&host, docker.as_ref(), &mut topology));
+    let reservation = runtime.block_on(reserve_network(&host, docker.as_ref(), &mut topology));
     (topology.network, reservation.expect("a free network"))
 }
 
@@ -79,7 +75,7 @@ impl Bench {
             std::env::var_os("NEXTEST_BIN_EXE_quorate-under-test").map_or_else(|| binary.into(), PathBuf::from);
         assert!(binary.is_file(), "the binary under test does not exist: {}", binary.display());
         // Not in /tmp: `./quickstart test` cleans all state folders that it finds, and in /tmp any user could create one.
-        let benches = workspace().join(quorate::paths::state()).join("tests");
+        let benches = workspace().join(quorate::testing::state_folder()).join("tests");
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&benches).unwrap();
         let temp = tempfile::Builder::new().prefix("test-").tempdir_in(benches).unwrap();
         let state = temp.path().join("state");
@@ -248,7 +244,7 @@ impl Running<'_> {
     pub fn wait_for_event(&mut self, description: &str, matches: impl Fn(&What) -> bool) {
         let log = self.folder().join("events.jsonl");
         self.wait_for(description, move || {
-            let log = log::read(&log).ok()?;
+            let log = read_log(&log).ok()?;
             log.events.iter().any(|event| matches(&event.what)).then_some(())
         });
     }
@@ -297,7 +293,7 @@ impl Running<'_> {
         self.child = None;
         let found = || runs(&self.bench.state).difference(&self.before).next().cloned();
         let folder = self.folder.clone().or_else(found);
-        let events = folder.as_ref().and_then(|folder| log::read(&folder.join("events.jsonl")).ok());
+        let events = folder.as_ref().and_then(|folder| read_log(&folder.join("events.jsonl")).ok());
         Finished { status, output: self.output(), folder, events: events.map_or_else(Vec::new, |log| log.events) }
     }
 
@@ -393,7 +389,7 @@ impl Finished {
 
     /// Another run of the same command.
     pub fn other_run(&self, folder: &Path) -> Self {
-        let log = log::read(&folder.join("events.jsonl"));
+        let log = read_log(&folder.join("events.jsonl"));
         Self {
             status: self.status,
             output: self.output.clone(),
@@ -442,7 +438,7 @@ impl Finished {
 
 /// The label of a run's containers and networks.
 pub fn label(folder: &Path) -> String {
-    quorate::machine::site::prefix(&folder.file_name().unwrap().to_string_lossy())
+    quorate::testing::run_prefix(&folder.file_name().unwrap().to_string_lossy())
 }
 
 /// The folders of all runs that have an event log.

@@ -3,11 +3,7 @@
 use std::collections::BTreeSet;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use quorate::machine::finding::Finding;
-use quorate::machine::host::Host;
-use quorate::machine::provider::Provider;
-use quorate::machine::providers;
-use quorate::process::is_on_path;
+use quorate::testing::{Finding, Host, Provider, is_on_path, providers};
 
 /// Why a provider does not work on this host.
 pub async fn problem(provider: &dyn Provider) -> Option<String> {

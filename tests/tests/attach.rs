@@ -5,10 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use quorate::artifact::{self, Form, Request};
-use quorate::event::{Verdict, What};
-use quorate::machine::network::Reservation;
-use quorate::record::Recorder;
+use quorate::testing::{Form, Recorder, Request, Reservation, Verdict, What, node_image};
 use quorate_scenarios::{Bench, fixture, free_network, host, workspace};
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -31,8 +28,7 @@ impl Tutorial {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
         let request = Request::default();
-        let image =
-            runtime.block_on(artifact::node_image(Form::Image, &request, &recorder, &cancel)).unwrap().reference;
+        let image = runtime.block_on(node_image(Form::Image, &request, &recorder, &cancel)).unwrap().reference;
         let (network, reservation) = free_network();
         let prefix = network.network().to_string().strip_suffix(".0").unwrap().to_owned();
         let folder = tempfile::Builder::new().prefix("tutorial-").tempdir().unwrap();
@@ -190,7 +186,7 @@ mod full {
     use std::process::{Child, Stdio};
     use std::time::Duration;
 
-    use quorate::fault::LEASE;
+    use quorate::testing::LEASE;
 
     use super::*;
 

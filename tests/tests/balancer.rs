@@ -4,7 +4,7 @@
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
-use quorate::event::Verdict;
+use quorate::testing::Verdict;
 use quorate_scenarios::{Bench, fixture, workspace};
 
 #[test]

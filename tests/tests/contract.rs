@@ -8,7 +8,7 @@
 use std::future::Future;
 
 use libtest_mimic::Failed;
-use quorate::machine::providers;
+use quorate::testing::providers;
 use quorate_scenarios::contract;
 use quorate_scenarios::trials::{self, ProviderTests};
 use tokio::signal::unix::{SignalKind, signal};

@@ -2,9 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use quorate::event::{Event, Verdict, What};
-use quorate::report::Summary;
-use quorate::report::numbers::Name;
+use quorate::testing::{Event, Name, Summary, Verdict, What};
 use quorate_scenarios::{Bench, Running, fixture};
 use rustix::process::Signal;
 
@@ -66,7 +64,7 @@ fn a_kept_cluster_is_reused_and_becomes_orphaned_if_that_run_is_killed() {
 
 /// Only `--profile full` runs these tests.
 mod full {
-    use quorate::event::{Event, What};
+    use quorate::testing::{Event, What};
     use quorate_scenarios::host;
 
     use super::{has_span, run_twice};

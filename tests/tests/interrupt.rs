@@ -4,9 +4,7 @@
 
 use std::time::Duration;
 
-use quorate::event::{Verdict, What};
-use quorate::history::log;
-use quorate::model::State;
+use quorate::testing::{State, Verdict, What, read_log};
 use quorate_scenarios::host::{self, Foreign};
 use quorate_scenarios::{Bench, Running, fixture};
 use rustix::process::Signal;
@@ -59,7 +57,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded() {
     let run = run.finish();
     run.assert(Verdict::Interrupted).assert_reason(&["the run was interrupted"]).assert_clean(&bench);
 
-    let log = log::read(&run.folder().join("events.jsonl")).unwrap();
+    let log = read_log(&run.folder().join("events.jsonl")).unwrap();
     let last_state = log.events.iter().rev().find_map(|event| match &event.what {
         What::Machine { machine, state, .. } if machine == "master1" => Some(*state),
         _ => None,

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use quorate::event::{Verdict, What};
+use quorate::testing::{Verdict, What};
 use quorate_scenarios::{Bench, Running, fixture, host};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
@@ -31,7 +31,8 @@ fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks
     );
     host::output("docker", &["kill", &format!("{}-master2", run.label())]);
     let run = run.finish();
-    run.assert(Verdict::Broken).assert_reason(&["master2 is stopped, but not by this scenario"]).assert_clean(&bench);
+    let reason = ["master2 is stopped, but not by this scenario", "perhaps the host ran out of memory"];
+    run.assert(Verdict::Broken).assert_reason(&reason).assert_clean(&bench);
     assert!(run.output.contains("unexplained: the etcd member on master1 stopped"), "{}", run.details());
 }
 

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use quorate::event::{Verdict, What};
+use quorate::testing::{Verdict, What};
 use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");

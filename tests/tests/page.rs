@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use quorate::event::Verdict;
+use quorate::testing::Verdict;
 use quorate_scenarios::browser::{Browser, DESKTOP, NARROW_PHONE, PHONE, Screen};
 use quorate_scenarios::fake_run::{self, jsonl, short};
 use serde_json::Value;
@@ -341,7 +341,7 @@ fn a_hundred_thousand_events_fit_on_a_page() {
 #[test]
 fn a_link_opens_a_log_at_the_right_time() {
     let mut run = short(Verdict::Failed);
-    run.add(1.0, quorate::event::What::Notice { message: "the logs of this run are made up".to_owned() });
+    run.add(1.0, quorate::testing::What::Notice { message: "the logs of this run are made up".to_owned() });
     let (folder, page) = write_report(&jsonl(&run.events()));
     let log = folder.path().join("machines/master2/journal.txt");
     std::fs::create_dir_all(log.parent().unwrap()).unwrap();

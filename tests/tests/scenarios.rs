@@ -7,11 +7,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate::event::Verdict;
-use quorate::machine::provider::Provider;
-use quorate::machine::providers;
-use quorate::plan;
-use quorate::scenario::{self, LoadOptions};
+use quorate::testing::{LoadOptions, Provider, Verdict, load, providers, unsupported_steps};
 use quorate_scenarios::trials::{self, ProviderTests};
 use quorate_scenarios::{Bench, workspace};
 use tokio_util::sync::CancellationToken;
@@ -50,8 +46,8 @@ fn scenarios() -> Vec<PathBuf> {
 /// What the provider or this host does not support in a scenario.
 async fn unsupported(provider: &dyn Provider, file: &Path) -> Option<String> {
     // An invalid file must fail its test instead of being ignored.
-    let loaded = scenario::load(file, &LoadOptions::default()).ok()?;
-    let problems = plan::unsupported(&loaded.scenario, Some(provider), &CancellationToken::new()).await.unwrap();
+    let loaded = load(file, &LoadOptions::default()).ok()?;
+    let problems = unsupported_steps(&loaded.scenario, Some(provider), &CancellationToken::new()).await.unwrap();
     problems.iter().next().map(|problem| problem.message().to_owned())
 }
 

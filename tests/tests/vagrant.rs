@@ -4,12 +4,9 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate::machine::provider::Provider;
-use quorate::machine::providers;
-use quorate::machine::site::{Site, VmBox};
-use quorate::machine::vagrant::{self, Vagrant};
-use quorate::model::Topology;
-use quorate::scenario::{self, LoadOptions, Rendering};
+use quorate::testing::{
+    LoadOptions, Provider, Rendering, Site, Topology, Vagrant, VmBox, load_topology, providers, render_vagrantfile,
+};
 use quorate_scenarios::{host, workspace};
 use tokio_util::sync::CancellationToken;
 
@@ -19,7 +16,7 @@ fn combinations() -> Vec<(Topology, Box<dyn Provider>)> {
     let mut files: Vec<PathBuf> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     let topology = |file: &PathBuf| {
-        let loaded = scenario::load_topology(Some(file), &LoadOptions::default());
+        let loaded = load_topology(Some(file), &LoadOptions::default());
         loaded.unwrap_or_else(|problems| panic!("{}", problems.render(Rendering::Plain)))
     };
     let each = |topology: Topology| providers::all().into_iter().map(move |provider| (topology.clone(), provider));
@@ -40,7 +37,7 @@ fn site(topology: &Topology, provider: &str, folder: &Path) -> Site {
 }
 
 fn vagrantfile(topology: &Topology, provider: &dyn Provider, folder: &Path) -> String {
-    vagrant::render(topology, &site(topology, provider.name(), folder), provider.name()).unwrap()
+    render_vagrantfile(topology, &site(topology, provider.name(), folder), provider.name()).unwrap()
 }
 
 async fn assert_valid(topology: &Topology, provider: &dyn Provider) {

@@ -8,12 +8,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use libtest_mimic::{Arguments, Failed, Trial};
-use quorate::machine::MachineError;
-use quorate::machine::power::{State, Switch};
-use quorate::machine::provider::Provider;
-use quorate::machine::providers;
-use quorate::machine::site::{Site, VmBox};
-use quorate::process::is_on_path;
+use quorate::testing::{MachineError, Provider, Site, State, Switch, VmBox, is_on_path, providers};
 use quorate_scenarios::host;
 use tempfile::TempDir;
 

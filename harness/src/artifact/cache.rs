@@ -13,8 +13,8 @@ use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
 use super::error::{ArtifactError, Result};
+use super::parse_version;
 use super::source::Context;
-use super::{hex, parse_version};
 use crate::machine::memory::gib;
 use crate::paths;
 
@@ -105,7 +105,7 @@ pub(super) fn create_folder(path: &Path) -> Result<()> {
 
 /// The prefix of the names of all releases from a download site.
 pub(super) fn site_name(url: &str) -> String {
-    format!("mirror-{}", &hex(&Sha256::digest(url))[..8])
+    format!("mirror-{:.8x}", Sha256::digest(url))
 }
 
 /// The complete releases in a folder of the cache whose name starts with `origin`, oldest version first.

@@ -30,15 +30,15 @@ use crate::event::{Artifact, What};
 use crate::model::{CalicoRelease, KubernetesVersion};
 use crate::record::Recorder;
 
-pub use self::calico::{Calico, CalicoImage};
-pub use self::error::ArtifactError;
-pub use self::kubernetes::{DefaultKubernetes, Kubernetes};
+pub(crate) use self::calico::{Calico, CalicoImage};
+pub(crate) use self::error::ArtifactError;
+pub(crate) use self::kubernetes::{DefaultKubernetes, Kubernetes};
 pub(crate) use self::node::BOX;
 pub use self::node::Form;
-pub use self::programs::Programs;
-pub use self::source::Source;
-pub use self::unused::remove_unused;
-pub use self::upgrade::Upgrade;
+pub(crate) use self::programs::Programs;
+pub(crate) use self::source::Source;
+pub(crate) use self::unused::remove_unused;
+pub(crate) use self::upgrade::Upgrade;
 
 /// The options for the sources of each component. They are tried in this order. An empty list means the default order.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -80,7 +80,7 @@ pub struct Request {
 
 impl Request {
     /// The default Kubernetes, if the user asks for neither a version nor a source.
-    pub async fn default_kubernetes(&self, cancel: &CancellationToken) -> Result<Option<DefaultKubernetes>> {
+    pub(crate) async fn default_kubernetes(&self, cancel: &CancellationToken) -> Result<Option<DefaultKubernetes>> {
         if self.version.is_some() || !self.sources.kubernetes_from.is_empty() {
             return Ok(None);
         }
@@ -131,9 +131,7 @@ fn or_default<'a>(sources: &'a [Source], default: &'a [Source]) -> &'a [Source] 
 /// The software in a node image that does not come from Debian's packages.
 #[derive(Debug, Clone)]
 pub struct Software {
-    /// Kubernetes.
     pub kubernetes: Kubernetes,
-    /// etcd.
     pub etcd: Programs,
     /// The container runtime.
     pub containerd: Programs,
@@ -256,9 +254,4 @@ fn mark_used(software: &Software, reference: &str, builds: bool, context: &Conte
 /// Reads a version, with or without a leading `v`.
 fn parse_version(text: &str) -> Option<Version> {
     Version::parse(text.trim().trim_start_matches('v')).ok()
-}
-
-/// Lower-case hexadecimal.
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -34,7 +34,7 @@ pub(super) fn mark(cache: &Cache, names: &[String]) -> Result<()> {
 type Removal = Result<String, String>;
 
 /// Removes everything that has not been used for this long. If one item cannot be removed, the others still are.
-pub async fn remove_unused(idle: Duration, cancel: &CancellationToken) -> Result<Vec<Removal>> {
+pub(crate) async fn remove_unused(idle: Duration, cancel: &CancellationToken) -> Result<Vec<Removal>> {
     remove(&Cache::of_user()?.create()?, idle, cancel).await
 }
 

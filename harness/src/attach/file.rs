@@ -47,7 +47,7 @@ impl Found {
                 Login::Vagrant(machine) => format!("vagrant: {machine}"),
                 Login::Ssh(destination) => format!("ssh: {destination}"),
             };
-            context! { name, role => word(*role), ip => ip.to_string(), login, has_power }
+            context! { name, role => role.as_str(), ip => ip.to_string(), login, has_power }
         };
         let values = context! {
             name,
@@ -88,13 +88,8 @@ impl fmt::Display for Found {
         writeln!(f, "API           {} ({})", self.api.as_deref().unwrap_or(MASTERS), self.api_comment())?;
         for FoundMachine { name, role, ip, has_power, .. } in &self.machines {
             let limit = if *has_power { "" } else { "  (cannot be switched off: see the file)" };
-            writeln!(f, "{:<13} {name}, {ip}{limit}", word(*role))?;
+            writeln!(f, "{role:<13} {name}, {ip}{limit}")?;
         }
         Ok(())
     }
-}
-
-/// A role as it is written in files.
-pub(crate) fn word(role: Role) -> String {
-    serde_json::to_value(role).ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
 }

@@ -21,11 +21,12 @@ use crate::machine::{Fleet, vagrant};
 use crate::model::{
     API_PORT, Attachment, Handle, Layout, Login, Machine, MachineName, Origin, Role, Topology, address_in,
 };
+use crate::probe;
 use crate::problem::{Error, Problem};
 use crate::record::Recorder;
 pub(crate) use access::{api, credentials};
 use facts::{Facts, NAT};
-pub(crate) use file::{Found, FoundMachine, word};
+pub(crate) use file::{Found, FoundMachine};
 pub(crate) use lacks::{Needs, lacks};
 
 /// Describes the cluster whose Vagrantfile is in a folder, or whose machines have these destinations for `ssh`.
@@ -199,7 +200,7 @@ async fn describe(
 ) -> Option<FoundMachine> {
     let is_it = |node: &&Node| {
         let ip = internal_ip(node).filter(|ip| *ip != NAT);
-        label(&node.name_any()) == label(facts.host())
+        probe::machine(&node.name_any()) == probe::machine(facts.host())
             || ip.is_some_and(|ip| facts.addresses().any(|address| address.addr() == ip))
     };
     let node = nodes.iter().find(is_it);
@@ -214,7 +215,7 @@ async fn describe(
         None if ["haproxy", "keepalived", "nginx"].iter().any(|balancer| facts.runs(balancer)) => Role::Balancer,
         None => return None,
     };
-    let name = node.map_or_else(|| label(facts.host()).to_owned(), |node| label(&node.name_any()).to_owned());
+    let name = probe::machine(&node.map_or_else(|| facts.host().to_owned(), Node::name_any));
     let ip = facts
         .addresses()
         .map(|address| address.addr())
@@ -222,11 +223,6 @@ async fn describe(
     let login = fleet.login(machine)?;
     let has_power = fleet.can([machine], Capability::Power).await;
     Some(FoundMachine { name, role, ip, login, has_power })
-}
-
-/// The first label of a host name.
-fn label(host: &str) -> &str {
-    host.split('.').next().unwrap_or(host)
 }
 
 #[cfg(test)]

@@ -75,7 +75,6 @@ pub(crate) struct TestContext<'a> {
     pub(crate) observers: &'a Observers,
     /// What was known when the test began.
     pub(crate) history: History,
-    /// Cancels the test.
     pub(crate) cancel: &'a CancellationToken,
 }
 

@@ -100,21 +100,17 @@ fn healthy(members: usize, topology: &Topology, history: &History, since: f64) -
     let mut found = 0;
     for (name, member) in seen(topology, history, since) {
         match member {
-            None => unseen.push(format!("the etcd member on {name} has not been checked since the step began")),
-            Some(member) if !member.healthy => {
-                unhealthy.push(format!(
-                    "the etcd member on {name} is unhealthy: {}",
-                    member
-                        .error
-                        .as_ref()
-                        .map_or("it has no leader".to_owned(), |it| named(it, |id| history.members.get(id).cloned()))
-                ));
+            Err(reason) => unseen.push(reason),
+            Ok(member) if !member.healthy => {
+                let error =
+                    named(member.error.as_deref().unwrap_or("it has no leader"), |id| history.members.get(id).cloned());
+                unhealthy.push(format!("the etcd member on {name} is unhealthy: {error}"));
             }
-            Some(member) if member.members != Some(members) => {
+            Ok(member) if member.members != Some(members) => {
                 let knows = member.members.map_or("no".to_owned(), |count| count.to_string());
                 missing.push(format!("the etcd member on {name} knows {knows} members, not {members}"));
             }
-            Some(member) => {
+            Ok(member) => {
                 found += 1;
                 leaders.extend(member.leader.as_deref().map(|leader| called(history, leader)));
             }
@@ -141,25 +137,20 @@ fn agreed(members: usize, topology: &Topology, history: &History, since: f64) ->
     let Some(hash) = history.hash.as_ref().filter(|hash| hash.at >= since) else {
         return Judgement::Unknown("the data of the etcd members has not been compared since the step began".into());
     };
-    let behind: Vec<_> = topology
-        .members()
-        .filter(|machine| !hash.hashes.contains_key(machine.name.as_str()))
-        .map(|machine| {
-            format!(
-                "the etcd member on {} has no hash for revision {}: it lags behind or does not answer",
-                machine.name, hash.revision
-            )
-        })
-        .collect();
+    let revision = hash.revision;
+    let lags = |name| {
+        format!("the etcd member on {name} has no hash for revision {revision}: it lags behind or does not answer")
+    };
+    let names = topology.members().map(|machine| machine.name.as_str());
+    let behind: Vec<_> = names.filter(|name| !hash.hashes.contains_key(*name)).map(lags).collect();
     if hash.hashes.len() < members && !behind.is_empty() {
         return unless(&behind);
     }
     if hash.hashes.values().collect::<BTreeSet<_>>().len() > 1 {
         let each: Vec<_> = hash.hashes.iter().map(|(name, hash)| format!("{name} {hash:08x}")).collect();
-        let revision = hash.revision;
+        let each = each.join(", ");
         return Judgement::NotYet(format!(
-            "the data of the etcd members differs at revision {revision}: hashes {}",
-            each.join(", ")
+            "the data of the etcd members differs at revision {revision}: hashes {each}"
         ));
     }
     Judgement::Holds
@@ -173,8 +164,9 @@ fn called(history: &History, id: &str) -> String {
 fn leaderless(topology: &Topology, history: &History, since: f64) -> Judgement {
     let mut missing = Vec::new();
     for (name, member) in seen(topology, history, since) {
-        let Some(member) = member else {
-            return Judgement::Unknown(format!("the etcd member on {name} has not been checked since the step began"));
+        let member = match member {
+            Ok(member) => member,
+            Err(reason) => return Judgement::Unknown(reason),
         };
         missing.extend(member.leader.as_ref().map(|leader| match member.member.as_ref() == Some(leader) {
             true => format!("the etcd member on {name} leads"),
@@ -187,12 +179,12 @@ fn leaderless(topology: &Topology, history: &History, since: f64) -> Judgement {
 /// Whether a member has raised an alarm.
 fn alarmed(topology: &Topology, history: &History, since: f64) -> Judgement {
     let (mut unseen, mut answers) = (None, false);
-    for (name, member) in seen(topology, history, since) {
+    for (_, member) in seen(topology, history, since) {
         match member {
-            Some(member) if !member.alarms.is_empty() => return Judgement::Holds,
+            Ok(member) if !member.alarms.is_empty() => return Judgement::Holds,
             // Each member knows the alarms of all.
-            Some(member) => answers |= member.member.is_some() || member.members.is_some(),
-            None => unseen = Some(format!("the etcd member on {name} has not been checked since the step began")),
+            Ok(member) => answers |= member.member.is_some() || member.members.is_some(),
+            Err(reason) => unseen = Some(reason),
         }
     }
     match unseen {
@@ -207,9 +199,10 @@ fn seen<'a>(
     topology: &'a Topology,
     history: &'a History,
     since: f64,
-) -> impl Iterator<Item = (&'a str, Option<&'a Seen<Etcd>>)> {
+) -> impl Iterator<Item = (&'a str, Result<&'a Seen<Etcd>, String>)> {
     topology.members().map(move |machine| {
         let name = machine.name.as_str();
-        (name, history.etcd.get(name).filter(|member| member.at >= since))
+        let member = history.etcd.get(name).filter(|member| member.at >= since);
+        (name, member.ok_or_else(|| format!("the etcd member on {name} has not been checked since the step began")))
     })
 }

@@ -248,7 +248,7 @@ impl Invariant {
     }
 
     /// The application that it limits, if it is about one.
-    pub fn app(&self) -> Option<&App> {
+    pub(crate) fn app(&self) -> Option<&App> {
         match self {
             Self::OutageBelow(Traffic::App(app), _)
             | Self::ErrorShareBelow(Traffic::App(app), _)
@@ -315,7 +315,7 @@ fn called(on: &Traffic) -> String {
 
 /// How an invariant is violated.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Violation {
+pub(crate) struct Violation {
     /// What is wrong.
     pub message: String,
     /// When this began, in seconds of the run, if that is known: the time of the first bad request, or the start of the gap.
@@ -330,7 +330,12 @@ impl From<String> for Violation {
 
 /// Describes how an invariant is violated now, if it is. It applies from `since` on, in seconds of the run.
 /// Limits on error share and latency apply to the whole run, and writes may be missing for a while: see [`final_violation`].
-pub fn violation(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> Option<Violation> {
+pub(crate) fn violation(
+    invariant: &Invariant,
+    topology: &Topology,
+    history: &History,
+    since: f64,
+) -> Option<Violation> {
     match invariant {
         Invariant::ErrorShareBelow(..) | Invariant::LatencyBelow(..) | Invariant::WritesNoneLost => None,
         _ => final_violation(invariant, topology, history, since),
@@ -338,7 +343,12 @@ pub fn violation(invariant: &Invariant, topology: &Topology, history: &History, 
 }
 
 /// Describes how an invariant was violated between `since` and the end of the run, if it was.
-pub fn final_violation(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> Option<Violation> {
+pub(crate) fn final_violation(
+    invariant: &Invariant,
+    topology: &Topology,
+    history: &History,
+    since: f64,
+) -> Option<Violation> {
     match invariant {
         Invariant::OutageBelow(Traffic::Api, bound) => api::outage(*bound, history, since),
         Invariant::OutageBelow(Traffic::Writes, bound) => writes::pause(*bound, history, since),
@@ -358,7 +368,7 @@ pub fn final_violation(invariant: &Invariant, topology: &Topology, history: &His
 }
 
 /// Whether there is enough data after `since` to judge an invariant.
-pub fn is_judged(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> bool {
+pub(crate) fn is_judged(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> bool {
     /// A share or a percentile needs this many requests.
     const ENOUGH: usize = 40;
     match invariant {

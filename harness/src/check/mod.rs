@@ -3,7 +3,6 @@
 //! Every check has a module with all that Quorate knows about it: how it is written in a scenario, its words, what it needs, and how it is
 //! judged or tested. The lists of all checks are here: a new one is a module, a variant of [`Check`], and its line in `KEYS` and in
 //! `Check::definition`.
-#![allow(missing_docs, reason = "most names are self-explanatory")]
 
 mod api;
 mod app;
@@ -39,19 +38,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::History;
 use crate::model::{MachineName, Target, Topology};
-pub use api::ApiIs;
-pub use certificates::CertificatesValid;
-pub use daemonset::{DaemonSet, Placement};
+pub(crate) use api::ApiIs;
+pub(crate) use certificates::CertificatesValid;
+pub(crate) use daemonset::{DaemonSet, Placement};
 use definition::{Definition, Tested};
 pub(crate) use definition::{Facts, TestContext};
 pub use etcd::EtcdIs;
-pub use invariant::{Always, Invariant, Share, Traffic, Violation, final_violation, is_judged, violation};
+pub(crate) use invariant::{Always, Invariant, Share, Violation, final_violation, is_judged, violation};
 use key::{Given, Key};
-pub use lease::LeaseMoved;
-pub use nodes::{Node, NodeState};
-pub use reach::PodsConnected;
-pub use replicas::{Replicas, Replicated};
-pub use writes::WritesAre;
+pub(crate) use lease::LeaseMoved;
+pub(crate) use nodes::Node;
+pub(crate) use reach::PodsConnected;
+pub(crate) use replicas::{Replicas, Replicated};
+pub(crate) use writes::WritesAre;
 
 /// A statement about the cluster that is true or false.
 #[derive(Debug, Clone, PartialEq)]
@@ -123,7 +122,7 @@ impl Check {
     }
 
     /// The check itself, without `not`.
-    pub fn inner(&self) -> &Self {
+    pub(crate) fn inner(&self) -> &Self {
         if let Self::Not(check) = self { check } else { self }
     }
 
@@ -138,7 +137,7 @@ impl Check {
     }
 
     /// Whether it is about an object outside the `default` namespace.
-    pub fn needs_all_namespaces(&self) -> bool {
+    pub(crate) fn needs_all_namespaces(&self) -> bool {
         self.facts().workload.is_some_and(|(_, name)| name.contains('/'))
     }
 }
@@ -166,7 +165,7 @@ pub enum Judgement {
 }
 
 /// Judges a check. Only what was seen since `since`, in seconds of the run, counts as current.
-pub fn judge(check: &Check, topology: &Topology, history: &History, since: f64) -> Judgement {
+pub(crate) fn judge(check: &Check, topology: &Topology, history: &History, since: f64) -> Judgement {
     match (check.definition().judge(topology, history, since), check) {
         (Judgement::Holds, Check::Not(check)) => Judgement::NotYet(format!("{check}")),
         (Judgement::NotYet(_), Check::Not(_)) => Judgement::Holds,
@@ -175,7 +174,7 @@ pub fn judge(check: &Check, topology: &Topology, history: &History, since: f64) 
 }
 
 /// Details for the message of a failed check. They change with every request, so they are not a part of the [`Judgement`].
-pub fn particulars(check: &Check, topology: &Topology, history: &History, since: f64) -> Option<String> {
+pub(crate) fn particulars(check: &Check, topology: &Topology, history: &History, since: f64) -> Option<String> {
     check.definition().particulars(topology, history, since)
 }
 

@@ -59,7 +59,7 @@ pub enum NodeState {
 
 impl Node {
     /// All nodes are Ready.
-    pub const ALL_READY: Self = Self { node: None, is: NodeState::Ready };
+    pub(crate) const ALL_READY: Self = Self { node: None, is: NodeState::Ready };
 }
 
 impl Definition for Node {

@@ -43,7 +43,6 @@ pub(super) static KEY: Key = Key {
 pub struct PodsConnected {
     /// The DaemonSet: `NAME`, or `NAMESPACE/NAME` outside of `default`.
     pub of: String,
-    /// Their port.
     pub port: u16,
 }
 

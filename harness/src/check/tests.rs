@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 
-use super::{
-    ApiIs, EtcdIs, Judgement, LeaseMoved, Node, NodeState, Replicas, Traffic, WritesAre, is_judged, judge, names,
-    particulars,
-};
+use super::invariant::Traffic;
+use super::nodes::NodeState;
+use super::{ApiIs, EtcdIs, Judgement, LeaseMoved, Node, Replicas, WritesAre, is_judged, judge, names, particulars};
 use crate::check::{Check, Invariant, Replicated};
 use crate::event::{Pod, Ready, What};
 use crate::fault::{Direction, Peers, Verb};

@@ -14,7 +14,7 @@ use crate::problem::Problem;
 use crate::report::Summary;
 
 /// Version of the format. Increase it if older readers would misread the file.
-pub const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 1;
 
 const HEAD: &str = "# Numbers of earlier runs, for `quorate compare` and `quorate run --baseline`.\n\
                     # You may edit `allow` and `worse`: `quorate baseline` keeps them.\n";
@@ -22,7 +22,7 @@ const HEAD: &str = "# Numbers of earlier runs, for `quorate compare` and `quorat
 /// A baseline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Baseline {
+pub(crate) struct Baseline {
     /// Version of the file format.
     pub quorate_baseline: u32,
     /// Name of the scenario.
@@ -38,7 +38,7 @@ pub struct Baseline {
 /// One figure of a baseline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// Unit of the samples.
     pub unit: Unit,
     /// The direction in which it gets worse.
@@ -53,7 +53,7 @@ pub struct Entry {
 /// The direction in which a figure gets worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Worse {
+pub(crate) enum Worse {
     /// Higher is worse.
     Higher,
     /// Lower is worse.
@@ -65,7 +65,7 @@ pub enum Worse {
 /// How much worse a figure may get: the larger of both values.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Allow {
+pub(crate) struct Allow {
     /// Percentage of the median of the baseline.
     pub percent: f64,
     /// Absolute value, in the unit of the figure.
@@ -74,7 +74,7 @@ pub struct Allow {
 
 impl Allow {
     /// How much worse a figure with this median may get.
-    pub fn of(self, median: f64) -> f64 {
+    pub(crate) fn of(self, median: f64) -> f64 {
         (median.abs() * self.percent / 100.0).max(self.at_least)
     }
 }
@@ -82,7 +82,7 @@ impl Allow {
 impl Baseline {
     /// The baseline of those runs that passed. Others ended early, so their numbers cannot be compared. All must have the same scenario
     /// and settings.
-    pub fn of(runs: &[Summary]) -> Result<Self, String> {
+    pub(crate) fn of(runs: &[Summary]) -> Result<Self, String> {
         Self::combined(runs.iter().filter(|run| run.verdict == Verdict::Passed).map(Self::of_run))
     }
 
@@ -142,7 +142,7 @@ impl Baseline {
 
     /// Copies the limits of another baseline.
     #[must_use]
-    pub fn with_bounds_of(mut self, other: &Self) -> Self {
+    pub(crate) fn with_bounds_of(mut self, other: &Self) -> Self {
         for (id, entry) in &mut self.figures {
             if let Some(bounds) = other.figures.get(id) {
                 (entry.worse, entry.allow) = (bounds.worse, bounds.allow);
@@ -152,13 +152,13 @@ impl Baseline {
     }
 
     /// Reads a file.
-    pub fn read(path: &Path) -> Result<Self, String> {
+    pub(crate) fn read(path: &Path) -> Result<Self, String> {
         let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
         text.and_then(|text| Self::parse(&text)).map_err(|problem| unusable(path, &problem))
     }
 
     /// Writes a file, and replaces it if it exists.
-    pub fn write(&self, path: &Path) -> Result<(), String> {
+    pub(crate) fn write(&self, path: &Path) -> Result<(), String> {
         let text = self.text().map_err(|problem| unusable(path, &problem))?;
         let folder = path.parent().map_or(Ok(()), std::fs::create_dir_all);
         folder.and_then(|()| std::fs::write(path, text)).map_err(|error| unusable(path, &error.to_string()))

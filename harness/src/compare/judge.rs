@@ -6,12 +6,12 @@ use super::{Comparison, Finding, Judgement, Side, Spread};
 use crate::problem::Problem;
 
 /// Highest accepted probability that a comparison reports a change where there is none.
-pub const ALPHA: f64 = 0.02;
+pub(crate) const ALPHA: f64 = 0.02;
 /// The number of new runs at which [`needed`] gives up.
 const MAX_RUNS: usize = 1000;
 
 /// Compares the new runs `after` with the earlier runs `before`, which come from `file`.
-pub fn compare(before: &Baseline, file: Option<String>, after: &Baseline) -> Result<Comparison, String> {
+pub(crate) fn compare(before: &Baseline, file: Option<String>, after: &Baseline) -> Result<Comparison, String> {
     check_scenarios(&before.scenario, &after.scenario)?;
     let (earlier, new) = (before.runs.len(), after.runs.len());
     let mut all = before.clone();

@@ -4,11 +4,11 @@
 //! figures of several runs. [`judge`] compares two baselines; `docs/explanation/statistics.md` explains the method. The result is a
 //! [`Comparison`], which the event log of the new runs stores.
 
-pub mod baseline;
+pub(crate) mod baseline;
 mod figure;
-pub mod judge;
+pub(crate) mod judge;
 mod permutation;
-pub mod series;
+pub(crate) mod series;
 
 #[cfg(test)]
 mod testing;
@@ -141,7 +141,7 @@ pub enum Judgement {
 
 impl Comparison {
     /// Whether any figure regressed.
-    pub fn regressed(&self) -> bool {
+    pub(crate) fn regressed(&self) -> bool {
         self.findings.iter().any(|finding| finding.judgement == Judgement::Regressed)
     }
 }

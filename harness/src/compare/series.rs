@@ -8,12 +8,12 @@ use crate::report::text::time;
 use crate::report::{Summary, regression};
 
 /// The worst verdict of all runs.
-pub fn verdict(runs: &[Summary]) -> Verdict {
+pub(crate) fn verdict(runs: &[Summary]) -> Verdict {
     runs.iter().map(|run| run.verdict).max_by_key(|verdict| verdict.exit_code()).unwrap_or(Verdict::Passed)
 }
 
 /// The summary for a terminal.
-pub fn lines(runs: &[Summary]) -> Vec<String> {
+pub(crate) fn lines(runs: &[Summary]) -> Vec<String> {
     let mut lines = vec![title(runs)];
     lines.extend(aligned(runs.iter().map(|summary| {
         let (verdict, why) = (summary.verdict, summary.why());
@@ -34,7 +34,7 @@ pub fn lines(runs: &[Summary]) -> Vec<String> {
 }
 
 /// The summary for the summary page of a CI job.
-pub fn markdown(runs: &[Summary]) -> String {
+pub(crate) fn markdown(runs: &[Summary]) -> String {
     format!("## {}\n\n{}\n", title(runs), block(&lines(runs)[1..]))
 }
 

@@ -68,7 +68,7 @@ struct Known {
 
 impl Active {
     /// Saves the active faults whenever they change. `faults` are active already.
-    pub fn saved(
+    pub(crate) fn saved(
         faults: Vec<(MachineName, Verb)>,
         save: impl Fn(&[(MachineName, Verb)]) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
@@ -77,7 +77,7 @@ impl Active {
     }
 
     /// Something other than a fault starts or stops changing these machines.
-    pub fn touch<'a>(&self, machines: impl Iterator<Item = &'a MachineName>, acts: bool) {
+    pub(crate) fn touch<'a>(&self, machines: impl Iterator<Item = &'a MachineName>, acts: bool) {
         self.known().touched.extend(machines.map(|machine| (machine.clone(), (Instant::now(), acts))));
     }
 
@@ -118,33 +118,33 @@ impl Active {
     }
 
     /// The active faults in words, in the order in which they were injected.
-    pub fn described(&self) -> Vec<String> {
+    pub(crate) fn described(&self) -> Vec<String> {
         self.known().faults.0.iter().map(|(machine, verb)| format!("`{}`", describe(verb, machine))).collect()
     }
 
     /// Whether a step is acting on a machine, or has done so in the last `within`.
-    pub fn touched(&self, machine: &MachineName, within: Duration) -> bool {
+    pub(crate) fn touched(&self, machine: &MachineName, within: Duration) -> bool {
         self.known().touched.get(machine).is_some_and(|(at, acts)| *acts || at.elapsed() < within)
     }
 
     /// Whether there is no active fault, and no step has acted on any machine in the last `within`.
-    pub fn quiet(&self, within: Duration) -> bool {
+    pub(crate) fn quiet(&self, within: Duration) -> bool {
         let known = self.known();
         known.faults.0.is_empty() && known.touched.values().all(|(at, acts)| !acts && at.elapsed() >= within)
     }
 
     /// Whether a step switched a machine off, or may be doing so.
-    pub fn switched_off(&self, machine: &MachineName) -> bool {
+    pub(crate) fn switched_off(&self, machine: &MachineName) -> bool {
         self.touched(machine, Duration::ZERO) || self.any(machine, |verb| matches!(verb, Verb::Kill | Verb::Stop))
     }
 
     /// Whether a step paused a machine, or may be doing so.
-    pub fn paused(&self, machine: &MachineName) -> bool {
+    pub(crate) fn paused(&self, machine: &MachineName) -> bool {
         self.touched(machine, Duration::ZERO) || self.any(machine, |verb| matches!(verb, Verb::Pause))
     }
 
     /// Whether a machine has an active fault.
-    pub fn has_fault(&self, machine: &MachineName) -> bool {
+    pub(crate) fn has_fault(&self, machine: &MachineName) -> bool {
         self.any(machine, |_| true)
     }
 

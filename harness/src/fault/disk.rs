@@ -10,7 +10,7 @@ use crate::syntax::table::Field;
 
 /// The size in bytes of the separate file system for etcd's data, which machines get if a step fills it. It has room for a
 /// database and several write-ahead logs of 64 MB.
-pub const ETCD_DISK: u64 = 512 << 20;
+pub(crate) const ETCD_DISK: u64 = 512 << 20;
 /// etcd takes two logs of 64 MB as soon as it starts, so this much is never free.
 const NEVER_FREE: u64 = ETCD_DISK / 4 * 3;
 /// The highest limit, in bytes per second. A busy member writes a few MiB.

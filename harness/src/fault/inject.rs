@@ -20,7 +20,7 @@ use crate::syntax::duration::format_duration;
 
 /// How long a step may take to inject or revert a fault. A kubelet that waits for its own API server may take more than two minutes
 /// to start the etcd member that this API server needs.
-pub const LIMIT: Duration = Duration::from_secs(360);
+pub(crate) const LIMIT: Duration = Duration::from_secs(360);
 /// How long a fault's script may run, so that its own error is seen.
 const SCRIPT: Duration = Duration::from_secs(LIMIT.as_secs() - 30);
 /// Functions for all scripts.
@@ -75,7 +75,6 @@ pub struct FaultContext<'a> {
     pub cancel: &'a CancellationToken,
     /// The step of the scenario; none at the end of a run.
     pub step: Option<usize>,
-    /// The faults that are active.
     pub active: &'a Active,
     /// Where Kubernetes keeps its services.
     pub layout: &'static Layout,
@@ -83,7 +82,7 @@ pub struct FaultContext<'a> {
 
 /// What happened to each active fault at the end, in sentences.
 #[derive(Debug, Default)]
-pub struct Ended {
+pub(crate) struct Ended {
     /// Quorate reverted these.
     pub reverted: Vec<String>,
     /// Something else had ended these.
@@ -186,7 +185,7 @@ impl FaultContext<'_> {
 
     /// Brings machines back to what they were, whatever has happened to their faults, the latest fault first. Each may take as long as a
     /// step.
-    pub async fn end_all(&self, on: impl Fn(&MachineName) -> bool) -> Ended {
+    pub(crate) async fn end_all(&self, on: impl Fn(&MachineName) -> bool) -> Ended {
         let mut ended = Ended::default();
         for (machine, verb) in self.active.inverses().into_iter().filter(|(machine, _)| on(machine)) {
             // An earlier one may have reverted it as well.

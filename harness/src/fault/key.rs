@@ -15,7 +15,6 @@ pub(crate) struct Key {
     pub(super) field: Field,
     /// What a mapping of parameters is, in messages.
     pub(super) what: &'static str,
-    /// Its keys.
     pub(super) fields: &'static [Field],
     pub(super) value: Value,
 }

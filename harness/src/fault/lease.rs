@@ -37,7 +37,7 @@ impl FaultContext<'_> {
     }
 
     /// Keeps all faults active until this is dropped.
-    pub async fn renew_leases(&self) -> Infallible {
+    pub(crate) async fn renew_leases(&self) -> Infallible {
         loop {
             tokio::time::sleep(RENEWAL).await;
             let machines = self.active.leased();

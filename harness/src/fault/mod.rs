@@ -7,7 +7,7 @@
 //!
 //! `inject` injects and reverts faults, and `active` remembers them.
 
-pub mod active;
+pub(crate) mod active;
 mod change_address;
 mod definition;
 mod disk;
@@ -33,15 +33,17 @@ use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{Keeper, Layout, Service, Target};
+use crate::problem::Problem;
 pub(crate) use definition::{Changes, Facts};
 use definition::{Done, Script, args};
-pub use disk::ETCD_DISK;
-pub use expire::Certificate;
+pub(crate) use disk::ETCD_DISK;
+pub(crate) use expire::Certificate;
+pub use inject::FaultContext;
 use inject::Result;
-pub use inject::{Ended, FaultContext, FaultError, LIMIT};
+pub(crate) use inject::{Ended, FaultError, LIMIT};
 use key::Key;
 pub use lease::LEASE;
-pub use network::{Direction, Peers};
+pub(crate) use network::{Direction, Peers};
 
 /// A step that injects or reverts a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,7 +57,6 @@ pub struct Fault {
 /// What a step does to a machine: it injects a fault or reverts one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verb", rename_all = "kebab-case")]
-#[allow(missing_docs, reason = "the names are self-explanatory")]
 pub enum Verb {
     /// Powers the machine off at once.
     Kill,
@@ -190,7 +191,7 @@ impl Verb {
     }
 
     /// The service that it stops, kills, starts or restarts.
-    pub fn service(&self) -> Option<Service> {
+    pub(crate) fn service(&self) -> Option<Service> {
         match self {
             Self::StopService { service }
             | Self::KillService { service }
@@ -201,7 +202,7 @@ impl Verb {
     }
 
     /// Whether it reverts faults rather than injecting one.
-    pub fn reverts(&self) -> bool {
+    pub(crate) fn reverts(&self) -> bool {
         matches!(self, Self::Start | Self::Resume | Self::StartService { .. } | Self::StartUnit { .. } | Self::Restore)
     }
 
@@ -259,7 +260,7 @@ pub(crate) fn conflict(active: &Verb, next: &Verb) -> bool {
 }
 
 /// Why a fault cannot be injected into a cluster with this layout, and what to do instead.
-pub(crate) fn impossible(verb: &Verb, layout: &Layout) -> Option<(String, String)> {
+pub(crate) fn impossible(verb: &Verb, layout: &Layout) -> Option<Problem> {
     let name = layout.name;
     if let Some(service) = verb.service()
         && let Keeper::Part(unit) = layout.keeper(service)
@@ -268,10 +269,13 @@ pub(crate) fn impossible(verb: &Verb, layout: &Layout) -> Option<(String, String
             Service::Etcd => "write `block: { on: MACHINE, ports: [2380] }`, which cuts the member off".to_owned(),
             _ => format!("write `kill-process: {{ on: MACHINE, name: {name} }}`, which kills all of them"),
         };
-        return Some((format!("{name} runs {service} as a part of `{unit}`, so it cannot be controlled alone"), fix));
+        return Some(Problem::new(
+            format!("{name} runs {service} as a part of `{unit}`, so it cannot be controlled alone"),
+            fix,
+        ));
     }
     let instead = verb.facts().without_kubeadm.filter(|_| *layout != *Layout::KUBEADM)?;
-    Some((format!("`{}` works only with kubeadm, not with {name}", verb.as_str()), instead.to_owned()))
+    Some(Problem::new(format!("`{}` works only with kubeadm, not with {name}", verb.as_str()), instead))
 }
 
 /// A step as a person says it: `kill master2`, `stop-service etcd on master2`, `partition master1 from master2, master3`.

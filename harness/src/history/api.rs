@@ -73,7 +73,7 @@ pub(crate) fn between(requests: &[Request], from: f64, to: f64) -> impl DoubleEn
 impl Outage {
     /// The outages between `from` and `to` that clients with these requests experienced, in order. This is the only definition of
     /// an outage.
-    pub fn among(requests: &[Request], from: f64, to: f64) -> Vec<Self> {
+    pub(crate) fn among(requests: &[Request], from: f64, to: f64) -> Vec<Self> {
         let mut requests: Vec<&Request> = between(requests, from, to).collect();
         if requests.iter().all(|request| request.ok) {
             return Vec::new();

@@ -10,7 +10,6 @@ use crate::model::State;
 pub struct ActiveFault {
     /// The fault. This can also be a revert that found no active fault.
     pub verb: Verb,
-    /// The machine.
     pub machine: String,
     /// When it began.
     pub begun: f64,

@@ -19,7 +19,7 @@ pub fn read(path: &Path) -> Result<Log, String> {
 }
 
 /// Reads only the first event of the log at `path`, which identifies the run.
-pub fn first(path: &Path) -> Result<Event, String> {
+pub(crate) fn first(path: &Path) -> Result<Event, String> {
     let mut line = Vec::new();
     open(path)?.read_until(b'\n', &mut line).map_err(unreadable(path))?;
     Ok(parse(line.as_slice(), path)?.events.remove(0))

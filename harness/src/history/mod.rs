@@ -4,7 +4,7 @@
 
 mod api;
 mod faults;
-pub mod log;
+pub(crate) mod log;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -15,10 +15,10 @@ use crate::check::Judgement;
 use crate::event::{Etcd, EtcdHash, Event, Pod, Ready, Readyz, StreamState, What, WritesAudit};
 use crate::fault::Verb;
 use crate::model::State;
-pub use api::{Outage, Request};
+pub(crate) use api::{Outage, Request};
 pub(crate) use api::{between, percentile};
-pub use faults::ActiveFault;
-pub use log::Log;
+pub(crate) use faults::ActiveFault;
+pub(crate) use log::Log;
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
@@ -124,7 +124,6 @@ pub struct Node {
 pub struct Election {
     /// When a member first reported it, in seconds since the run started.
     pub at: f64,
-    /// Its term.
     pub term: u64,
     /// The id of the new leader, in hexadecimal.
     pub leader: String,
@@ -156,7 +155,6 @@ pub struct Stream {
 pub struct LastFault {
     /// The step that injected it.
     pub step: Option<usize>,
-    /// The fault.
     pub verb: Verb,
     /// Who held the lease of each control plane component when it began.
     pub leaders: BTreeMap<String, String>,
@@ -191,7 +189,7 @@ impl History {
     }
 
     /// The machines of the latest choice, or of the choice with this name. Empty if there has been no such choice.
-    pub fn chosen(&self, name: Option<&str>) -> &[String] {
+    pub(crate) fn chosen(&self, name: Option<&str>) -> &[String] {
         match name {
             None => &self.chosen,
             Some(name) => self.chosen_as.get(name).map_or(&[], Vec::as_slice),
@@ -199,18 +197,18 @@ impl History {
     }
 
     /// The running machines that can have the virtual address of the API, and whether they have it.
-    pub fn addressed(&self) -> impl Iterator<Item = (&str, &Seen<bool>)> {
+    pub(crate) fn addressed(&self) -> impl Iterator<Item = (&str, &Seen<bool>)> {
         let runs = |machine: &String| self.machines.get(machine).is_none_or(|state| *state == State::Running);
         self.addressed.iter().filter(move |(machine, _)| runs(machine)).map(|(machine, held)| (machine.as_str(), held))
     }
 
     /// The machines of all choices that have a name.
-    pub fn named_choices(&self) -> &BTreeMap<String, Vec<String>> {
+    pub(crate) fn named_choices(&self) -> &BTreeMap<String, Vec<String>> {
         &self.chosen_as
     }
 
     /// Adds an event.
-    pub fn apply(&mut self, event: &Event) {
+    pub(crate) fn apply(&mut self, event: &Event) {
         self.now = self.now.max(event.at);
         match &event.what {
             What::Node { node, ready, reason, .. } => self.node(event.at, node, *ready, reason),

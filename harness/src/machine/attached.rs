@@ -17,7 +17,7 @@ use crate::process::Command;
 
 /// The machines of a cluster that somebody else built.
 #[derive(Debug)]
-pub struct Attached {
+pub(crate) struct Attached {
     /// The folder with the user's Vagrantfile.
     vagrant: PathBuf,
     /// How to log in to all machines of Vagrant: asking about all takes as long as asking about one. Empty if one of them is off.
@@ -36,7 +36,7 @@ struct Switch {
 
 impl Attached {
     /// Finds out what switches each machine.
-    pub fn new(attachment: &Attachment) -> Result<Self, MachineError> {
+    pub(crate) fn new(attachment: &Attachment) -> Result<Self, MachineError> {
         let created = vagrant::created(&attachment.vagrant);
         let switch = |(name, Handle { login, power }): (&MachineName, &Handle)| {
             let (id, provider) = match login {
@@ -61,7 +61,7 @@ impl Attached {
     }
 
     /// Which of these machines lack a capability, and why.
-    pub async fn lack(
+    pub(crate) async fn lack(
         &self,
         capability: Capability,
         machines: impl IntoIterator<Item = &MachineName>,
@@ -77,7 +77,7 @@ impl Attached {
     }
 
     /// Fails if a machine is off, because logging in to it would only time out.
-    pub async fn all_run(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
+    pub(crate) async fn all_run(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
         for (name, Switch { power, id, .. }) in &self.machines {
             let state = interruptible(cancel, power.state(id)).await?.state;
             if state != State::Running {

@@ -36,7 +36,7 @@ impl Clock {
     }
 
     /// Whether it differs from the host's clock by more than allowed, even after subtracting the measurement error.
-    pub fn is_wrong(self, allowed: Duration) -> bool {
+    pub(crate) fn is_wrong(self, allowed: Duration) -> bool {
         self.ahead.abs() - self.error > allowed.as_secs_f64()
     }
 }

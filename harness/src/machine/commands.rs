@@ -36,8 +36,7 @@ impl Power for Commands {
 
     async fn state(&self, id: &str) -> Result<Observed, MachineError> {
         if self.0.is_none() {
-            let proof = "unknown: the cluster file has no `power` for it".to_owned();
-            return Ok(Observed { state: State::Running, proof, since: None });
+            return Ok(Observed::new(State::Running, "unknown: the cluster file has no `power` for it"));
         }
         let printed = self.run(|commands| &commands.state, id).await?;
         let proof = printed.trim().to_owned();
@@ -45,7 +44,7 @@ impl Power for Commands {
             let problem = format!("the `state` command in the cluster file printed `{proof}`");
             MachineError::new(problem, "make it print `on` or `off`")
         })?;
-        Ok(Observed { state, proof, since: None })
+        Ok(Observed::new(state, proof))
     }
 
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {

@@ -63,7 +63,7 @@ impl Power for Docker {
         match docker(["inspect", "--type", "container", "--format", format, id]).output().await {
             Ok(output) => Ok(observed(output.stdout.trim())),
             Err(error) if error.tail().iter().any(|line| line.contains("No such")) => {
-                Ok(Observed::absent("no such container"))
+                Ok(Observed::new(State::Absent, "no such container"))
             }
             Err(error) => Err(error.into()),
         }
@@ -162,7 +162,8 @@ fn observed(status: &str) -> Observed {
         Some("paused") => (State::Paused, None),
         _ => (State::Stopped, time("finished ")),
     };
-    Observed { state, proof: format!("status of its container: {status}"), since }
+    let killed = state == State::Stopped && status.split(", ").any(|part| part == "exit code 137");
+    Observed { state, proof: format!("status of its container: {status}"), since, killed }
 }
 
 /// What runs create.

@@ -15,7 +15,7 @@ use crate::artifact::DefaultKubernetes;
 use crate::model::Topology;
 
 /// The version of the JSON format.
-pub const FORMAT: u32 = 2;
+pub(crate) const FORMAT: u32 = 2;
 
 /// What was found on a host.
 #[derive(Debug, Clone, Serialize, JsonSchema)]

@@ -19,7 +19,6 @@ pub struct Host {
 }
 
 impl Host {
-    /// This host.
     pub fn here() -> Self {
         Self { root: "/".into(), path: None }
     }
@@ -45,7 +44,7 @@ impl Host {
     }
 
     /// Whether a tool is on the PATH.
-    pub fn has(&self, tool: &str) -> bool {
+    pub(crate) fn has(&self, tool: &str) -> bool {
         self.find(tool).is_some()
     }
 

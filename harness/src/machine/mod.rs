@@ -3,24 +3,24 @@
 //! [`Fleet`] holds all machines of a run. Either Quorate has created them with Vagrant and a [`Provider`], or somebody else has
 //! created them, and Quorate only switches them: see [`Attached`].
 
-pub mod attached;
-pub mod capability;
-pub mod clock;
+pub(crate) mod attached;
+pub(crate) mod capability;
+pub(crate) mod clock;
 mod commands;
 mod docker;
-pub mod doctor;
-pub mod finding;
-pub mod host;
-pub mod libvirt;
+pub(crate) mod doctor;
+pub(crate) mod finding;
+pub(crate) mod host;
+pub(crate) mod libvirt;
 pub(crate) mod memory;
-pub mod network;
-pub mod power;
-pub mod provider;
+pub(crate) mod network;
+pub(crate) mod power;
+pub(crate) mod provider;
 pub mod providers;
-pub mod site;
-pub mod ssh;
+pub(crate) mod site;
+pub(crate) mod ssh;
 mod tools;
-pub mod vagrant;
+pub(crate) mod vagrant;
 mod virtualbox;
 mod vm;
 
@@ -103,7 +103,6 @@ fn cannot<E: Display>(action: impl Display) -> impl FnOnce(E) -> MachineError {
 /// How the machines that a run has created are controlled.
 #[derive(Debug)]
 pub struct Built {
-    /// Their provider.
     pub provider: Box<dyn Provider>,
     /// Where they are.
     pub site: Site,
@@ -145,7 +144,7 @@ impl Fleet {
     }
 
     /// The machines of `topology`, which somebody else has created. `folder` is the run's folder.
-    pub fn attached(
+    pub(crate) fn attached(
         attached: Attached,
         topology: &Topology,
         folder: &Path,
@@ -190,17 +189,17 @@ impl Fleet {
     }
 
     /// Whether a run has created the machines.
-    pub fn is_built(&self) -> bool {
+    pub(crate) fn is_built(&self) -> bool {
         matches!(self.control, Control::Built(_))
     }
 
     /// The folder with the OpenSSH configuration of each machine, `NAME.conf`.
-    pub fn logins(&self) -> &Path {
+    pub(crate) fn logins(&self) -> &Path {
         &self.logins
     }
 
     /// Whether these machines have a capability.
-    pub async fn can(&self, names: impl IntoIterator<Item = &MachineName>, capability: Capability) -> bool {
+    pub(crate) async fn can(&self, names: impl IntoIterator<Item = &MachineName>, capability: Capability) -> bool {
         let lacks = match &self.control {
             Control::Built(built) => built.provider.lacks(capability).await,
             Control::Attached(attached) => attached.lack(capability, names).await,
@@ -209,7 +208,7 @@ impl Fleet {
     }
 
     /// How to log in to a machine that somebody else created.
-    pub fn login(&self, name: &MachineName) -> Option<Login> {
+    pub(crate) fn login(&self, name: &MachineName) -> Option<Login> {
         if let Control::Attached(attached) = &self.control { attached.login(name) } else { None }
     }
 
@@ -233,7 +232,7 @@ impl Fleet {
     }
 
     /// Connects to all machines, which must be running, and records their state.
-    pub async fn connect(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
+    pub(crate) async fn connect(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
         let connections = self.topology.machines.keys().map(|name| async move {
             self.connect_to(name, LOGIN, cancel).await?;
             self.record_state(name, self.state(name, cancel).await?);
@@ -243,7 +242,7 @@ impl Fleet {
     }
 
     /// Returns the connection to a running machine, and connects first if there is none. `limit` is the time to log in.
-    pub async fn connect_to(
+    pub(crate) async fn connect_to(
         &self,
         name: &MachineName,
         limit: Duration,
@@ -374,14 +373,14 @@ impl Fleet {
     /// Reads the state of a machine.
     pub async fn state(&self, name: &MachineName, cancel: &CancellationToken) -> Result<Observed, MachineError> {
         let Ok((power, id)) = self.switch(name) else {
-            return Ok(Observed::absent("Vagrant has not created it"));
+            return Ok(Observed::new(State::Absent, "Vagrant has not created it"));
         };
         interruptible(cancel, power.state(&id)).await.map_err(cannot(format!("read the state of {name}")))
     }
 
     /// Records the state of a machine in the run's log.
-    pub fn record_state(&self, name: &MachineName, observed: Observed) {
-        let Observed { state, proof, since } = observed;
+    pub(crate) fn record_state(&self, name: &MachineName, observed: Observed) {
+        let Observed { state, proof, since, .. } = observed;
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         let before = recorded.insert(name.clone(), Timestamp::now());
         // Providers report when a machine was started, even if it has been paused since then.
@@ -390,7 +389,7 @@ impl Fleet {
     }
 
     /// Records the state of every machine whose state can be read.
-    pub async fn record_states(&self, cancel: &CancellationToken) {
+    pub(crate) async fn record_states(&self, cancel: &CancellationToken) {
         let each = self.topology.machines.keys().map(|name| async move {
             match self.state(name, cancel).await {
                 Ok(observed) => self.record_state(name, observed),

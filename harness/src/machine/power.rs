@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::MachineError;
 use super::capability::Capability;
-pub use crate::model::State;
+pub(crate) use crate::model::State;
 use crate::problem::Problem;
 
 /// Controls machines from outside. Quorate may not have created them.
@@ -35,7 +35,6 @@ pub trait Power: std::fmt::Debug + Send + Sync {
 /// What can be done to the power of a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Switch {
-    /// Switches it on.
     On,
     /// Cuts the power.
     Off,
@@ -48,18 +47,19 @@ pub enum Switch {
 /// The state of a machine, as the provider reported it.
 #[derive(Debug, Clone)]
 pub struct Observed {
-    /// The state.
     pub state: State,
     /// The provider's own words.
     pub proof: String,
     /// When the state began, by the host's clock, if the provider reports it.
     pub since: Option<Timestamp>,
+    /// Whether it ended by SIGKILL, as when the host runs out of memory. Only Docker reports this.
+    pub killed: bool,
 }
 
 impl Observed {
-    /// A machine that does not exist.
-    pub fn absent(proof: impl Into<String>) -> Self {
-        Self { state: State::Absent, proof: proof.into(), since: None }
+    /// A state about which nothing else is known.
+    pub(crate) fn new(state: State, proof: impl Into<String>) -> Self {
+        Self { state, proof: proof.into(), since: None, killed: false }
     }
 }
 

@@ -31,7 +31,6 @@ pub(super) async fn findings(provider: &dyn Provider, host: &Host, topology: &To
 /// The provider of a run.
 #[derive(Debug)]
 pub struct Choice {
-    /// The provider.
     pub provider: Box<dyn Provider>,
     /// Why it was chosen.
     pub reason: &'static str,

@@ -53,7 +53,7 @@ impl Site {
     }
 
     /// The private key for all machines. The public key is next to it, with the suffix `.pub`.
-    pub fn private_key(&self) -> PathBuf {
+    pub(crate) fn private_key(&self) -> PathBuf {
         self.folder.join("ssh/id_ed25519")
     }
 }

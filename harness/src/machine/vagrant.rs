@@ -93,7 +93,7 @@ impl Vagrant {
     }
 
     /// Removes all machines.
-    pub async fn destroy(&self) -> Result<(), ProcessError> {
+    pub(crate) async fn destroy(&self) -> Result<(), ProcessError> {
         let destroy = self.command("destroy").args(["--force", "--parallel"]).env("QUORATE_STOP_TIMEOUT", "0");
         destroy.deadline(DESTROY).output().await.map(drop)
     }
@@ -114,12 +114,12 @@ impl Vagrant {
 }
 
 /// The OpenSSH configuration of a machine, or of all machines, which must be running.
-pub async fn ssh_config(folder: &Path, machine: Option<&str>) -> Result<String, ProcessError> {
+pub(crate) async fn ssh_config(folder: &Path, machine: Option<&str>) -> Result<String, ProcessError> {
     command_in(folder, "ssh-config").args(machine).output().await.map(|output| output.stdout)
 }
 
 /// The machines that were created with the Vagrantfile of a user: their names, with their providers and ids.
-pub fn created(folder: &Path) -> BTreeMap<String, (String, String)> {
+pub(crate) fn created(folder: &Path) -> BTreeMap<String, (String, String)> {
     let mut machines = BTreeMap::new();
     for (machine, path) in subfolders(machines_of(folder)) {
         for (provider, path) in subfolders(path) {
@@ -130,7 +130,7 @@ pub fn created(folder: &Path) -> BTreeMap<String, (String, String)> {
 }
 
 /// Whether `vagrant destroy` has removed a machine. It leaves an empty folder.
-pub fn is_destroyed(folder: &Path, machine: &str) -> bool {
+pub(crate) fn is_destroyed(folder: &Path, machine: &str) -> bool {
     let mut providers = subfolders(machines_of(folder).join(machine)).peekable();
     providers.peek().is_some() && providers.all(|(_, path)| id(&path).is_none())
 }
@@ -156,7 +156,7 @@ fn command_in(folder: &Path, verb: &str) -> Command {
 }
 
 /// Adds a box unless Vagrant has it.
-pub async fn ensure_box(vm_box: &VmBox, provider: &str, cancel: &CancellationToken) -> Result<(), ProcessError> {
+pub(crate) async fn ensure_box(vm_box: &VmBox, provider: &str, cancel: &CancellationToken) -> Result<(), ProcessError> {
     let VmBox { name, file } = vm_box;
     // Vagrant fails if two processes add a box at once. Without the lock, the commands below decide what happens.
     let _lock = cache::lock(&paths::cache().join("box.lock"), cancel, || {}).await;
@@ -175,7 +175,7 @@ pub async fn ensure_box(vm_box: &VmBox, provider: &str, cancel: &CancellationTok
 }
 
 /// Removes a box that Quorate built, and what the provider copied from it. Fails while there are machines that may use it.
-pub async fn remove_box(name: &str, provider: &str, cancel: &CancellationToken) -> Result<(), MachineError> {
+pub(crate) async fn remove_box(name: &str, provider: &str, cancel: &CancellationToken) -> Result<(), MachineError> {
     let hypervisor = providers::by_name(provider)?;
     let all = hypervisor.list(&site::prefix("")).await?;
     if let Some(machine) = all.iter().find(|it| !it.contains(BOX)) {
@@ -206,7 +206,7 @@ fn command(verb: &str) -> Command {
 }
 
 /// Finds the error message of the tool that Vagrant ran, in the last lines of Vagrant's output.
-pub fn reason(tail: &[String]) -> Option<&str> {
+pub(crate) fn reason(tail: &[String]) -> Option<&str> {
     tail.iter().find_map(|line| line.trim().strip_prefix("Stderr: ")).map(|reason| reason.trim_end_matches('.'))
 }
 

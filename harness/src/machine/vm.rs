@@ -83,7 +83,7 @@ pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) ->
         "paused" => State::Paused,
         _ => State::Stopped,
     };
-    Observed { state, proof, since }
+    Observed { since, ..Observed::new(state, proof) }
 }
 
 /// Virtual machines as machines.
@@ -114,7 +114,7 @@ impl<H: Hypervisor> Power for Vms<H> {
         let output = match self.run(&self.0.state(id)).await {
             Ok(output) => output,
             Err(error) => match error.tail().iter().find(|line| says(line, &ABSENT)) {
-                Some(line) => return Ok(Observed::absent(line.clone())),
+                Some(line) => return Ok(Observed::new(State::Absent, line.clone())),
                 None => return Err(error.into()),
             },
         };

@@ -9,7 +9,7 @@ use crate::problem::Problem;
 
 /// A minor release of Kubernetes, and what it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Release {
+pub(crate) struct Release {
     /// Its number: 34 for Kubernetes 1.34.
     pub minor: u64,
     /// The version of [kubeadm's configuration files](https://kubernetes.io/docs/reference/config-api/).
@@ -32,7 +32,7 @@ pub struct Release {
 
 /// The supported releases, oldest first. Each says what changed since the one before. To support a new one, add it here and run
 /// `ci/versions`.
-pub static RELEASES: [Release; 10] = [V20, V30, V31, V32, V33, V34, V35, V36, V37, V38];
+pub(crate) static RELEASES: [Release; 10] = [V20, V30, V31, V32, V33, V34, V35, V36, V37, V38];
 
 /// The newest release that was tested successfully: see docs/reference/support.md.
 pub(crate) const PROVEN: u64 = 37;
@@ -80,7 +80,7 @@ const V38: Release = Release { minor: 38, containerd: "2.0.0", ..V37 };
 
 impl Release {
     /// The release that a version belongs to, if it is supported.
-    pub fn of(version: &Version) -> Option<&'static Self> {
+    pub(crate) fn of(version: &Version) -> Option<&'static Self> {
         RELEASES.iter().find(|release| (1, release.minor) == (version.major, version.minor))
     }
 

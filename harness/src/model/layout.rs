@@ -70,7 +70,7 @@ impl Layout {
     ];
 
     /// What runs a service.
-    pub fn keeper(&self, service: Service) -> Keeper {
+    pub(crate) fn keeper(&self, service: Service) -> Keeper {
         let own = self.keepers.iter().find(|(_, services)| services.contains(&service));
         own.map_or_else(|| service.keeper(), |(keeper, _)| *keeper)
     }

@@ -1,5 +1,4 @@
 //! The data types of scenarios and topologies: machines and services. [`crate::fault`] and [`crate::check`] have their own.
-#![allow(missing_docs, reason = "most names are self-explanatory")]
 
 mod app;
 mod attachment;
@@ -10,10 +9,10 @@ mod service;
 mod target;
 mod topology;
 
-pub use app::*;
-pub use attachment::*;
-pub use kubernetes::*;
+pub(crate) use app::*;
+pub(crate) use attachment::*;
+pub(crate) use kubernetes::*;
 pub use layout::*;
-pub use service::*;
+pub(crate) use service::*;
 pub use target::*;
 pub use topology::*;

@@ -2,17 +2,18 @@
 
 /// Defines such an enum. The name of each variant is written once, and used by serde, `as_str`, `Display` and `WORDS`.
 macro_rules! named {
-    ($(#[$about:meta])* pub enum $type:ident { $($(#[$variant_about:meta])* $variant:ident = $name:literal,)* }) => {
+    ($(#[$about:meta])* $visibility:vis enum $type:ident { $($(#[$variant_about:meta])* $variant:ident = $name:literal,)* }) => {
         $(#[$about])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-        pub enum $type { $($(#[$variant_about])* #[serde(rename = $name)] $variant,)* }
+        $visibility enum $type { $($(#[$variant_about])* #[serde(rename = $name)] $variant,)* }
 
         impl $type {
             /// All variants with their names.
-            pub const WORDS: &[(&str, Self)] = &[$(($name, Self::$variant)),*];
+            #[allow(dead_code, reason = "only some of these enums are read from files")]
+            pub(crate) const WORDS: &[(&str, Self)] = &[$(($name, Self::$variant)),*];
 
             /// Its name in files.
-            pub fn as_str(self) -> &'static str {
+            pub(crate) fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $name),* }
             }
         }

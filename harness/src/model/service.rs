@@ -26,7 +26,7 @@ named! {
 
 /// What runs a service on its machine, and restarts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keeper {
+pub(crate) enum Keeper {
     /// kubelet, from a manifest.
     StaticPod,
     /// systemd.
@@ -41,7 +41,7 @@ impl Service {
     }
 
     /// What runs it in a cluster of kubeadm.
-    pub fn keeper(self) -> Keeper {
+    pub(crate) fn keeper(self) -> Keeper {
         match self {
             Self::Etcd | Self::KubeApiserver | Self::KubeControllerManager | Self::KubeScheduler => Keeper::StaticPod,
             Self::Kubelet | Self::Containerd | Self::Haproxy => Keeper::Unit,
@@ -49,7 +49,7 @@ impl Service {
     }
 
     /// The roles of the machines that run it.
-    pub fn roles(self, roles: Roles) -> &'static [Role] {
+    pub(crate) fn roles(self, roles: Roles) -> &'static [Role] {
         let external_etcd = roles.etcd == Role::Etcd;
         match self {
             Self::Etcd if external_etcd => &[Role::Etcd],

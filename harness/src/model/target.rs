@@ -71,7 +71,7 @@ named! {
 
 impl Part {
     /// The role of the machines that it chooses from.
-    pub fn role(self, roles: Roles) -> Role {
+    pub(crate) fn role(self, roles: Roles) -> Role {
         match self {
             Self::Minority | Self::Majority | Self::EtcdLeader | Self::NotEtcdLeader => roles.etcd,
             Self::OneWorker | Self::WorkerOf => Role::Worker,
@@ -86,7 +86,7 @@ impl Part {
     }
 
     /// How many machines it chooses out of a number of candidates.
-    pub fn size(self, candidates: usize) -> usize {
+    pub(crate) fn size(self, candidates: usize) -> usize {
         match self {
             Self::Minority => candidates.saturating_sub(1) / 2,
             Self::Majority => candidates / 2 + 1,

@@ -103,12 +103,12 @@ impl Topology {
     }
 
     /// The machines of a role, in the order of the file.
-    pub fn of_role(&self, role: Role) -> impl Iterator<Item = &Machine> {
+    pub(crate) fn of_role(&self, role: Role) -> impl Iterator<Item = &Machine> {
         self.machines.values().filter(move |machine| machine.role == role)
     }
 
     /// The masters, in the order of the file. The first initializes the cluster.
-    pub fn masters(&self) -> impl Iterator<Item = &Machine> {
+    pub(crate) fn masters(&self) -> impl Iterator<Item = &Machine> {
         self.of_role(Role::Master)
     }
 
@@ -118,27 +118,27 @@ impl Topology {
     }
 
     /// Which machines run etcd and the balancers.
-    pub fn roles(&self) -> Roles {
+    pub(crate) fn roles(&self) -> Roles {
         Roles::new(|role| self.of_role(role).next().is_some())
     }
 
     /// Whether etcd has its own machines.
-    pub fn external_etcd(&self) -> bool {
+    pub(crate) fn external_etcd(&self) -> bool {
         self.of_role(Role::Etcd).next().is_some()
     }
 
     /// The nodes of the cluster, in the order of the file.
-    pub fn nodes(&self) -> impl Iterator<Item = &Machine> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &Machine> {
         self.machines.values().filter(|machine| matches!(machine.role, Role::Master | Role::Worker))
     }
 
     /// The machines that run the pods of a DaemonSet.
-    pub fn placed(&self, pods: Placement) -> impl Iterator<Item = &Machine> {
+    pub(crate) fn placed(&self, pods: Placement) -> impl Iterator<Item = &Machine> {
         self.nodes().filter(move |machine| pods == Placement::OnePerNode || machine.role == Role::Master)
     }
 
     /// Checks whether Calico is ready on every node, if it connects the pods. Nodes can be Ready without it.
-    pub fn calico_check(&self) -> Option<Check> {
+    pub(crate) fn calico_check(&self) -> Option<Check> {
         let plugin = &self.recipe()?.kubernetes.network_plugin;
         let (name, pods) = ("kube-system/calico-node".to_owned(), Placement::OnePerNode);
         (*plugin != NetworkPlugin::Bridge).then_some(Check::DaemonSet(DaemonSet { name, pods }))
@@ -155,30 +155,30 @@ impl Topology {
     }
 
     /// The port of the API servers.
-    pub fn api_port(&self) -> u16 {
+    pub(crate) fn api_port(&self) -> u16 {
         self.attachment().map_or(API_PORT, |attachment| attachment.api_port)
     }
 
     /// The address that moves between machines, so that clients always reach the API.
-    pub fn virtual_address(&self) -> Option<Ipv4Addr> {
+    pub(crate) fn virtual_address(&self) -> Option<Ipv4Addr> {
         let Some(attachment) = self.attachment() else { return self.recipe()?.virtual_address };
         let address = address_in(attachment.api.as_ref()?)?;
         self.machines.values().all(|machine| machine.ip != address).then_some(address)
     }
 
     /// The machines in front of the API servers, which share the virtual address if there is one. They may be the masters.
-    pub fn balancers(&self) -> impl Iterator<Item = &Machine> {
+    pub(crate) fn balancers(&self) -> impl Iterator<Item = &Machine> {
         self.of_role(self.roles().balancer)
     }
 
     /// The master whose own address clients use for the API, instead of a balancer's.
-    pub fn sole_api(&self) -> Option<&Machine> {
+    pub(crate) fn sole_api(&self) -> Option<&Machine> {
         let api = self.attachment()?.api.as_ref()?;
         self.masters().find(|master| api.contains(&format!("//{}:", master.ip)))
     }
 
     /// How to reach the cluster, if somebody else built it.
-    pub fn attachment(&self) -> Option<&Attachment> {
+    pub(crate) fn attachment(&self) -> Option<&Attachment> {
         if let Origin::Attached(attachment) = &self.origin { Some(attachment) } else { None }
     }
 }
@@ -206,25 +206,26 @@ pub struct Machine {
     pub cpus: u32,
 }
 
-/// The role of a machine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Role {
-    /// HAProxy in front of the API servers.
-    Balancer,
-    /// A control plane node, with an etcd member unless etcd has its own machines.
-    Master,
-    /// Only an etcd member. Not a node of the cluster.
-    Etcd,
-    /// A node without a control plane.
-    Worker,
+named! {
+    /// The role of a machine.
+    #[derive(Hash)]
+    pub enum Role {
+        /// HAProxy in front of the API servers.
+        Balancer = "balancer",
+        /// A control plane node, with an etcd member unless etcd has its own machines.
+        Master = "master",
+        /// Only an etcd member. Not a node of the cluster.
+        Etcd = "etcd",
+        /// A node without a control plane.
+        Worker = "worker",
+    }
 }
 
 impl Role {
     pub const ALL: [Self; 4] = [Self::Balancer, Self::Master, Self::Etcd, Self::Worker];
 
     /// What several machines with this role are called.
-    pub fn plural(self) -> &'static str {
+    pub(crate) fn plural(self) -> &'static str {
         match self {
             Self::Balancer => "balancers",
             Self::Master => "masters",
@@ -236,7 +237,7 @@ impl Role {
 
 /// The roles of the machines that run etcd and the balancers. Without machines of their own, both run on the masters.
 #[derive(Debug, Clone, Copy)]
-pub struct Roles {
+pub(crate) struct Roles {
     pub etcd: Role,
     pub balancer: Role,
 }
@@ -272,7 +273,6 @@ pub struct Kubernetes {
     pub upgraded_from: Option<KubernetesVersion>,
     /// The network of the pods.
     pub pod_subnet: Ipv4Net,
-    /// The network plugin.
     pub network_plugin: NetworkPlugin,
 }
 
@@ -281,13 +281,12 @@ pub struct Kubernetes {
 pub enum NetworkPlugin {
     /// A bridge on each machine and static routes between them.
     Bridge,
-    /// Calico.
     Calico(CalicoRelease),
 }
 
 impl NetworkPlugin {
     /// The release of Calico, if it is Calico.
-    pub fn into_calico(self) -> Option<CalicoRelease> {
+    pub(crate) fn into_calico(self) -> Option<CalicoRelease> {
         if let Self::Calico(release) = self { Some(release) } else { None }
     }
 }

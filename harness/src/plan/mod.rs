@@ -1,8 +1,7 @@
 //! Goes through the steps of a scenario. Before any machine starts, it refuses steps that cannot work, such as `kill` of a machine that
 //! is off, and warns about checks that will fail.
-#![allow(missing_docs, reason = "most names are self-explanatory")]
 
-pub mod outline;
+pub(crate) mod outline;
 mod provider;
 mod walk;
 
@@ -16,7 +15,7 @@ pub use provider::unsupported;
 use walk::Walk;
 
 /// Everything that is wrong with the steps of a scenario. If they can work, this warns about checks that will fail.
-pub fn check(scenario: &Scenario) -> Problems {
+pub(crate) fn check(scenario: &Scenario) -> Problems {
     let mut walk = Walk::new(&scenario.topology);
     let mut problems = Problems::default();
     for step in scenario.steps.iter().chain(&scenario.finally) {
@@ -26,9 +25,9 @@ pub fn check(scenario: &Scenario) -> Problems {
             walk.check_invariants(&scenario.always, step);
         }
         if let Some(Fault { verb, .. }) = step.fault()
-            && let Some((problem, fix)) = fault::impossible(verb, scenario.topology.layout)
+            && let Some(Problem { what, fix }) = fault::impossible(verb, scenario.topology.layout)
         {
-            problems.error(&step.place, problem).fix(fix);
+            problems.error(&step.place, what).fix(fix);
         }
     }
     if problems.is_empty() { walk.warnings } else { problems }

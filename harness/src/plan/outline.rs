@@ -14,7 +14,7 @@ use crate::scenario::{Action, Scenario, Step, format_duration, format_size};
 /// What a run of a scenario would do.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Outline {
+pub(crate) struct Outline {
     /// The scenario's name.
     pub scenario: String,
     /// The topology's name.
@@ -41,7 +41,7 @@ pub struct Outline {
 /// What Quorate installs on the machines.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct RecipeOutline {
+pub(crate) struct RecipeOutline {
     /// The requested version of Kubernetes. If absent, a run uses the default version.
     pub kubernetes: Option<String>,
     /// Whether the cluster starts with an older version, and steps upgrade it to this one.
@@ -62,7 +62,7 @@ pub struct RecipeOutline {
 /// A machine.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct MachineOutline {
+pub(crate) struct MachineOutline {
     /// Its name.
     pub name: String,
     /// What it is for.
@@ -78,7 +78,7 @@ pub struct MachineOutline {
 /// A line of the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct LineOutline {
+pub(crate) struct LineOutline {
     /// Its title.
     pub title: String,
     /// Its number, from 1.
@@ -88,7 +88,7 @@ pub struct LineOutline {
 /// A step.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct StepOutline {
+pub(crate) struct StepOutline {
     /// Its title.
     pub title: String,
     /// Its line in the scenario file, from 1.
@@ -103,11 +103,11 @@ pub struct StepOutline {
 
 impl Outline {
     /// The outline of a scenario.
-    pub fn of(scenario: &Scenario) -> Self {
+    pub(crate) fn of(scenario: &Scenario) -> Self {
         let topology = &scenario.topology;
         let machines = topology.machines.values().map(|machine| MachineOutline {
             name: machine.name.to_string(),
-            role: format!("{:?}", machine.role).to_lowercase(),
+            role: machine.role.to_string(),
             ip: machine.ip.to_string(),
             cpus: topology.recipe().map(|_| machine.cpus),
             memory: topology.recipe().map(|_| machine.memory),

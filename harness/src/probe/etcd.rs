@@ -10,7 +10,7 @@ use quorate_connector::{Connection, Connector, RequestError};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::poll::Server;
+use super::poll::{NoAnswer, Server};
 use crate::event::{Etcd, What};
 
 pub(super) const INTERVAL: Duration = Duration::from_millis(250);
@@ -89,16 +89,21 @@ impl Server for Member {
             leader,
             members: Some(members),
             term: header.raft_term.parse().ok(),
-            revision: None,
             alarms: alarms(&errors),
             error: (!errors.is_empty()).then_some(error),
+            ..Etcd::default()
         })
     }
 
-    fn event(&self, answer: Result<&Etcd, &str>) -> What {
+    fn event(&self, answer: Result<&Etcd, &NoAnswer>) -> What {
         What::Etcd(match answer {
             Ok(status) => Etcd { revision: self.revision, ..status.clone() },
-            Err(error) => Etcd { machine: self.machine.clone(), error: Some(error.to_owned()), ..Etcd::default() },
+            Err(NoAnswer { reason, refused }) => Etcd {
+                machine: self.machine.clone(),
+                error: Some(reason.clone()),
+                refused: *refused,
+                ..Etcd::default()
+            },
         })
     }
 

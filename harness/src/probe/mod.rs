@@ -92,7 +92,7 @@ impl Context {
 }
 
 /// The observers of a cluster. They end when this value is stopped or dropped.
-pub struct Observers {
+pub(crate) struct Observers {
     tasks: JoinSet<()>,
     /// The writer and the watch of its writes, until they are stopped.
     writing: Mutex<Option<Writing>>,
@@ -113,8 +113,7 @@ struct Writing {
 }
 
 impl Observers {
-    /// Starts all observers.
-    pub async fn start(
+    pub(crate) async fn start(
         access: &Access,
         scenario: &Scenario,
         recorder: &Recorder,
@@ -191,31 +190,31 @@ impl Observers {
     }
 
     /// Makes every observer report the current state again, even if nothing has changed.
-    pub fn refresh(&self) {
+    pub(crate) fn refresh(&self) {
         self.refresh.send_modify(|count| *count += 1);
     }
 
     /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given up.
-    pub async fn settle(&self) -> Result<(), JoinError> {
+    pub(crate) async fn settle(&self) -> Result<(), JoinError> {
         let Some(writing) = self.writing.lock().await.take() else { return Ok(()) };
         writing.stop.cancel();
         writing.task.await
     }
 
     /// How many writes have been acknowledged.
-    pub fn acknowledged(&self) -> usize {
+    pub(crate) fn acknowledged(&self) -> usize {
         self.writes.lock().len()
     }
 
     /// Expects only the writes from before a snapshot of etcd, which was restored. Each pair says how many writes had been acknowledged
     /// before and after a command: the one that saved the snapshot, and the one that restored it. Returns whether an audit can tell that
     /// it was restored, because objects that were created in between must be gone.
-    pub fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
+    pub(crate) fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
         self.writes.restored(saved, restored)
     }
 
     /// Lists all writes at the first API server that answers. Reports why the others did not.
-    pub async fn audit(&self, mut report: impl FnMut(String)) -> WritesAudit {
+    pub(crate) async fn audit(&self, mut report: impl FnMut(String)) -> WritesAudit {
         loop {
             for (name, client) in &self.servers {
                 let writes = self.writes.lock().clone();
@@ -233,12 +232,12 @@ impl Observers {
     }
 
     /// A client that goes through the balancer.
-    pub fn balancer(&self) -> &Client {
+    pub(crate) fn balancer(&self) -> &Client {
         &self.balancer
     }
 
     /// Stops all observers and waits until they have ended. Fails if one could not do its job.
-    pub async fn stop(mut self) -> Result<(), String> {
+    pub(crate) async fn stop(mut self) -> Result<(), String> {
         self.context.cancel.cancel();
         while let Some(ended) = self.tasks.join_next().await {
             ended.map_err(|panic| format!("an observer failed: {panic}"))?;

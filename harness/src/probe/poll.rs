@@ -1,5 +1,6 @@
 //! Polls one server over the same connection, and records when its answer changes.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,6 +13,20 @@ use crate::process::slowness;
 /// The time limit for an answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Why a server did not answer.
+pub(super) struct NoAnswer {
+    pub(super) reason: String,
+    /// Whether its machine refused the connection.
+    pub(super) refused: bool,
+}
+
+impl From<RequestError> for NoAnswer {
+    fn from(error: RequestError) -> Self {
+        let refused = matches!(&error, RequestError::Connect(error) if error.kind() == ErrorKind::ConnectionRefused);
+        Self { reason: chain(&error), refused }
+    }
+}
+
 /// A server that can be polled.
 #[async_trait]
 pub(super) trait Server: Send {
@@ -22,7 +37,7 @@ pub(super) trait Server: Send {
     async fn ask(&mut self, connection: &mut Option<Connection>) -> Result<Self::Answer, RequestError>;
 
     /// The event for an answer, or for the reason why there is none.
-    fn event(&self, answer: Result<&Self::Answer, &str>) -> What;
+    fn event(&self, answer: Result<&Self::Answer, &NoAnswer>) -> What;
 
     /// Clears cached data, so that the next answer is up to date.
     fn forget(&mut self) {}
@@ -55,8 +70,8 @@ pub(super) async fn poll(mut server: impl Server, interval: Duration, mut contex
         };
         due = false;
         let answer = match answer {
-            Ok(answer) => answer.map_err(|error| chain(&error)),
-            Err(_) => Err(format!("no answer within {timeout:?}")),
+            Ok(answer) => answer.map_err(NoAnswer::from),
+            Err(_) => Err(NoAnswer { reason: format!("no answer within {timeout:?}"), refused: false }),
         };
         if answer.is_err() {
             connection = None;
@@ -67,7 +82,7 @@ pub(super) async fn poll(mut server: impl Server, interval: Duration, mut contex
             _ => true,
         };
         if changed {
-            context.recorder.record(server.event(answer.as_ref().map_err(String::as_str)));
+            context.recorder.record(server.event(answer.as_ref()));
             last = Some(answer);
         }
     }

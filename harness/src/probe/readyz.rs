@@ -10,7 +10,7 @@ use http::StatusCode;
 use quorate_connector::{Connection, Connector, RequestError};
 
 use super::certificates::ServerCertificates;
-use super::poll::Server;
+use super::poll::{NoAnswer, Server};
 use crate::event::{Readyz, What};
 
 pub(super) const INTERVAL: Duration = Duration::from_millis(500);
@@ -39,10 +39,10 @@ impl Server for ApiServer {
         Ok((status, problem(status, &body)))
     }
 
-    fn event(&self, answer: Result<&Self::Answer, &str>) -> What {
+    fn event(&self, answer: Result<&Self::Answer, &NoAnswer>) -> What {
         let (status, error) = match answer {
             Ok((status, problem)) => (Some(status.as_u16()), problem.clone()),
-            Err(error) => (None, Some(error.to_owned())),
+            Err(error) => (None, Some(error.reason.clone())),
         };
         What::Readyz(Readyz { machine: self.machine.clone(), ready: error.is_none(), status, error })
     }

@@ -10,7 +10,6 @@ pub enum ProcessError {
     /// It could not be started.
     #[error("cannot start {program}: {source}")]
     Start {
-        /// The program.
         program: String,
         /// The system's error.
         source: std::io::Error,
@@ -20,7 +19,6 @@ pub enum ProcessError {
     Status {
         /// The command line.
         command: String,
-        /// Its exit status.
         status: ExitStatus,
         /// The last lines of its output.
         tail: Vec<String>,
@@ -62,7 +60,7 @@ impl ProcessError {
     }
 
     /// The last lines of its output.
-    pub fn tail(&self) -> &[String] {
+    pub(crate) fn tail(&self) -> &[String] {
         match self {
             Self::Status { tail, .. } | Self::Deadline { tail, .. } => tail,
             _ => &[],

@@ -279,20 +279,7 @@ mod tests {
         let leader = member.clone();
         let error = Some("memberID:161 alarm:NOSPACE ".to_owned());
         let alarms = vec!["NOSPACE".to_owned()];
-        log.add(
-            2.0,
-            What::Etcd(Etcd {
-                machine,
-                healthy: false,
-                member,
-                leader,
-                members: None,
-                term: None,
-                revision: None,
-                alarms,
-                error,
-            }),
-        );
+        log.add(2.0, What::Etcd(Etcd { machine, member, leader, alarms, error, ..Etcd::default() }));
         assert_eq!(
             described(log),
             [

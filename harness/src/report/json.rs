@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use super::Summary;
 
 /// The version of the format. It changes if readers of the old version would misread the new one.
-pub const SCHEMA: &str = "quorate-report/1";
+pub(crate) const SCHEMA: &str = "quorate-report/1";
 
 /// The content of the file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Report<S> {
+pub(crate) struct Report<S> {
     /// [`SCHEMA`].
     pub schema: String,
     /// The run.
@@ -21,7 +21,7 @@ pub struct Report<S> {
 }
 
 /// Writes a report.
-pub fn write(summary: &Summary, mut to: impl Write) -> std::io::Result<()> {
+pub(crate) fn write(summary: &Summary, mut to: impl Write) -> std::io::Result<()> {
     serde_json::to_writer_pretty(&mut to, &Report { schema: SCHEMA.to_owned(), summary })?;
     to.write_all(b"\n")
 }

@@ -13,7 +13,7 @@ use super::{Summary, regression};
 use crate::event::Verdict;
 
 /// Writes runs. Each comes with its folder.
-pub fn write(runs: &[(&Summary, &Path)], to: impl Write) -> Result<(), SerializeError> {
+pub(crate) fn write(runs: &[(&Summary, &Path)], to: impl Write) -> Result<(), SerializeError> {
     let mut report = Report::new("quorate");
     report.add_test_suites(runs.iter().map(|(summary, evidence)| suite(summary, evidence)));
     report.serialize(to)

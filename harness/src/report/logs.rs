@@ -16,18 +16,17 @@ use crate::problem::Problem;
 
 /// A line of a log.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Line {
+pub(crate) struct Line {
     /// When it was written, in seconds since the start of the run.
     pub at: f64,
     /// The unit or pod that wrote it, or `quorate`.
     pub source: String,
-    /// The text.
     pub text: String,
 }
 
 /// The moment to show.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Around {
+pub(crate) enum Around {
     /// A step of the scenario, from 1: from its start to its end.
     Step(usize),
     /// Seconds since the start of the run.
@@ -48,7 +47,7 @@ impl std::str::FromStr for Around {
 }
 
 /// The time to show, in seconds since the start of the run.
-pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<f64>, String> {
+pub(crate) fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<f64>, String> {
     let (from, to) = match around {
         Around::At(at) => (at, at),
         Around::Step(step) => {
@@ -64,7 +63,7 @@ pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<f
 }
 
 /// Reads the logs of a machine from the folder of a run.
-pub fn read(log: &Log, folder: &Path, machine: &str, window: &RangeInclusive<f64>) -> Result<Vec<Line>, String> {
+pub(crate) fn read(log: &Log, folder: &Path, machine: &str, window: &RangeInclusive<f64>) -> Result<Vec<Line>, String> {
     let machines = folder.join("machines");
     let files = machines.join(machine);
     if machine.is_empty() || !files.is_dir() {

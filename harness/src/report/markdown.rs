@@ -9,7 +9,7 @@ use crate::event::Verdict;
 use crate::history::Log;
 
 /// The report of a run. `evidence` is its folder.
-pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
+pub(crate) fn markdown(log: &Log, evidence: Option<&Path>) -> String {
     let summary = log.summary();
     let sign = match summary.verdict {
         Verdict::Passed => "✅",

@@ -4,24 +4,24 @@
 
 mod describe;
 mod failure;
-pub mod html;
-pub mod json;
-pub mod junit;
-pub mod logs;
-pub mod markdown;
-pub mod numbers;
-pub mod observed;
+pub(crate) mod html;
+pub(crate) mod json;
+pub(crate) mod junit;
+pub(crate) mod logs;
+pub(crate) mod markdown;
+pub(crate) mod numbers;
+pub(crate) mod observed;
 mod paint;
-pub mod regression;
-pub mod requests;
-pub mod restarts;
+pub(crate) mod regression;
+pub(crate) mod requests;
+pub(crate) mod restarts;
 mod rows;
-pub mod span;
+pub(crate) mod span;
 mod summarize;
-pub mod summary;
+pub(crate) mod summary;
 pub(crate) mod table;
-pub mod terminal;
-pub mod text;
+pub(crate) mod terminal;
+pub(crate) mod text;
 mod words;
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use crate::compare::{Comparison, Finding, Judgement, Spread, Unit};
 const HEAD: [&str; 7] = ["FIGURE", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT"];
 
 /// The comparison for a terminal.
-pub fn lines(comparison: &Comparison) -> Vec<String> {
+pub(crate) fn lines(comparison: &Comparison) -> Vec<String> {
     let mut lines = vec![title(comparison)];
     lines.extend(comparison.differences.iter().map(|difference| format!("  different  {difference}")));
     lines.push(String::new());
@@ -18,13 +18,13 @@ pub fn lines(comparison: &Comparison) -> Vec<String> {
 }
 
 /// The comparison for the summary page of a CI job.
-pub fn markdown(comparison: &Comparison) -> String {
+pub(crate) fn markdown(comparison: &Comparison) -> String {
     let sign = if comparison.regressed() { "📉 " } else { "" };
     format!("### {sign}{}\n\n{}\n", title(comparison), block(&lines(comparison)[1..]))
 }
 
 /// The result: every regression, or why there is none.
-pub fn verdict(comparison: &Comparison) -> Vec<String> {
+pub(crate) fn verdict(comparison: &Comparison) -> Vec<String> {
     let regressions: Vec<String> = comparison.findings.iter().filter_map(regression).collect();
     match comparison.needed {
         Some(needed) => vec![format!("not enough runs to tell: at least {needed} new runs are needed")],

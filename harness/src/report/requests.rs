@@ -90,7 +90,8 @@ mod tests {
 
     use super::*;
     use crate::check::Invariant;
-    use crate::check::{self, Traffic};
+    use crate::check::invariant::Traffic;
+    use crate::check::{self};
     use crate::event::{Phase, What};
     use crate::history::History;
     use crate::report::Summary;

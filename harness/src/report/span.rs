@@ -14,7 +14,7 @@ use crate::model::named::named;
 
 named! {
     /// The outcome of a piece of work or a step.
-    #[derive(JsonSchema)]
+    #[derive(Default, JsonSchema)]
     pub enum Outcome {
         /// It succeeded.
         Passed = "passed",
@@ -27,7 +27,8 @@ named! {
         /// It started, but the log ends before it finished.
         Unfinished = "unfinished",
         /// It never started.
-        NotReached = "not-reached",
+        #[default]
+        NotReached =  "not-reached",
     }
 }
 
@@ -69,7 +70,7 @@ pub struct Span {
 }
 
 /// A step of the scenario. Times are seconds since the start of the run.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Step {
     /// Its number, from 0.

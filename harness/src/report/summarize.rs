@@ -71,19 +71,7 @@ impl Summary {
                 }
             }
             What::StepPlanned { step, title, line, expects } => {
-                let outcome = Outcome::NotReached;
-                self.steps.push(Step {
-                    step,
-                    title,
-                    line,
-                    expects,
-                    outcome,
-                    start: None,
-                    seconds: None,
-                    message: None,
-                    api: None,
-                    restarts: Vec::new(),
-                });
+                self.steps.push(Step { step, title, line, expects, ..Step::default() });
             }
             What::SpanStarted { span: id, phase, title, machine, step } => {
                 self.spans.push(Span {

@@ -134,7 +134,7 @@ pub struct Violation {
 
 impl Summary {
     /// Why the run did not pass, in one line. Empty if it passed.
-    pub fn why(&self) -> &str {
+    pub(crate) fn why(&self) -> &str {
         self.failure.as_ref().map_or("", |failure| first_line(&failure.instead))
     }
 }

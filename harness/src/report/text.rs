@@ -9,13 +9,13 @@ use super::failure::{explanation, next_steps};
 use super::rows::{about, numbers, restarts};
 use super::table::aligned;
 use super::words::moment;
-pub use super::words::time;
+pub(crate) use super::words::time;
 use super::{Summary, paint, regression};
 use crate::event::Event;
 use crate::history::Log;
 
 /// The whole report of a run, with colors. `evidence` is its folder. Lines longer than `width` are wrapped or cut.
-pub fn report(log: &Log, evidence: Option<&Path>, width: Option<usize>) -> Vec<String> {
+pub(crate) fn report(log: &Log, evidence: Option<&Path>, width: Option<usize>) -> Vec<String> {
     let summary = log.summary();
     let mut lines = verdict(&summary, evidence, width);
     let cut = |line: String| truncate_str(&line, width.unwrap_or(usize::MAX), "…").into_owned();

@@ -5,7 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::event::Phase;
 
 /// A measured duration, such as `0.4 s` or `2m03s`.
-pub fn time(seconds: f64) -> String {
+pub(crate) fn time(seconds: f64) -> String {
     if seconds < 99.95 {
         return format!("{:.1} s", seconds.max(0.0));
     }

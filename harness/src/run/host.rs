@@ -12,7 +12,6 @@ pub(super) struct HostId {
 }
 
 impl HostId {
-    /// This host.
     pub(super) fn here() -> Self {
         let read = |path| std::fs::read_to_string(path).unwrap_or_default().trim().to_owned();
         let name = read("/proc/sys/kernel/hostname");

@@ -20,7 +20,7 @@ mod reuse;
 mod session;
 mod settings;
 mod stages;
-pub mod store;
+pub(crate) mod store;
 mod trust;
 mod watchdog;
 

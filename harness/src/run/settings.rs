@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
-use crate::attach::word;
 use crate::haproxy::{Behavior, Haproxy};
 use crate::model::{Kubernetes, Machine, Origin, Recipe, Topology, Workload};
 use crate::scenario::{Scenario, format_duration, format_size};
@@ -22,14 +21,15 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     settings.extend((!load.is_empty()).then(|| ("load".to_owned(), load)));
     let Origin::Built(recipe) = origin else {
         settings.insert("distribution".to_owned(), layout.name.to_owned());
-        settings.extend(machines.values().map(|machine| (format!("machines.{}", machine.name), word(machine.role))));
+        settings
+            .extend(machines.values().map(|machine| (format!("machines.{}", machine.name), machine.role.to_string())));
         return settings;
     };
     let Recipe { any_network: _, virtual_address: _, domain: _, kubernetes, load_balancer, workload } = recipe;
     let Kubernetes { version: _, upgraded_from: _, pod_subnet: _, network_plugin } = kubernetes;
     let mut set = |name: &str, value: String| settings.insert(name.to_owned(), value);
     for Machine { name, role, ip: _, memory, cpus } in machines.values() {
-        set(&format!("machines.{name}"), format!("{}, {cpus} CPUs, {}", word(*role), format_size(*memory)));
+        set(&format!("machines.{name}"), format!("{role}, {cpus} CPUs, {}", format_size(*memory)));
     }
     set("kubernetes.network-plugin", network_plugin.to_string());
     if let Some(program) = &load_balancer.kube_vip {
@@ -62,5 +62,5 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
 
 /// The first 16 hexadecimal digits of a text's SHA-256 hash.
 fn digest(text: &str) -> String {
-    Sha256::digest(text).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    format!("{:.16x}", Sha256::digest(text))
 }

@@ -1,6 +1,5 @@
 //! The folders of runs, and what is in them. Each has a ledger: the run records there what it is about to create, so that everything can
 //! always be removed.
-#![allow(missing_docs, reason = "most names are self-explanatory")]
 
 use std::fs::{DirEntry, File, TryLockError};
 use std::io::{ErrorKind, Read, Write};
@@ -112,7 +111,7 @@ pub struct Alive {
 
 named! {
     /// Who is responsible for what a run created.
-    pub enum Owner {
+    pub(crate) enum Owner {
         /// The run is in progress.
         Alive = "alive",
         /// The run has ended, and its machines were kept on purpose.
@@ -227,7 +226,7 @@ impl Folder {
 
     /// The entries since the last removal. Fails if they are from another host, which alone can see what they created. An incomplete last
     /// line is ignored: nothing was created after it.
-    pub fn ledger(&self) -> Result<Vec<Entry>, StoreError> {
+    pub(crate) fn ledger(&self) -> Result<Vec<Entry>, StoreError> {
         self.check_trust()?;
         let path = self.path.join(LEDGER);
         let bytes = match std::fs::read(&path) {
@@ -258,7 +257,7 @@ impl Folder {
     }
 
     /// Who is responsible for what the run created.
-    pub fn owner(&self) -> Result<Owner, StoreError> {
+    pub(crate) fn owner(&self) -> Result<Owner, StoreError> {
         if self.hold()?.is_none() {
             return Ok(Owner::Alive);
         }
@@ -275,7 +274,7 @@ impl Folder {
     }
 
     /// Lists everything in the ledger that still exists. If it is on another host, names that host instead.
-    pub async fn remains(&self) -> Result<Vec<String>, StoreError> {
+    pub(crate) async fn remains(&self) -> Result<Vec<String>, StoreError> {
         let ledger = match self.ledger() {
             Err(StoreError::OtherHost { host, .. }) => {
                 return Ok(vec![format!("on host {host}: use `quorate ls` and `quorate clean` there")]);
@@ -341,7 +340,7 @@ impl Folder {
     }
 
     /// Removes what a run left behind, if the run has ended. Returns the same as [`Self::remove`].
-    pub async fn remove_orphan(&self) -> Result<Vec<String>, StoreError> {
+    pub(crate) async fn remove_orphan(&self) -> Result<Vec<String>, StoreError> {
         let _alive = self.hold()?.ok_or_else(|| self.in_progress())?;
         let cluster = self.ledger()?.into_iter().find_map(|entry| match entry {
             Entry::Attached { file } if file.exists() => Some(file),
@@ -408,7 +407,7 @@ fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, Verb)> {
 }
 
 /// The folder that contains the folders of all runs.
-pub fn runs() -> PathBuf {
+pub(crate) fn runs() -> PathBuf {
     paths::state().join("runs")
 }
 

@@ -17,23 +17,24 @@ pub(super) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(),
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             found => found.map_err(StoreError::file(path))?,
         };
-        if let Some((problem, fix)) = distrust(path, found.uid(), found.mode(), me, private) {
-            return Err(StoreError::from(Problem::new(format!("{} {problem}", path.display()), fix)));
+        if let Some(problem) = distrust(path, found.uid(), found.mode(), me, private) {
+            return Err(problem.into());
         }
         private |= found.mode() & 0o077 == 0;
     }
     Ok(())
 }
 
-/// Why a path with this owner and mode is not trusted, and the fix. Nobody else can write inside a `private` folder.
-fn distrust(path: &Path, owner: u32, mode: u32, me: u32, private: bool) -> Option<(String, String)> {
+/// Why a path with this owner and mode is not trusted. Nobody else can write inside a `private` folder.
+fn distrust(path: &Path, owner: u32, mode: u32, me: u32, private: bool) -> Option<Problem> {
     const DANGER: &str = "who could make Quorate run or delete anything";
+    let path = path.display();
     if owner != me && owner != 0 {
         let fix = "run this command as that user, or set QUORATE_STATE to your own folder";
-        return Some((format!("belongs to another user (id {owner}), {DANGER}"), fix.to_owned()));
+        return Some(Problem::new(format!("{path} belongs to another user (id {owner}), {DANGER}"), fix));
     }
-    let fix = format!("if nobody else has written to it, run `chmod go-w {}`", path.display());
-    (!private && mode & 0o022 != 0).then(|| (format!("is writable by other users, {DANGER}"), fix))
+    let fix = format!("if nobody else has written to it, run `chmod go-w {path}`");
+    (!private && mode & 0o022 != 0).then(|| Problem::new(format!("{path} is writable by other users, {DANGER}"), fix))
 }
 
 /// A temporary folder that only this user can open, whatever the umask.

@@ -70,8 +70,7 @@ async fn unexpected_change<'a>(engine: &'a Engine, known: &mut Known<'a>) -> Opt
                 State::Running => "was restarted".to_owned(),
                 state => format!("is {state}"),
             };
-            let was_killed = observed.proof.contains("exit code 137");
-            let hint = if was_killed { " (perhaps the host ran out of memory: see `dmesg`)" } else { "" };
+            let hint = if observed.killed { " (perhaps the host ran out of memory: see `dmesg`)" } else { "" };
             let message = format!("{name} {change}, but not by this scenario{hint}: {}", observed.proof);
             fleet.record_state(name, observed);
             engine.recorder.record(What::Unexplained { machine: name.to_string(), message: message.clone() });
@@ -86,11 +85,13 @@ async fn report_stopped_members(engine: &Engine) -> Infallible {
     let Engine { fleet, active, recorder, .. } = engine;
     let (mut events, started) = (recorder.follow(), Instant::now());
     while let Some(event) = events.recv().await {
-        let What::Etcd(Etcd { machine, healthy: false, error: Some(error), .. }) = event.what else { continue };
+        let What::Etcd(Etcd { machine, healthy: false, error: Some(error), refused, .. }) = event.what else {
+            continue;
+        };
         let Some(name) = engine.machine(&machine) else { continue };
         let aftermath = fleet.timeout(AFTERMATH).min(started.elapsed());
         // A refused connection comes from the machine itself. A timeout may be caused by a fault elsewhere.
-        let refused = error.to_lowercase().contains("connection refused");
+
         let expected =
             if refused { active.has_fault(name) || active.touched(name, aftermath) } else { !active.quiet(aftermath) };
         if !expected {

@@ -86,7 +86,7 @@ static POWER: Table = Table {
 ///
 /// # Errors
 /// All errors and warnings about the file.
-pub fn load(path: &Path) -> Result<Topology, Problems> {
+pub(crate) fn load(path: &Path) -> Result<Topology, Problems> {
     finish(|problems| decode_file(path, &mut Scope::default(), problems)).map(|(topology, _)| topology)
 }
 

@@ -57,11 +57,9 @@ pub(crate) static SCENARIO: Table = Table {
 pub struct LoadOptions {
     /// Moves all machines to another network of the same size.
     pub network: Option<Ipv4Net>,
-    /// The Kubernetes version.
     pub kubernetes_version: Option<KubernetesVersion>,
     /// The Kubernetes version before an upgrade.
     pub upgraded_from: Option<KubernetesVersion>,
-    /// The network plugin.
     pub network_plugin: Option<NetworkPlugin>,
     /// The file of a cluster that somebody else built, to run on instead of the topology.
     pub cluster: Option<PathBuf>,
@@ -70,9 +68,7 @@ pub struct LoadOptions {
 /// A scenario with the warnings about it.
 #[derive(Debug, Clone)]
 pub struct Loaded {
-    /// The scenario.
     pub scenario: Scenario,
-    /// The warnings.
     pub warnings: Problems,
 }
 

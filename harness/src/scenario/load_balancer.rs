@@ -104,7 +104,7 @@ fn decode_template(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> 
 
 impl LoadBalancer {
     /// The variables of HAProxy's template.
-    pub fn variables(&self, topology: &Topology) -> minijinja::Value {
+    pub(crate) fn variables(&self, topology: &Topology) -> minijinja::Value {
         let master = |master: &Machine| context! { name => master.name.as_str(), ip => master.ip.to_string() };
         context! {
             address => haproxy::listens_on(topology).to_string(),

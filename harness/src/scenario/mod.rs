@@ -27,25 +27,25 @@ use crate::check::{Always, Check, Invariant};
 use crate::fault::Fault;
 use crate::machine::capability::Capability;
 use crate::model::{App, Part, Target, Topology};
-pub use crate::syntax::duration::{format_duration, parse_duration};
-pub use crate::syntax::problem::{Diagnostic, Problems, Rendering};
-pub use crate::syntax::rate::format_rate;
-pub use crate::syntax::size::{format_size, parse_size};
-pub use crate::syntax::source::Place;
-pub use cluster::load as load_cluster;
+pub(crate) use crate::syntax::duration::{format_duration, parse_duration};
+pub(crate) use crate::syntax::problem::Problems;
+pub use crate::syntax::problem::Rendering;
+pub(crate) use crate::syntax::size::{format_size, parse_size};
+pub(crate) use crate::syntax::source::Place;
+pub(crate) use cluster::load as load_cluster;
 pub(crate) use cluster::{CLUSTER, MASTERS};
+pub(crate) use file::Loaded;
 pub(crate) use file::SCENARIO;
-pub use file::{LoadOptions, Loaded, load, load_topology, validate};
-pub use network_plugin::NotAPlugin;
-pub use procedure::{Procedure, Snapshot};
-pub use shipped::{SCENARIOS, Shipped};
+pub use file::{LoadOptions, load, load_topology, validate};
+pub(crate) use procedure::{Procedure, Snapshot};
+pub(crate) use shipped::SCENARIOS;
+pub use shipped::Shipped;
 pub(crate) use topology::schema as topology_schema;
-pub use upgrade::Upgrade;
+pub(crate) use upgrade::Upgrade;
 
 /// A scenario and its topology.
 #[derive(Debug, Clone)]
 pub struct Scenario {
-    /// Its name.
     pub name: String,
     /// Its file.
     pub path: PathBuf,
@@ -89,7 +89,7 @@ impl Scenario {
     }
 
     /// Whether a check of the steps, the invariants or the gate is about an object outside the `default` namespace.
-    pub fn needs_all_namespaces(&self) -> bool {
+    pub(crate) fn needs_all_namespaces(&self) -> bool {
         let checks = self.checks().map(|(_, check)| check);
         checks.chain(&self.topology.calico_check()).any(Check::needs_all_namespaces)
     }
@@ -116,12 +116,12 @@ impl Scenario {
     }
 
     /// Whether a step upgrades Kubernetes.
-    pub fn upgrades(&self) -> bool {
+    pub(crate) fn upgrades(&self) -> bool {
         self.steps.iter().any(|step| step.upgrade().is_some())
     }
 
     /// Whether a step fills the disk of etcd, which then needs its own file system.
-    pub fn fills_disk(&self) -> bool {
+    pub(crate) fn fills_disk(&self) -> bool {
         let needs_disk = |fault: &Fault| fault.verb.facts().requires == Some(Capability::SeparateDisk);
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
@@ -138,12 +138,12 @@ pub struct Step {
 
 impl Step {
     /// Its line in the file, from 1.
-    pub fn line(&self) -> u32 {
+    pub(crate) fn line(&self) -> u32 {
         self.place.line_number()
     }
 
     /// How it upgrades Kubernetes, if it does.
-    pub fn upgrade(&self) -> Option<&Upgrade> {
+    pub(crate) fn upgrade(&self) -> Option<&Upgrade> {
         if let Action::Run(procedure) = &self.action { procedure.upgrade.as_deref() } else { None }
     }
 
@@ -161,7 +161,6 @@ impl Step {
 pub enum Action {
     /// Waits until a check is true.
     Expect {
-        /// The check.
         check: Check,
         /// The time limit.
         within: Duration,

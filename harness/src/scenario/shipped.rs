@@ -9,7 +9,6 @@ use crate::syntax::{Diagnostic, Problems, Source, did_you_mean, quoted};
 /// A scenario that ships with Quorate.
 #[derive(Debug)]
 pub struct Shipped {
-    /// Its name.
     pub name: &'static str,
     /// What a run answers.
     pub question: &'static str,
@@ -34,7 +33,7 @@ macro_rules! scenario {
 }
 
 /// All scenarios, in groups with titles. The suite has one for each kind of failure, and takes about half an hour.
-pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
+pub(crate) static SCENARIOS: [(&str, &[Shipped]); 5] = [
     (
         "A machine dies",
         &[

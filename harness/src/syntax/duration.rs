@@ -41,12 +41,12 @@ fn parse(text: &str) -> Option<Duration> {
 }
 
 /// Reads a duration, for options of the command line.
-pub fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, &'static str> {
     parse(text).ok_or("write a number with a unit, such as `5s`")
 }
 
 /// Writes a duration as in scenario files, rounded down to milliseconds.
-pub fn format_duration(duration: Duration) -> String {
+pub(crate) fn format_duration(duration: Duration) -> String {
     let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     SpanPrinter::new().spacing(Spacing::None).unsigned_duration_to_string(&Duration::from_millis(millis))
 }

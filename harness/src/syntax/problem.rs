@@ -84,7 +84,7 @@ pub enum Rendering {
 
 impl Rendering {
     /// Fancy on a terminal, unless `NO_COLOR` is set or the terminal is dumb.
-    pub fn for_stream(stream: &impl RawStream) -> Self {
+    pub(crate) fn for_stream(stream: &impl RawStream) -> Self {
         if AutoStream::choice(stream) == ColorChoice::Never { Self::Plain } else { Self::Fancy }
     }
 

@@ -20,7 +20,7 @@ fn parse(text: &str) -> Option<u64> {
 }
 
 /// Writes a bandwidth in the largest unit that divides it.
-pub fn format_rate(bits: u64) -> String {
+pub(crate) fn format_rate(bits: u64) -> String {
     unit::format(bits, UNITS)
 }
 

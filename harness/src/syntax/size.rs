@@ -18,12 +18,12 @@ fn parse(text: &str) -> Option<u64> {
 }
 
 /// Reads a size, for options of the command line.
-pub fn parse_size(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
     parse(text).ok_or_else(|| FIX.to_owned())
 }
 
 /// Writes a size in the largest unit that divides it.
-pub fn format_size(bytes: u64) -> String {
+pub(crate) fn format_size(bytes: u64) -> String {
     unit::format(bytes, UNITS)
 }
 

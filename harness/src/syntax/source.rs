@@ -140,7 +140,7 @@ impl Place {
     }
 
     /// The line, from 1.
-    pub fn line(&self) -> usize {
+    pub(crate) fn line(&self) -> usize {
         1 + self.source.text[..self.start].matches('\n').count()
     }
 
@@ -150,7 +150,7 @@ impl Place {
     }
 
     /// The column in characters, from 1.
-    pub fn column(&self) -> usize {
+    pub(crate) fn column(&self) -> usize {
         1 + self.source.text[self.line_start()..self.start].chars().count()
     }
 

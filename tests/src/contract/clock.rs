@@ -1,13 +1,7 @@
 //! Tests the fault `skew-clock`, if machines have their own clocks.
 
 use jiff::{SignedDuration, Timestamp};
-use quorate::cluster::Access;
-use quorate::fault::FaultContext;
-use quorate::fault::Verb;
-use quorate::fault::active::Active;
-use quorate::machine::capability::Capability;
-use quorate::model::Layout;
-use quorate::record::Recorder;
+use quorate::testing::{Access, Active, Capability, FaultContext, Layout, Recorder, Verb};
 
 use super::findings::{Finding, Findings, Point};
 use super::rig::{Rig, message};

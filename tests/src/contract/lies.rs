@@ -7,18 +7,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use quorate::artifact::Form;
-use quorate::machine::MachineError;
-use quorate::machine::capability::Capability;
-use quorate::machine::finding::Finding;
-use quorate::machine::host::Host;
-use quorate::machine::power::{Link, Observed, Power, State, Switch};
-use quorate::machine::provider::Provider;
-use quorate::machine::site::Site;
-use quorate::machine::vagrant::Vagrant;
-use quorate::model::{Machine, Topology};
-use quorate::problem::Problem;
-use quorate::process::Command;
+use quorate::testing::{
+    Capability, Command, Finding, Form, Host, Link, Machine, MachineError, Observed, Power, Problem, Provider, Site,
+    State, Switch, Topology, Vagrant,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::findings::{self, Findings, Point};

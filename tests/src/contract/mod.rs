@@ -14,7 +14,7 @@ mod rig;
 mod start;
 
 use futures::FutureExt;
-use quorate::machine::provider::Provider;
+use quorate::testing::Provider;
 use std::panic::AssertUnwindSafe;
 use tokio_util::sync::CancellationToken;
 
@@ -64,5 +64,5 @@ async fn check_half_created(provider: &str, findings: &mut Findings, cancel: &Ca
 
 /// A provider that must exist.
 fn named(provider: &str) -> Box<dyn Provider> {
-    quorate::machine::providers::by_name(provider).unwrap()
+    quorate::testing::providers::by_name(provider).unwrap()
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate::machine::power::State;
+use quorate::testing::State;
 
 use super::findings::{Findings, Point};
 use super::rig::{Counter, Rig, message};

@@ -5,20 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorate::artifact::{self, Request};
-use quorate::event::REMOVAL_LOG;
-use quorate::machine::host::Host;
-use quorate::machine::network::{self, Reservation};
-use quorate::machine::power::State;
-use quorate::machine::provider::Provider;
-use quorate::machine::site::{Site, VmBox};
-use quorate::machine::ssh::Ssh;
-use quorate::machine::{Fleet, MachineError, vagrant};
-use quorate::model::{MachineName, Topology};
-use quorate::process::{Command, ProcessError};
-use quorate::record::Recorder;
-use quorate::run::store::{Alive, Entry, Folder};
-use quorate::scenario::{self, LoadOptions, Rendering};
+use quorate::testing::{
+    Alive, Command, Entry, Fleet, Folder, Host, LoadOptions, MachineError, MachineName, ProcessError, Provider,
+    REMOVAL_LOG, Recorder, Rendering, Request, Reservation, Site, Ssh, State, Topology, Vagrant, VmBox, load_topology,
+    node_image, render_vagrantfile, reserve_network,
+};
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
@@ -62,10 +53,10 @@ impl Rig {
         let folder = run.path();
         let sockets = tempfile::Builder::new().prefix("quorate-ssh-").tempdir().map_err(message)?;
         let mut topology = topology();
-        let reservation = network::reserve(&Host::here(), real_provider.as_ref(), &mut topology).await;
+        let reservation = reserve_network(&Host::here(), real_provider.as_ref(), &mut topology).await;
         let recorder = Recorder::unwritten();
         let (form, request) = (real_provider.form(false), Request::default());
-        let image = artifact::node_image(form, &request, &recorder, cancel).await.map_err(message)?;
+        let image = node_image(form, &request, &recorder, cancel).await.map_err(message)?;
         let site = Site {
             run: run.run().to_owned(),
             folder: folder.to_owned(),
@@ -73,7 +64,7 @@ impl Rig {
             network: topology.network,
             vm_box: VmBox::new(None, &image),
         };
-        let vagrantfile = vagrant::render(&topology, &site, real_provider.name()).map_err(message)?;
+        let vagrantfile = render_vagrantfile(&topology, &site, real_provider.name()).map_err(message)?;
         std::fs::write(folder.join("vagrant/Vagrantfile"), vagrantfile).map_err(message)?;
         let tested = match lies {
             Some(lies) => Box::new(Liar::new(named(provider), lies)),
@@ -123,8 +114,8 @@ impl Rig {
         self.site.folder.join("vagrant")
     }
 
-    fn vagrant(&self) -> vagrant::Vagrant {
-        vagrant::Vagrant::new(self.site.folder.join("vagrant"), self.real_provider.name(), self.site.log.clone())
+    fn vagrant(&self) -> Vagrant {
+        Vagrant::new(self.site.folder.join("vagrant"), self.real_provider.name(), self.site.log.clone())
     }
 
     /// The last output of Vagrant.
@@ -189,7 +180,7 @@ impl Rig {
     /// Removes the machines like a run does, with the given provider.
     pub(super) async fn remove_with(&self, provider: &dyn Provider) -> Result<(), MachineError> {
         let log = self.site.folder.join(REMOVAL_LOG);
-        quorate::machine::remove(provider, &self.site.run, &self.site.folder, &log).await
+        quorate::testing::remove_machines(provider, &self.site.run, &self.site.folder, &log).await
     }
 
     /// Removes the machines and stops everything.
@@ -205,7 +196,7 @@ impl Rig {
 }
 
 fn topology() -> Topology {
-    let loaded = scenario::load_topology(Some(Path::new(&fixture("contract.yaml"))), &LoadOptions::default());
+    let loaded = load_topology(Some(Path::new(&fixture("contract.yaml"))), &LoadOptions::default());
     loaded.unwrap_or_else(|problems| panic!("{}", problems.render(Rendering::Plain)))
 }
 

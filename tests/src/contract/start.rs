@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::machine::power::State;
-use quorate::model::MachineName;
+use quorate::testing::{MachineName, State};
 
 use super::findings::{Findings, Point};
 use super::rig::{Rig, message};

@@ -5,7 +5,6 @@ use sha2::{Digest, Sha256};
 use super::*;
 use crate::artifact::cache::{Cache, create_folder};
 use crate::artifact::download::testing::Site;
-use crate::artifact::hex;
 use crate::artifact::kubernetes::tests::kubernetes;
 use crate::artifact::source::tests::{obtain_from, refusal};
 
@@ -50,7 +49,7 @@ fn site(images: &[&str]) -> (Site, String) {
     }
     put(&mut archive, &format!("release-v{VERSION}/bin/calicoctl"), b"not needed");
     let archive = archive.into_inner().unwrap().finish().unwrap();
-    let (name, sum) = (archive_name(VERSION), hex(&Sha256::digest(&archive)));
+    let (name, sum) = (archive_name(VERSION), format!("{:x}", Sha256::digest(&archive)));
     let mut site = Site::default();
     site.files.insert(format!("/v{VERSION}/SHA256SUMS"), format!("{sum}  {name}\n").into_bytes());
     site.files.insert(format!("/v{VERSION}/{name}"), archive);

@@ -13,7 +13,7 @@ use crate::artifact::cache::lock;
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::script::{self, as_user};
 use crate::artifact::source::Context;
-use crate::artifact::{hex, tools};
+use crate::artifact::tools;
 use crate::process::Command;
 
 /// The script that builds the package.
@@ -32,7 +32,7 @@ pub(super) async fn build(wanted: &Wanted, context: &Context) -> Result<PathBuf>
         return Err(ArtifactError::Unavailable(format!("has {VERSION}")));
     }
     // The name of the folder changes with the script.
-    let (folder, name) = (cache.folder("kubernetes"), format!("debian-{}", &hex(&Sha256::digest(SCRIPT))[..8]));
+    let (folder, name) = (cache.folder("kubernetes"), format!("debian-{:.8x}", Sha256::digest(SCRIPT)));
     let (work, out) = (folder.join(format!("{name}.work")), folder.join(format!("{name}-v{VERSION}")));
     if out.is_dir() {
         return Ok(out);

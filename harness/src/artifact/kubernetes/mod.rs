@@ -18,7 +18,7 @@ use super::{cache, conda, parse_version};
 use crate::model::{KubernetesVersion, Release};
 use crate::process::Command;
 
-pub use default::DefaultKubernetes;
+pub(crate) use default::DefaultKubernetes;
 
 /// <https://kubernetes.io/releases/download/#binaries>
 const UPSTREAM: &str = "https://dl.k8s.io";
@@ -33,7 +33,6 @@ const WORKLOAD_IMAGE: &str = "docker.io/hectorvido/sh-cgi:latest";
 /// A Kubernetes release that machines can run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kubernetes {
-    /// Its programs.
     pub programs: Programs,
     /// The container images that kubeadm needs, and that of the workload.
     pub images: Vec<String>,

@@ -17,7 +17,7 @@ use super::cache::{Cache, NODE, require_space};
 use super::error::ArtifactError;
 use super::script::{self, as_root};
 use super::source::Context;
-use super::{Software, hex, tools};
+use super::{Software, tools};
 use crate::process::{Command, ProcessError};
 
 /// The space that the Debian tree and its packages need, rounded up.
@@ -92,7 +92,7 @@ fn key<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
         digest.update(name);
         digest.update(content);
     }
-    hex(&digest.finalize())[..KEY].to_owned()
+    format!("{:.KEY$x}", digest.finalize())
 }
 
 /// The name of the Debian tree in the cache.

@@ -7,7 +7,6 @@ use sha2::{Digest, Sha256};
 use super::*;
 use crate::artifact::cache::{Cache, create_folder};
 use crate::artifact::download::testing::{Site, archive};
-use crate::artifact::hex;
 use crate::artifact::kubernetes::tests::kubernetes;
 use crate::artifact::source::tests::{context, obtain_from, refusal};
 use crate::process::Command;
@@ -39,8 +38,7 @@ fn site(version: &str, programs: &[&str]) -> Site {
     let files = programs.iter().map(|name| (format!("{folder}/{name}"), program(name, version)));
     let (content, name) = (archive(files), format!("{folder}.tar.gz"));
     let mut sums = Vec::new();
-    writeln!(sums, "{}  etcd-v{version}-darwin.zip\n{}  {name}", "0".repeat(64), hex(&Sha256::digest(&content)))
-        .unwrap();
+    writeln!(sums, "{}  etcd-v{version}-darwin.zip\n{:x}  {name}", "0".repeat(64), Sha256::digest(&content)).unwrap();
     let mut site = Site::default();
     site.files.insert(format!("/v{version}/SHA256SUMS"), sums);
     site.files.insert(format!("/v{version}/{name}"), content);
@@ -164,7 +162,7 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
     let name = format!("coredns_1.12.1_linux_{}.tgz", architecture());
     let content = archive([("coredns".to_owned(), coredns_program("1.12.1"))]);
     let mut site = Site::default();
-    let sum = format!("{}  {name}\n", hex(&Sha256::digest(&content)));
+    let sum = format!("{:x}  {name}\n", Sha256::digest(&content));
     site.files.insert(format!("/v1.12.1/{name}.sha256"), sum.into_bytes());
     site.files.insert(format!("/v1.12.1/{name}"), content);
     let (url, site) = site.serve();

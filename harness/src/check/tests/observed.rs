@@ -55,6 +55,7 @@ impl Story {
             revision: Some(9),
             alarms: vec![alarm.to_owned()],
             error: Some(format!("memberID:10 alarm:{alarm}")),
+            refused: false,
         });
         self.add(at, what)
     }

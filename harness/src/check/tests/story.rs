@@ -149,20 +149,7 @@ impl Story {
         let (leader, members) = is.map_or((None, None), |(leader, members)| (Some(leader.to_owned()), Some(members)));
         let machine = machine.to_owned();
         let error = is.err().map(str::to_owned);
-        self.add(
-            at,
-            What::Etcd(Etcd {
-                machine,
-                healthy: is.is_ok(),
-                member: None,
-                leader,
-                members,
-                term: None,
-                revision: None,
-                alarms: Vec::new(),
-                error,
-            }),
-        )
+        self.add(at, What::Etcd(Etcd { machine, healthy: is.is_ok(), leader, members, error, ..Etcd::default() }))
     }
 
     /// Each member's hash at revision 100.

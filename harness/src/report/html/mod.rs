@@ -34,7 +34,7 @@ const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
 
 /// The page of a run.
-pub fn html(log: &Log) -> Result<String, minijinja::Error> {
+pub(crate) fn html(log: &Log) -> Result<String, minijinja::Error> {
     let (summary, history) = (log.summary(), History::of(&log.events));
     let (started, end) = (summary.run.started, summary.run.seconds.max(f64::EPSILON));
     let requests = history.requests.iter();

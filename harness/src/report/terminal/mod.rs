@@ -18,7 +18,7 @@ use progress::Progress;
 
 /// How much to show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
+pub(crate) enum Mode {
     /// Only the verdict.
     Quiet,
     /// Steps, faults and problems.
@@ -30,7 +30,7 @@ pub enum Mode {
 }
 
 /// Shows the events of a run.
-pub struct Terminal {
+pub(crate) struct Terminal {
     mode: Mode,
     /// The columns of standard error, if it is a terminal.
     width: Option<usize>,
@@ -43,7 +43,7 @@ pub struct Terminal {
 
 impl Terminal {
     /// Writes to standard error, or with [`Mode::Json`] to standard output.
-    pub fn new(mode: Mode) -> Self {
+    pub(crate) fn new(mode: Mode) -> Self {
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
         let size = console::Term::stderr().size_checked().filter(|_| !dumb);
         let out: Box<dyn Write + Send> =
@@ -59,7 +59,7 @@ impl Terminal {
     }
 
     /// Shows an event.
-    pub fn event(&mut self, event: &Event) {
+    pub(crate) fn event(&mut self, event: &Event) {
         self.guarded(|terminal| {
             if terminal.mode == Mode::Json {
                 writeln!(terminal.out, "{}", serde_json::to_string(event)?)?;
@@ -71,14 +71,14 @@ impl Terminal {
     }
 
     /// Shows what is running. `now` is in seconds since the start of the run.
-    pub fn tick(&mut self, now: f64) {
+    pub(crate) fn tick(&mut self, now: f64) {
         self.guarded(|terminal| {
             terminal.progress.as_mut().map_or(Ok(()), |progress| progress.tick(now, &mut terminal.out))
         });
     }
 
     /// Shows the verdict. Call this when the report in the run's folder has been written, so that it can be mentioned.
-    pub fn conclude(&mut self, folder: &Path) {
+    pub(crate) fn conclude(&mut self, folder: &Path) {
         self.guarded(|terminal| {
             if !matches!(terminal.events.last().map(|event| &event.what), Some(What::RunEnded { .. })) {
                 return Ok(());

@@ -5,7 +5,6 @@ use sha2::{Digest, Sha256};
 use super::*;
 use crate::artifact::cache::{Cache, site_name};
 use crate::artifact::download::testing::Site;
-use crate::artifact::hex;
 use crate::artifact::kubernetes::tests::{fake_program, wanted};
 use crate::artifact::source::tests::context;
 use crate::artifact::source::{Component, Source};
@@ -16,7 +15,7 @@ fn with_release(version: &str) -> Site {
     for name in PROGRAMS {
         let content = fake_program(name, version).into_bytes();
         let path = format!("/release/v{version}/bin/linux/{}/{name}", architecture());
-        site.files.insert(format!("{path}.sha256"), hex(&Sha256::digest(&content)).into_bytes());
+        site.files.insert(format!("{path}.sha256"), format!("{:x}", Sha256::digest(&content)).into_bytes());
         site.files.insert(path, content);
     }
     let minor = version.rsplit_once('.').unwrap().0;
@@ -81,7 +80,7 @@ async fn a_file_with_a_wrong_checksum_is_an_error_and_is_deleted() {
     let (url, _site) = site.serve();
     let (_temp, context) = cache();
     let error = get(&url, "1.31.2", &context).await.unwrap_err();
-    let found = hex(&Sha256::digest(b"tampered"));
+    let found = format!("{:x}", Sha256::digest(b"tampered"));
     let expected = format!("{url}{path} has the wrong checksum: ");
     assert!(error.to_string().starts_with(&expected) && error.to_string().contains(&found), "{error}");
     let part = context.cache.folder("kubernetes").join(format!("{}-v1.31.2.part", site_name(&url)));
