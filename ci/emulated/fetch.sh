@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the box or the node image for the emulated host: fetch.sh PROVIDER [VERSION]. Runs natively, because emulation is slow.
+# Builds the box or the node image for the emulated host: fetch.sh PROVIDER [OPTION...]. Runs natively, because emulation is slow.
 set -euo pipefail
 if [[ $1 == docker ]]; then
   # With a network of its own, this daemon does not disturb that of the real host.
@@ -7,5 +7,4 @@ if [[ $1 == docker ]]; then
   trap 'kill $! && wait' EXIT
   timeout 120 bash -c 'until docker info &> /dev/null; do sleep 1; done'
 fi
-quorate fetch --provider "$1" < /dev/null
-if [[ -n ${2-} ]]; then quorate fetch --provider "$1" --kubernetes-version "$2" < /dev/null; fi
+quorate fetch --provider "$@" < /dev/null

@@ -13,7 +13,7 @@ use crate::event::{Phase, Verdict};
 use crate::machine::provider::Provider;
 use crate::machine::site::VmBox;
 use crate::machine::{providers, vagrant};
-use crate::model::NetworkPlugin;
+use crate::model::{KubernetesVersion, NetworkPlugin};
 use crate::record::Recorder;
 use crate::report::terminal::{Mode, Terminal};
 
@@ -30,14 +30,20 @@ pub(crate) struct Args {
     vm_box: Option<String>,
     #[command(flatten, next_help_heading = "Software")]
     software: Software,
+    /// Prepare an upgrade from this Kubernetes version, as `quorate run upgrade --from VERSION` needs it
+    #[arg(long, value_name = "VERSION")]
+    from: Option<KubernetesVersion>,
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
     let provider = providers::by_name(&args.provider)?;
     let mut signals = Signals::listen()?;
+    let wanted = args.software.kubernetes_version;
+    let upgraded = args.from.as_ref().map(|from| from.upgrade(wanted.as_ref())).transpose()?;
     let request = Request {
         sources: args.software.sources,
-        version: args.software.kubernetes_version,
+        version: upgraded.or(wanted),
+        upgrade: args.from.map(|from| artifact::Upgrade { from: Some(from), external_etcd: false }),
         calico: args.software.network_plugin.and_then(NetworkPlugin::into_calico),
         ..Request::default()
     };

@@ -75,6 +75,8 @@ if [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then require 'the API
 echo 'restarting kubelet'
 install -m 755 "$programs"/{kubelet,kubectl} /usr/bin/
 if [[ -e $programs/etcdctl ]]; then install -m 755 "$programs"/etcd[cu]tl /usr/bin/; fi
+# As a package manager does, so that a power cut leaves no empty programs.
+sync /usr/bin/{kubeadm,kubelet,kubectl}
 systemctl restart kubelet
 # The status of a node stays as it was until its kubelet reports again.
 status='jsonpath={.status.nodeInfo.kubeletVersion} {.status.conditions[?(@.type=="Ready")].status}'
