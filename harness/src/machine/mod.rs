@@ -193,6 +193,11 @@ impl Fleet {
         matches!(self.control, Control::Built(_))
     }
 
+    /// Whether a run has created the machines as containers.
+    pub(crate) fn in_containers(&self) -> bool {
+        self.as_built().is_ok_and(|built| built.provider.name() == "docker")
+    }
+
     /// The folder with the OpenSSH configuration of each machine, `NAME.conf`.
     pub(crate) fn logins(&self) -> &Path {
         &self.logins

@@ -77,11 +77,6 @@ impl Provisioner {
         SocketAddrV4::new(self.topology.virtual_address().unwrap_or(balancer.ip), port)
     }
 
-    /// Whether the machines are containers.
-    pub(super) fn in_containers(&self) -> bool {
-        self.fleet.as_built().is_ok_and(|built| built.provider.name() == "docker")
-    }
-
     /// What the release of Kubernetes needs.
     pub(super) fn release(&self) -> &'static Release {
         self.image.software.kubernetes.release()

@@ -14,7 +14,7 @@ pub(super) fn ignored(provisioner: &Provisioner) -> String {
     // etcd 3.6 yet, such as Debian's, but work with them.
     let mut ignored = vec!["ExternalEtcdVersion", "ImagePull", "NumCPU"];
     // These are about the host's kernel. Containers cannot read its configuration, and it may have cgroup v1, swap, or no br_netfilter.
-    if provisioner.in_containers() {
+    if provisioner.fleet.in_containers() {
         ignored.extend(["SystemVerification", "Swap", "FileContent--proc-sys-net-bridge-bridge-nf-call-iptables"]);
     }
     ignored.join(",")
@@ -74,7 +74,7 @@ fn kubelet(provisioner: &Provisioner, driver: &str) -> Value {
     context! {
         cgroup_driver => driver,
         tolerate_cgroup_v1 => is_cgroup_v1(driver) && provisioner.release().refuses_cgroup_v1,
-        container => provisioner.in_containers(),
+        container => provisioner.fleet.in_containers(),
         kubelet_in_container => include_str!("kubelet-in-container.yaml").trim_end(),
     }
 }

@@ -7,7 +7,6 @@ mod context;
 mod dns;
 mod etcd;
 mod etcd_disk;
-mod flush;
 mod init;
 mod join;
 mod kubeadm;
@@ -32,7 +31,6 @@ impl Provisioner {
         let ca_hash = init::init(self, &driver).await?;
         try_join(network::connect(self), join::join(self, &ca_hash)).await?;
         try_join3(balancer::extend(self), dns::start(self), workload::apply(self)).await?;
-        software::stage(self).await?;
-        flush::flush(self).await
+        software::stage(self).await
     }
 }

@@ -62,3 +62,20 @@ async fn start(engine: &Engine) -> Result<()> {
     }
     end(&span, started.map_err(|error| stopped(&error, &engine.cancel)))
 }
+
+/// Writes all files of new virtual machines to their disks. Containers lose no files: the host keeps them.
+///
+/// Linux keeps new files in memory for half a minute, so after an early power cut, the configuration and the state of pods would be
+/// empty. A cluster in use is older than that.
+pub(super) async fn flush(engine: &Engine) -> Result<()> {
+    let Engine { fleet, cancel, .. } = engine;
+    if !fleet.is_built() || fleet.in_containers() {
+        return Ok(());
+    }
+    let span = engine.recorder.span(Phase::BringUp, "write all files to the disks");
+    let each = fleet.machines().map(async |machine| {
+        let sync = fleet.ssh(&machine.name).map_err(broken)?.command(["sync"]);
+        sync.run_async(cancel).await.map_err(|error| stopped(&error, cancel))
+    });
+    end(&span, futures::future::try_join_all(each).await.map(drop))
+}

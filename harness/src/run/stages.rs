@@ -201,6 +201,7 @@ async fn on_cluster(engine: &Engine, get: impl AsyncFnOnce(&Engine) -> Result<()
     let observers = observers.map_err(broken)?;
     let ended = watchdog::guard(engine, async {
         gate::pass(engine, &observers, Phase::BringUp).await?;
+        build::flush(engine).await?;
         engine.proven.set(true);
         engine.steps(&observers).await
     });
