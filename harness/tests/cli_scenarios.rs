@@ -143,6 +143,15 @@ fn the_suite_ignores_files_of_the_user() {
 }
 
 #[test]
+fn an_upgrade_that_skips_a_release_is_neither_run_nor_fetched() {
+    let folder = tempfile::tempdir().unwrap();
+    for command in [&["run", "upgrade"][..], &["fetch"]] {
+        let printed = error(&folder, &[command, &["--from", "1.31", "--kubernetes-version", "1.34"]].concat());
+        assert!(printed.contains("cannot upgrade Kubernetes from 1.31 to 1.34"), "{printed}");
+    }
+}
+
+#[test]
 fn problems_in_shipped_files_have_positions() {
     let folder = tempfile::tempdir().unwrap();
     let printed = error(&folder, &["plan", "kill-one-master", "--network", "10.244.1.0/24"]);
