@@ -32,12 +32,6 @@ mkdir -p /opt/cni
 if [ -d /opt/cni/bin ] && [ ! -L /opt/cni/bin ]; then mv /opt/cni/bin /opt/cni/bin.box; fi
 ln -sfn /usr/lib/cni /opt/cni/bin
 
-# Vagrant restarts systemd-networkd whenever it starts a VirtualBox machine, and that would delete the routes to the pods.
-if [ ! -e /.dockerenv ]; then
-  mkdir -p /etc/systemd/networkd.conf.d
-  printf '[Network]\nManageForeignRoutes=no\nManageForeignRoutingPolicyRules=no\n' >/etc/systemd/networkd.conf.d/quorate.conf
-fi
-
 # Without this, kubelet would use the address of the provider's interface.
 echo "KUBELET_EXTRA_ARGS=--node-ip=$address" >/etc/default/kubelet
 
