@@ -53,7 +53,7 @@ fn silent_since(machine: &str, times: usize, disturbed: Option<Timestamp>, histo
 
 /// Since when a kubelet cannot see its containers. It then repeats what it knew before.
 fn blind_since(machine: &str, history: &History) -> Option<f64> {
-    let mut active = history.faults.iter().filter(|fault| fault.machine == machine && fault.over.is_none());
+    let mut active = history.active_faults(machine);
     let stopped = active.find(|fault| fault.verb == Verb::StopService { service: Service::Containerd });
     let not_ready = || history.nodes.get(machine).filter(|node| node.ready != Ready::True)?.turns.last();
     stopped.map(|fault| fault.begun).or_else(|| not_ready().map(|(at, _)| *at))

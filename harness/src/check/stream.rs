@@ -22,9 +22,8 @@ pub(super) fn repeated(history: &History) -> Option<String> {
 /// A gap of the watch that is too long, if there is one.
 pub(super) fn gap(bound: Duration, history: &History, since: f64) -> Option<Violation> {
     let stream = &history.stream;
-    let gaps = stream.gaps.iter().map(|(end, length)| (end - length, *end));
     let open = stream.gap_since.filter(|_| stream.begun).map(|from| (from, history.now));
-    let (from, to) = too_long(gaps.chain(open), bound, since)?;
+    let (from, to) = too_long(stream.gaps.iter().copied().chain(open), bound, since)?;
     let (seconds, limit) = (to - from, format_duration(bound));
     let error = stream.error.as_deref().unwrap_or("it was connected, but delivered nothing");
     let message = format!(

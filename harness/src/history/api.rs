@@ -56,21 +56,7 @@ impl Outage {
     pub fn seconds(&self) -> f64 {
         rounded(self.end - self.start)
     }
-}
 
-/// The nearest-rank percentile of some values.
-pub(crate) fn percentile(mut values: Vec<f64>, share: f64) -> Option<f64> {
-    values.sort_by(f64::total_cmp);
-    let rank = (share * values.len() as f64).ceil().max(1.0) as usize;
-    values.get(rank - 1).copied()
-}
-
-/// The requests that were sent after `from` and had ended by `to`.
-pub(crate) fn between(requests: &[Request], from: f64, to: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
-    requests.iter().filter(move |request| request.sent >= from && request.done <= to)
-}
-
-impl Outage {
     /// The outages between `from` and `to` that clients with these requests experienced, in order. This is the only definition of
     /// an outage.
     pub(crate) fn among(requests: &[Request], from: f64, to: f64) -> Vec<Self> {
@@ -98,6 +84,18 @@ impl Outage {
         }
         outages
     }
+}
+
+/// The nearest-rank percentile of some values.
+pub(crate) fn percentile(mut values: Vec<f64>, share: f64) -> Option<f64> {
+    values.sort_by(f64::total_cmp);
+    let rank = (share * values.len() as f64).ceil().max(1.0) as usize;
+    values.get(rank - 1).copied()
+}
+
+/// The requests that were sent after `from` and had ended by `to`.
+pub(crate) fn between(requests: &[Request], from: f64, to: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
+    requests.iter().filter(move |request| request.sent >= from && request.done <= to)
 }
 
 #[cfg(test)]

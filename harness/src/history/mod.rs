@@ -75,7 +75,7 @@ pub struct History {
     /// The machines of the latest choice.
     chosen: Vec<String>,
     /// The machines of choices that have a name.
-    chosen_as: BTreeMap<String, Vec<String>>,
+    pub named_choices: BTreeMap<String, Vec<String>>,
     /// The state of each watch, by the kind of object that it watches.
     pub listed: BTreeMap<String, Listing>,
     /// How many times a watch was disconnected.
@@ -136,7 +136,7 @@ pub struct Stream {
     pub begun: bool,
     /// When it last stopped delivering, in seconds since the run started. `None` while it is up to date.
     pub gap_since: Option<f64>,
-    /// Earlier gaps in delivery, as (end, length) in seconds.
+    /// Earlier gaps in delivery, as (start, end) in seconds since the run started.
     pub gaps: Vec<(f64, f64)>,
     /// When it was cut.
     pub cuts: Vec<f64>,
@@ -192,7 +192,7 @@ impl History {
     pub(crate) fn chosen(&self, name: Option<&str>) -> &[String] {
         match name {
             None => &self.chosen,
-            Some(name) => self.chosen_as.get(name).map_or(&[], Vec::as_slice),
+            Some(name) => self.named_choices.get(name).map_or(&[], Vec::as_slice),
         }
     }
 
@@ -202,9 +202,9 @@ impl History {
         self.addressed.iter().filter(move |(machine, _)| runs(machine)).map(|(machine, held)| (machine.as_str(), held))
     }
 
-    /// The machines of all choices that have a name.
-    pub(crate) fn named_choices(&self) -> &BTreeMap<String, Vec<String>> {
-        &self.chosen_as
+    /// The faults on a machine that are not over.
+    pub(crate) fn active_faults(&self, machine: &str) -> impl Iterator<Item = &ActiveFault> {
+        self.faults.iter().filter(move |fault| fault.machine == machine && fault.over.is_none())
     }
 
     /// Adds an event.
@@ -234,7 +234,7 @@ impl History {
             }
             What::Choice { machines, name, .. } => {
                 self.chosen.clone_from(machines);
-                self.chosen_as.extend(name.iter().map(|name| (name.clone(), machines.clone())));
+                self.named_choices.extend(name.iter().map(|name| (name.clone(), machines.clone())));
             }
             What::Watch { of, connected, error } => {
                 let listing = self.listed.entry(of.clone()).or_default();
@@ -284,9 +284,9 @@ impl History {
 
     /// Converts the time of a renewal to the host's clock.
     fn lease(&mut self, event: &Event, node: &str, renewed: Timestamp) {
-        let mut active = self.faults.iter().filter(|fault| fault.machine == node && fault.over.is_none());
-        let skew = active.find_map(|fault| if let Verb::SkewClock { by } = fault.verb { Some(by) } else { None });
-        let ago = event.wall.duration_since(renewed).saturating_add(skew.unwrap_or_default());
+        let skew = |fault: &ActiveFault| if let Verb::SkewClock { by } = fault.verb { Some(by) } else { None };
+        let skew = self.active_faults(node).find_map(skew).unwrap_or_default();
+        let ago = event.wall.duration_since(renewed).saturating_add(skew);
         // Whatever the node's clock says, the renewal is not younger than its report.
         let ago = ago.max(SignedDuration::ZERO);
         let renewed = event.wall.checked_sub(ago).unwrap_or(event.wall);
@@ -339,7 +339,7 @@ impl History {
         }
         if *state == StreamState::Delivers {
             if stream.begun && *gap > 0.0 {
-                stream.gaps.push((at, *gap));
+                stream.gaps.push((at - gap, at));
             }
             (stream.begun, stream.gap_since) = (true, None);
         } else {

@@ -88,8 +88,7 @@ pub(super) fn writes(all: &[Request], from: f64, to: f64) -> Option<Writes> {
 }
 
 pub(super) fn watch(stream: &Stream, from: f64, to: f64) -> Watch {
-    let gaps = stream.gaps.iter().map(|(end, length)| (end - length, *end));
-    let gaps = gaps.chain(stream.gap_since.map(|since| (since, f64::INFINITY)));
+    let gaps = stream.gaps.iter().copied().chain(stream.gap_since.map(|since| (since, f64::INFINITY)));
     Watch {
         cuts: stream.cuts.iter().filter(|cut| (from..=to).contains(cut)).count(),
         longest_gap: gaps.map(|(start, end)| rounded(end.min(to) - start.max(from))).fold(0.0, f64::max),

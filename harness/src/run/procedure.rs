@@ -114,7 +114,7 @@ fn variables(engine: &Engine) -> Result<Vec<(String, String)>> {
     );
     let history = engine.monitor.history();
     variables.push(("CHOSEN".to_owned(), history.chosen(None).join(" ")));
-    let named = history.named_choices().iter();
+    let named = history.named_choices.iter();
     variables.extend(named.map(|(name, machines)| (format!("CHOSEN_{}", upper(name)), machines.join(" "))));
     Ok(variables)
 }

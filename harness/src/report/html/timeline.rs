@@ -195,8 +195,7 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
     let mut add = |class, name: &str, bar| states.push((class, name.to_owned(), bar));
     let state = history.machines.get(machine);
     if let Some(state) = state {
-        let mut active = history.faults.iter().filter(|fault| fault.machine == machine && fault.over.is_none());
-        let cut_off = active.find_map(|fault| match fault.verb {
+        let cut_off = history.active_faults(machine).find_map(|fault| match fault.verb {
             Verb::Isolate => Some("isolated"),
             Verb::ChangeAddress => Some("at another address"),
             Verb::Partition { .. } => Some("partitioned"),
