@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
-use quick_junit::{NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
+use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
 use super::span::{Outcome, Step};
 use super::text::verdict;
@@ -23,13 +23,8 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     let run = &summary.run;
     let mut suite = TestSuite::new(run.scenario.clone());
     suite.set_time(Duration::from_secs_f64(run.seconds.max(0.0)));
-    for (name, value) in [
-        ("run", run.id.as_str()),
-        ("verdict", &summary.verdict.to_string()),
-        ("evidence", &evidence.display().to_string()),
-    ] {
-        suite.add_property(Property::new(name, value));
-    }
+    let folder = evidence.display().to_string();
+    suite.add_properties([("run", run.id.as_str()), ("verdict", summary.verdict.as_str()), ("evidence", &folder)]);
     let mut add = |name: &str, status, seconds: Option<f64>| {
         let mut case = TestCase::new(name, status);
         case.set_classname(run.scenario.clone());

@@ -67,21 +67,7 @@ pub(crate) fn read(log: &Log, folder: &Path, machine: &str, window: &RangeInclus
     let machines = folder.join("machines");
     let files = machines.join(machine);
     if machine.is_empty() || !files.is_dir() {
-        let entries = std::fs::read_dir(&machines).into_iter().flatten().flatten();
-        let mut known: Vec<String> = entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
-        known.sort();
-        return Err(match known.as_slice() {
-            [] => Problem::new(
-                "this run has no logs: it ended before its machines ran, or they were deleted",
-                "choose another run with `--run`",
-            )
-            .into(),
-            _ => Problem::new(
-                format!("there are no logs of `{machine}`"),
-                format!("choose a machine with logs: {}", known.join(", ")),
-            )
-            .into(),
-        });
+        return Err(no_logs(&machines, machine).into());
     }
     let events = story(&log.events, &log.summary()).into_iter().filter(|line| window.contains(&line.at));
     let mut lines: Vec<Line> =
@@ -102,6 +88,19 @@ pub(crate) fn read(log: &Log, folder: &Path, machine: &str, window: &RangeInclus
     }
     lines.sort_by(|one, other| one.at.total_cmp(&other.at));
     Ok(lines)
+}
+
+/// The error for a machine that has no folder in `machines`.
+fn no_logs(machines: &Path, machine: &str) -> Problem {
+    let entries = std::fs::read_dir(machines).into_iter().flatten().flatten();
+    let mut known: Vec<String> = entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    if known.is_empty() {
+        let what = "this run has no logs: it ended before its machines ran, or they were deleted";
+        return Problem::new(what, "choose another run with `--run`");
+    }
+    known.sort();
+    let fix = format!("choose a machine with logs: {}", known.join(", "));
+    Problem::new(format!("there are no logs of `{machine}`"), fix)
 }
 
 /// Reads the logs of all pods in an archive.

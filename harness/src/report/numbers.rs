@@ -65,15 +65,6 @@ impl Name {
     }
 }
 
-impl std::fmt::Display for Number {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &self.machine {
-            Some(machine) => write!(f, "{machine}: {}", self.name.title()),
-            None => f.write_str(self.name.title()),
-        }
-    }
-}
-
 /// All durations that can be computed.
 pub(super) fn numbers(Summary { run, spans, faults, .. }: &Summary, history: &History) -> Vec<Number> {
     let mut numbers = Vec::new();
@@ -99,9 +90,7 @@ pub(super) fn numbers(Summary { run, spans, faults, .. }: &Summary, history: &Hi
     }
     add(Name::LeaseRenewal, lease_renewal(history), None);
     add(Name::AllWellAgain, recovery(spans), None);
-    let steps = spans.iter().filter(|span| span.phase == Phase::Scenario);
-    let ends: Option<Vec<f64>> = steps.map(|span| span.end).collect();
-    let last = ends.and_then(|ends| ends.into_iter().reduce(f64::max));
+    let last = latest(spans.iter().filter(|span| span.phase == Phase::Scenario).map(|span| span.end));
     add(Name::LastCheckToExit, last.filter(|_| run.ended).map(|last| run.seconds - last), None);
     numbers
 }
@@ -116,8 +105,8 @@ fn brought_up(spans: &[Span]) -> Option<(f64, f64)> {
     let start = after.iter().map(|span| span.start).reduce(f64::min)?;
     // Work that continues beside the failed work belongs to the same bring-up.
     let is_new = before.iter().all(|span| span.end.is_some_and(|end| end <= start));
-    let ends: Option<Vec<f64>> = after.iter().map(|span| span.end).collect();
-    ends?.into_iter().reduce(f64::max).filter(|_| is_new).map(|end| (start, end))
+    let end = latest(after.iter().map(|span| span.end))?;
+    is_new.then_some((start, end))
 }
 
 /// Seconds from the end of the last step until the cluster passed the gate, if it did.
@@ -125,9 +114,14 @@ fn recovery(spans: &[Span]) -> Option<f64> {
     let (steps, rest): (Vec<&Span>, Vec<&Span>) =
         spans.iter().filter(|span| span.phase == Phase::Scenario).partition(|span| span.step.is_some());
     let gate = rest.into_iter().filter(|span| span.title != CHECK_INVARIANTS);
-    let passed: Option<Vec<f64>> = gate.map(|span| span.end.filter(|_| span.outcome == Outcome::Passed)).collect();
+    let passed = latest(gate.map(|span| span.end.filter(|_| span.outcome == Outcome::Passed)))?;
     let last = steps.into_iter().filter_map(|span| span.end).reduce(f64::max)?;
-    passed?.into_iter().reduce(f64::max).map(|end| end - last)
+    Some(passed - last)
+}
+
+/// The latest of some times, unless one of them is missing.
+fn latest(times: impl Iterator<Item = Option<f64>>) -> Option<f64> {
+    times.collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::max)
 }
 
 /// Seconds from `from` until a node became Ready, or not Ready, if that happened before `until`.

@@ -35,10 +35,9 @@ pub(crate) fn verdict(comparison: &Comparison) -> Vec<String> {
 
 fn regression(finding: &Finding) -> Option<String> {
     let (before, after) = finding.before.zip(finding.after).filter(|_| finding.judgement == Judgement::Regressed)?;
-    let value = |number| value(number, finding.unit);
-    let before = value(before.median);
-    let after = value(after.median);
-    let allowed = value(finding.allowed);
+    let before = value(before.median, finding.unit);
+    let after = value(after.median, finding.unit);
+    let allowed = value(finding.allowed, finding.unit);
     Some(format!("REGRESSED  {}: {after} instead of {before} (a change of {allowed} is allowed)", finding.figure))
 }
 
@@ -52,16 +51,13 @@ fn row(comparison: &Comparison, finding: &Finding) -> [String; 7] {
     let unit = finding.unit;
     // With too few runs, no p-value can be small, and showing one would mislead.
     let p = finding.p.filter(|_| comparison.needed.is_none());
+    let signed = |change: f64| format!("{}{}", if change < 0.0 { "−" } else { "+" }, value(change.abs(), unit));
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     [
         finding.figure.clone(),
         or_dash(finding.before.map(|before| spread(before, unit))),
         or_dash(finding.after.map(|after| spread(after, unit))),
-        or_dash(
-            finding
-                .change
-                .map(|change| format!("{}{}", if change < 0.0 { "−" } else { "+" }, value(change.abs(), unit))),
-        ),
+        or_dash(finding.change.map(signed)),
         value(finding.allowed, unit),
         or_dash(p.map(|p| format!("{p:.3}"))),
         finding.judgement.to_string(),

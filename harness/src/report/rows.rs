@@ -5,7 +5,7 @@ use super::observed::{Watch, Writes};
 use super::requests::Requests;
 use super::span::Fault;
 use super::summary::Summary;
-use super::words::time;
+use super::words::{label, time};
 
 /// The run itself: a name and a value in each row.
 pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
@@ -31,8 +31,7 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
 
 /// All numbers of a run. Each row has a name, the number with its unit, and details, which are often empty.
 pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
-    let mut rows: Vec<[String; 3]> =
-        summary.numbers.iter().map(|it| row(&it.to_string(), time(it.seconds), step(it))).collect();
+    let mut rows: Vec<[String; 3]> = summary.numbers.iter().map(duration).collect();
     rows.extend(summary.api.iter().flat_map(api));
     let during = summary.steps.iter().filter_map(|step| Some((step, step.api.as_ref().filter(|api| api.failed > 0)?)));
     rows.extend(during.map(|(step, api)| {
@@ -79,9 +78,10 @@ fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
     [name.to_owned(), value, more.into()]
 }
 
-/// The step that a number belongs to.
-fn step(number: &Number) -> String {
-    number.step.map_or_else(String::new, |step| format!("step {}", step + 1))
+/// A duration, with the machine and the step that it belongs to.
+fn duration(number: &Number) -> [String; 3] {
+    let step = number.step.map_or_else(String::new, |step| format!("step {}", step + 1));
+    [label(None, number.machine.as_deref(), number.name.title()), time(number.seconds), step]
 }
 
 /// How many requests failed, and where.
