@@ -11,8 +11,9 @@ use std::time::Duration;
 use ipnet::Ipv4Net;
 use jiff::SpanRelativeTo;
 use jiff::fmt::friendly::SpanParser;
+use minijinja::context;
 
-use crate::model::{API_PORT, LoadBalancer, Role, Topology};
+use crate::model::{API_PORT, LoadBalancer, Machine, Role, Topology};
 use crate::problem::Problem;
 use crate::syntax::duration::format_duration;
 use crate::template::render;
@@ -69,11 +70,7 @@ impl Haproxy {
     /// The configuration for the balancer of a cluster.
     pub(crate) fn of(topology: &Topology, settings: &LoadBalancer) -> Result<Self, BadHaproxy> {
         let own = settings.template.as_ref().map(|template| template.text.as_str());
-        let text = render(own.unwrap_or(include_str!("haproxy/default.cfg")), settings.variables(topology))?;
-        Self::adapt(&text, topology)
-    }
-
-    fn adapt(text: &str, topology: &Topology) -> Result<Self, BadHaproxy> {
+        let text = render(own.unwrap_or(include_str!("haproxy/default.cfg")), variables(topology, settings))?;
         // Only OpenSSL of Fedora and its relatives has this profile.
         let text = &text.replace("PROFILE=SYSTEM", "DEFAULT");
         let sections = sections(text);
@@ -92,14 +89,25 @@ impl Haproxy {
     }
 }
 
+/// The variables of the template.
+pub(crate) fn variables(topology: &Topology, settings: &LoadBalancer) -> minijinja::Value {
+    let master = |master: &Machine| context! { name => master.name.as_str(), ip => master.ip.to_string() };
+    context! {
+        address => listens_on(topology).to_string(),
+        port => default_port(topology),
+        masters => topology.masters().map(master).collect::<Vec<_>>(),
+        ..settings.settings.clone()
+    }
+}
+
 /// The address for the clients of the API. A balancer without the virtual address could not listen on it.
-pub(crate) fn listens_on(topology: &Topology) -> Ipv4Addr {
+fn listens_on(topology: &Topology) -> Ipv4Addr {
     let balancer = topology.of_role(Role::Balancer).next().filter(|_| topology.virtual_address().is_none());
     balancer.map_or(Ipv4Addr::UNSPECIFIED, |balancer| balancer.ip)
 }
 
 /// The port for the clients of the API. On a master, the API server has the usual one.
-pub(crate) fn default_port(topology: &Topology) -> u16 {
+fn default_port(topology: &Topology) -> u16 {
     if topology.roles().balancer == Role::Master { 8443 } else { API_PORT }
 }
 

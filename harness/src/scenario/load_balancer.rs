@@ -7,7 +7,7 @@ use minijinja::context;
 use serde_json::Value as Json;
 
 use crate::haproxy::{self, BadHaproxy, Haproxy};
-use crate::model::{LoadBalancer, Machine, Role, Topology};
+use crate::model::{LoadBalancer, Role, Topology};
 use crate::problem::Problem;
 use crate::syntax::{
     Field, Node, Place, Problems, Scope, Source, Table, Words, duration, listed, number, number_schema, quoted, text,
@@ -102,19 +102,6 @@ fn decode_template(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> 
     Source::read_named(&path, &node.place, "template", problems)
 }
 
-impl LoadBalancer {
-    /// The variables of HAProxy's template.
-    pub(crate) fn variables(&self, topology: &Topology) -> minijinja::Value {
-        let master = |master: &Machine| context! { name => master.name.as_str(), ip => master.ip.to_string() };
-        context! {
-            address => haproxy::listens_on(topology).to_string(),
-            port => haproxy::default_port(topology),
-            masters => topology.masters().map(master).collect::<Vec<_>>(),
-            ..self.settings.clone()
-        }
-    }
-}
-
 /// Reports mistakes in the user's file.
 pub(super) fn check_template(topology: &Topology, settings: &LoadBalancer, problems: &mut Problems) {
     let Some(template) = &settings.template else { return };
@@ -126,7 +113,7 @@ pub(super) fn check_template(topology: &Topology, settings: &LoadBalancer, probl
         Err(BadHaproxy::Template(error)) => {
             let range = error.range().unwrap_or_default();
             let detail = error.detail().map(|detail| format!(": {detail}")).unwrap_or_default();
-            let variables = settings.variables(topology);
+            let variables = haproxy::variables(topology, settings);
             let known: Vec<String> = variables.try_iter().into_iter().flatten().map(|name| name.to_string()).collect();
             let known = listed(known.iter().map(String::as_str));
             problems
