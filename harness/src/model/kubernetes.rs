@@ -94,6 +94,13 @@ impl Release {
         let mut proven = RELEASES.iter().rev().filter(|release| release.minor <= PROVEN);
         proven.find(|release| condition(release)).unwrap_or(&RELEASES[0])
     }
+
+    /// The problem with a version that Quorate does not support.
+    pub(crate) fn unsupported(version: impl fmt::Display) -> Problem {
+        let [oldest, next, .., newest] = &RELEASES;
+        let fix = format!("use Kubernetes {next} to {newest}, or {oldest}");
+        Problem { what: format!("Quorate does not support Kubernetes {version}"), fix }
+    }
 }
 
 impl fmt::Display for Release {
@@ -156,15 +163,6 @@ impl From<Version> for KubernetesVersion {
     fn from(version: Version) -> Self {
         let release = Release::of(&version).expect("the version is supported");
         Self { release, exact: Some(version) }
-    }
-}
-
-impl Release {
-    /// The problem with a version that Quorate does not support.
-    pub(crate) fn unsupported(version: impl fmt::Display) -> Problem {
-        let [oldest, next, .., newest] = &RELEASES;
-        let fix = format!("use Kubernetes {next} to {newest}, or {oldest}");
-        Problem { what: format!("Quorate does not support Kubernetes {version}"), fix }
     }
 }
 

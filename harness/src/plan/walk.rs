@@ -404,7 +404,7 @@ impl<'a> Walk<'a> {
         let lost = self.active.0.iter().filter(|(_, verb)| verb.facts().takes_etcd()).map(|(subject, _)| subject);
         let (named, chosen) = self.count(self.topology.roles().etcd, wiped.iter().chain(lost));
         let (count, members) = (named + chosen, self.topology.members().count());
-        if count <= members.saturating_sub(1) / 2 {
+        if count <= Part::Minority.size(members) {
             return Ok(());
         }
         invalid(

@@ -157,16 +157,15 @@ pub(super) fn check_roles(
             .error(place, format!("there is already a balancer: {first}"))
             .fix(format!("keep one of them, or add `virtual-address: {address}`, which moves between them"));
     }
-    for (role, word, number, size) in [
-        (Role::Balancer, "balancer", 200, "memory: 256MiB, cpus: 1"),
-        (Role::Master, "master", 10, "memory: 2GiB, cpus: 2"),
-    ] {
+    for (role, number, size) in
+        [(Role::Balancer, 200, "memory: 256MiB, cpus: 1"), (Role::Master, 10, "memory: 2GiB, cpus: 2")]
+    {
         // With a virtual address, the masters can be their own balancers.
         let is_needed = role == Role::Master || virtual_address.is_none();
         if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
             let ip = network::address(net, number);
-            let problem = format!("the topology has no {word}");
-            problems.error(&node.place, problem).fix(format!("add `{word}1: {{ role: {word}, ip: {ip}, {size} }}`"));
+            let problem = format!("the topology has no {role}");
+            problems.error(&node.place, problem).fix(format!("add `{role}1: {{ role: {role}, ip: {ip}, {size} }}`"));
         }
     }
     if let Some(members) = scope.members().filter(|members| *members > 0 && members.is_multiple_of(2)) {
