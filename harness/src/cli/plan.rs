@@ -15,7 +15,7 @@ use crate::machine::{network, providers};
 use crate::output;
 use crate::plan;
 use crate::plan::outline::Outline;
-use crate::scenario::{LoadOptions, Problems};
+use crate::scenario::LoadOptions;
 
 /// Show what a run would do
 #[derive(Debug, clap::Args)]
@@ -42,19 +42,14 @@ pub(crate) async fn run(args: Args) -> Exit {
     let Some(mut scenario) = load(&args.scenario, &options) else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    let cancel = CancellationToken::new();
     let provider = args.provider.as_deref().map(providers::by_name).transpose()?;
-    let problems = plan::unsupported(&scenario, provider.as_deref(), &cancel).await;
-    let problems = match problems {
-        Ok(problems) => problems,
+    match plan::unsupported(&scenario, provider.as_deref(), &CancellationToken::new()).await {
+        Ok(problems) if problems.is_empty() => {}
+        Ok(problems) => return Err(problems.into()),
         Err(error) if scenario.topology.attachment().is_some() => {
             let _ = writeln!(output::stderr(), "warning: this plan is not checked against the machines: {error}");
-            Problems::default()
         }
         Err(error) => return Err(error.to_string().into()),
-    };
-    if !problems.is_empty() {
-        return Err(problems.into());
     }
     // Show the addresses that a run would use now.
     let machines = providers::by_name(args.provider.as_deref().unwrap_or("docker"))?;

@@ -142,8 +142,8 @@ impl Args {
             ("--from", self.from.as_ref().map(ToString::to_string)),
             ("--box", self.vm_box.clone()),
         ];
-        let options = options.into_iter().filter_map(|(name, value)| Some((name, value?)));
-        options.chain(self.software.written()).flat_map(|(name, value)| [name.to_owned(), value]).collect()
+        let options = options.into_iter().chain(self.software.written());
+        options.filter_map(|(name, value)| Some([name.to_owned(), value?])).flatten().collect()
     }
 }
 

@@ -30,13 +30,13 @@ impl Software {
         LoadOptions { network, kubernetes_version, network_plugin, ..LoadOptions::default() }
     }
 
-    /// The options as they can be repeated.
-    pub(super) fn written(&self) -> impl Iterator<Item = (&'static str, String)> {
+    /// Each option with its value, if it has one.
+    pub(super) fn written(&self) -> Vec<(&'static str, Option<String>)> {
         let joined = |sources: &[Source]| {
             let names: Vec<String> = sources.iter().map(ToString::to_string).collect();
             Some(names.join(",")).filter(|names| !names.is_empty())
         };
-        let options = [
+        vec![
             ("--kubernetes-version", self.kubernetes_version.as_ref().map(ToString::to_string)),
             ("--network-plugin", self.network_plugin.as_ref().map(ToString::to_string)),
             ("--kubernetes-from", joined(&self.sources.kubernetes_from)),
@@ -44,7 +44,6 @@ impl Software {
             ("--containerd-from", joined(&self.sources.containerd_from)),
             ("--coredns-from", joined(&self.sources.coredns_from)),
             ("--calico-from", joined(&self.sources.calico_from)),
-        ];
-        options.into_iter().filter_map(|(name, value)| Some((name, value?)))
+        ]
     }
 }

@@ -43,10 +43,7 @@ pub(crate) fn run(args: &Args) -> Exit {
 
 /// The errors and warnings about a file.
 fn check(file: &Path, options: &LoadOptions) -> Problems {
-    let (scenario, mut problems) = match scenario::validate(file, options) {
-        Ok(valid) => valid,
-        Err(problems) => return problems,
-    };
+    let (scenario, mut problems) = scenario::validate(file, options).unwrap_or_else(|problems| (None, problems));
     problems.extend(scenario.as_ref().map(plan::check).unwrap_or_default());
     problems
 }
