@@ -16,7 +16,7 @@ use crate::problem::Problem;
 pub(super) const NAT: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 15);
 
 /// The time limit for logging in to a machine.
-const LOGIN: Duration = Duration::from_secs(10);
+pub(super) const LOGIN: Duration = Duration::from_secs(10);
 
 /// What `look.sh` prints about a machine: lines with a key and a value.
 #[derive(Debug)]
@@ -38,18 +38,15 @@ pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Facts>
 }
 
 /// The networks that all machines share.
-pub(super) fn shared<'a>(mut machines: impl Iterator<Item = &'a Facts>) -> Vec<Ipv4Net> {
-    let networks = |facts: &Facts| facts.addresses().map(|address| address.trunc()).collect::<Vec<_>>();
-    let first = machines.next().map(networks).unwrap_or_default();
-    machines.fold(first, |shared, facts| {
-        let own = networks(facts);
-        shared.into_iter().filter(|network| own.contains(network)).collect()
-    })
+pub(super) fn shared(machines: &IndexMap<MachineName, Facts>) -> Vec<Ipv4Net> {
+    let of_first = machines.values().take(1).flat_map(Facts::addresses).map(|address| address.trunc());
+    let is_on = |facts: &Facts, network: Ipv4Net| facts.addresses().any(|address| address.trunc() == network);
+    of_first.filter(|network| machines.values().all(|facts| is_on(facts, *network))).collect()
 }
 
 /// The machines that have an address on a shared network, with that address.
 pub(super) fn reachable(machines: &IndexMap<MachineName, Facts>) -> impl Iterator<Item = (Ipv4Addr, &Facts)> {
-    let shared = shared(machines.values());
+    let shared = shared(machines);
     machines.values().filter_map(move |facts| {
         let is_reachable = |address: &Ipv4Net| address.addr() != NAT && shared.contains(&address.trunc());
         Some((facts.addresses().find(is_reachable)?.addr(), facts))

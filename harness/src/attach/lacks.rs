@@ -1,20 +1,17 @@
 //! What somebody else's cluster lacks of what a scenario needs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use kube::Api;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use tokio_util::sync::CancellationToken;
 
 use super::access::credentials;
+use super::facts::LOGIN;
 use super::{Error, visited};
 use crate::cluster::Access;
 use crate::machine::attached::Attached;
 use crate::model::{MachineName, Topology};
-
-/// The time limit for logging in to a machine.
-const LOGIN: Duration = Duration::from_secs(10);
 
 /// What a scenario needs in a cluster.
 #[derive(Debug, Default)]

@@ -167,7 +167,7 @@ async fn nodes(
 
 /// The network that all machines share. The nodes report their addresses on it, unless these are behind NAT.
 fn network(machines: &IndexMap<MachineName, Facts>, nodes: &[Node]) -> Result<Ipv4Net, Problem> {
-    let shared: Vec<Ipv4Net> = facts::shared(machines.values());
+    let shared: Vec<Ipv4Net> = facts::shared(machines);
     let internal: Vec<Ipv4Addr> = nodes.iter().filter_map(internal_ip).filter(|ip| *ip != NAT).collect();
     let count = |network: &&Ipv4Net| internal.iter().filter(|ip| network.contains(*ip)).count();
     shared
