@@ -35,8 +35,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 pub(super) fn lock(path: &Path) -> Result<File, StoreError> {
     let file = File::open(path).map_err(StoreError::file(path))?;
     file.try_lock().map_err(|_| {
-        let fix = "wait until it has ended";
-        StoreError::from(Problem::new(format!("another run is using the cluster of {}", path.display()), fix))
+        Problem::new(format!("another run is using the cluster of {}", path.display()), "wait until it has ended")
     })?;
     Ok(file)
 }
@@ -63,8 +62,7 @@ pub(super) async fn attach(engine: &Engine, attachment: &Attachment) -> Result<(
                 .recorder
                 .notice(format!("all requests go to {name}, because the cluster file has its address as `api`"));
         }
-        let credentials = credentials(&engine.fleet, &engine.access, topology, attachment);
-        credentials.await.map_err(broken)?;
+        credentials(&engine.fleet, &engine.access, topology, attachment).await.map_err(broken)?;
         let client = engine.access.through_balancer().await.map_err(broken)?;
         // A killed run may have left its objects.
         reuse::clear_until_done(client, |error| span.progress(error)).await.map_err(broken)?;

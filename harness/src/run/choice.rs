@@ -36,10 +36,7 @@ pub(super) fn known(engine: &Engine, target: &Target) -> Option<Vec<MachineName>
 /// The machines that a target currently selects.
 pub(super) async fn machines(task: Task<'_>, step: usize, target: &Target) -> Result<Vec<MachineName>> {
     let engine = task.engine;
-    if let Some(known) = known(engine, target) {
-        return Ok(known);
-    }
-    let Target::Part { part, of, name } = target else { return Ok(Vec::new()) };
+    let Target::Part { part, of, name } = target else { return Ok(known(engine, target).unwrap_or_default()) };
     let (part, of) = (*part, of.as_deref().unwrap_or_default());
     let random = format!("at random, seed {}", engine.seed);
     let (machines, why) = match part {

@@ -1,7 +1,6 @@
 //! Runs the steps of a scenario, one after the other, on a cluster that is up.
 
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -149,12 +148,7 @@ impl Engine {
         }
     }
 
-    /// Keeps the faults active in a cluster that somebody else built, until this is dropped.
-    pub(super) async fn renew_leases(&self) -> Infallible {
-        self.faults(None, &self.cancel).renew_leases().await
-    }
-
-    fn faults<'a>(&'a self, step: Option<usize>, cancel: &'a CancellationToken) -> FaultContext<'a> {
+    pub(super) fn faults<'a>(&'a self, step: Option<usize>, cancel: &'a CancellationToken) -> FaultContext<'a> {
         FaultContext {
             fleet: &self.fleet,
             access: &self.access,

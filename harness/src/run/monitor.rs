@@ -114,15 +114,14 @@ impl Monitor {
         let (mut known, mut deadline) = (self.known.clone(), pin!(tokio::time::sleep(within)));
         let (mut missing, mut missing_since) = (String::new(), since);
         loop {
-            let judgement = self.judge(check, since, &mut known);
-            let is_unknown = matches!(judgement, Judgement::Unknown(_));
-            match judgement {
+            let (reason, is_unknown) = match self.judge(check, since, &mut known) {
                 Judgement::Holds => return Ok(()),
-                Judgement::NotYet(reason) | Judgement::Unknown(reason) if reason != missing => {
-                    span.progress(&reason);
-                    (missing, missing_since) = (reason, known.borrow().history.now.max(since));
-                }
-                Judgement::NotYet(_) | Judgement::Unknown(_) => {}
+                Judgement::NotYet(reason) => (reason, false),
+                Judgement::Unknown(reason) => (reason, true),
+            };
+            if reason != missing {
+                span.progress(&reason);
+                (missing, missing_since) = (reason, known.borrow().history.now.max(since));
             }
             if self.is_over(deadline.as_mut(), &mut known).await? {
                 // The observers watch everything else, and can tell an API that does not answer from a missing measurement.

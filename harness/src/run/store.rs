@@ -236,12 +236,12 @@ impl Folder {
         let (mut entries, mut elsewhere) = (Vec::new(), None);
         for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter() {
             let Line { entry, host } = line.map_err(|error| {
-                let run = &self.run;
-                let prefix = site::prefix(&self.run);
-                let path = path.display();
-                StoreError::from(Problem::new(format!("{path} is damaged, so it is unclear what run {run} left behind: {error}"), format!("if a newer version wrote it, use \
-                     that. Otherwise delete the damaged line, run `quorate clean {run}`, and remove everything whose name starts \
-                     with {prefix}")))
+                let (path, run, prefix) = (path.display(), &self.run, site::prefix(&self.run));
+                let fix = format!(
+                    "if a newer version wrote it, use that. Otherwise delete the damaged line, run `quorate clean {run}`, \
+                     and remove everything whose name starts with {prefix}"
+                );
+                Problem::new(format!("{path} is damaged, so it is unclear what run {run} left behind: {error}"), fix)
             })?;
             if entry == Entry::Removed {
                 (entries, elsewhere) = (Vec::new(), None);
@@ -320,14 +320,9 @@ impl Folder {
                 Entry::Attached { file } => {
                     let released = attach::release(self, file, active_faults(&ledger)).await;
                     notes.extend(released.map_err(|error| {
-                        let run = &self.run;
-                        let file = file.display();
-                        let path = self.path.display();
-                        let fix = format!("if the cluster no longer exists, delete {path}");
-                        StoreError::from(Problem::new(
-                            format!("cannot restore the cluster of {file} after run {run}: {error}"),
-                            fix,
-                        ))
+                        let (file, run) = (file.display(), &self.run);
+                        let fix = format!("if the cluster no longer exists, delete {}", self.path.display());
+                        Problem::new(format!("cannot restore the cluster of {file} after run {run}: {error}"), fix)
                     })?);
                 }
                 _ => {}
@@ -341,7 +336,9 @@ impl Folder {
 
     /// Removes what a run left behind, if the run has ended. Returns the same as [`Self::remove`].
     pub(crate) async fn remove_orphan(&self) -> Result<Vec<String>, StoreError> {
-        let _alive = self.hold()?.ok_or_else(|| self.in_progress())?;
+        let in_progress =
+            || Problem::new(format!("run {} is still in progress", self.run), "stop it first with Ctrl-C");
+        let _alive = self.hold()?.ok_or_else(in_progress)?;
         let cluster = self.ledger()?.into_iter().find_map(|entry| match entry {
             Entry::Attached { file } if file.exists() => Some(file),
             _ => None,
@@ -352,10 +349,6 @@ impl Folder {
 
     fn machines(&self, error: &MachineError) -> StoreError {
         StoreError::Other(format!("cannot list or remove the machines of run {}: {error}", self.run))
-    }
-
-    fn in_progress(&self) -> StoreError {
-        StoreError::from(Problem::new(format!("run {} is still in progress", self.run), "stop it first with Ctrl-C"))
     }
 
     /// Locks the run until the result is dropped. Returns `None` if it is in progress.

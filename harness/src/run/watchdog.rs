@@ -31,11 +31,12 @@ pub(super) async fn guard(engine: &Engine, work: impl Future<Output = Result<()>
             tokio::time::sleep(INTERVAL).await;
         }
     };
+    let faults = engine.faults(None, &engine.cancel);
     let ended = tokio::select! {
         ended = work => ended,
         change = watched => return Err(Failure::Broken(change)),
         never = report_stopped_members(engine) => match never {},
-        never = engine.renew_leases() => match never {},
+        never = faults.renew_leases() => match never {},
     };
     // The cluster is neither to blame nor to praise if somebody else has just switched off a machine.
     match ended {
