@@ -1,7 +1,6 @@
 //! What an administrator of etcd does, for the faults that act on its data. Requests go to the JSON gateway of the members:
 //! <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>. It writes 64-bit numbers as strings, and keys and values in Base64.
 
-use std::error::Error;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use tokio::time::Instant;
 use super::service::STATIC_POD;
 use super::{FaultContext, FaultError, Result, args};
 use crate::model::{MachineName, Service};
+use crate::problem::Error;
 
 /// The time limit for one request. Defragmenting a large database takes the longest.
 const REQUEST: Duration = Duration::from_secs(60);
@@ -36,6 +36,14 @@ pub(super) async fn control(
     context.script(machine, "static pod", STATIC_POD, &args).await
 }
 
+/// Starts a member with its original manifest, unless something else has done so, and waits until it serves. Returns the proof.
+pub(super) async fn start_again(context: &FaultContext<'_>, machine: &MachineName) -> Result<String> {
+    match control(context, machine, "start", &[]).await {
+        Ok(started) | Err(FaultError::Gone(started)) => serves(context, machine).await.map(|()| started),
+        Err(error) => Err(error),
+    }
+}
+
 /// Sends a request to the member on a machine.
 pub(super) async fn ask(context: &FaultContext<'_>, machine: &MachineName, path: &str, body: Json) -> Result<Json> {
     let request = async {
@@ -48,7 +56,7 @@ pub(super) async fn ask(context: &FaultContext<'_>, machine: &MachineName, path:
             false => Err(answer["message"].as_str().unwrap_or(status.as_str()).into()),
         }
     };
-    let answered: Result<Json, Box<dyn Error + Send + Sync>> =
+    let answered: Result<Json, Error> =
         match context.cancel.run_until_cancelled(tokio::time::timeout(REQUEST, request)).await {
             Some(Ok(answered)) => answered,
             Some(Err(_)) => Err(format!("no answer within {REQUEST:?}").into()),

@@ -63,11 +63,7 @@ pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) ->
 /// Puts the member's own quota back, and frees space as an operator would.
 pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
     let begun = Timestamp::now();
-    let started = match etcd::control(context, machine, "start", &[]).await {
-        Ok(started) | Err(FaultError::Gone(started)) => started,
-        Err(error) => return Err(error),
-    };
-    etcd::serves(context, machine).await?;
+    let started = etcd::start_again(context, machine).await?;
     let keys = json!({ "key": etcd::base64(KEYS), "range_end": etcd::base64(KEYS_END) });
     let deleted = etcd::ask(context, machine, "kv/deleterange", keys).await?;
     let mut raised = etcd::alarms(context, machine).await?;

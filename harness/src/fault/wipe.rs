@@ -97,10 +97,7 @@ pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -
     let test = r#"rm -rf "$1/member.wiped"; if ls "$1"/member/wal/*.wal > /dev/null 2>&1; then echo yes; fi"#;
     // A member that could not join has no log yet.
     if !context.script(machine, "look for etcd's data", test, &[data]).await?.is_empty() {
-        match etcd::control(context, machine, "start", &[]).await {
-            Ok(_) | Err(FaultError::Gone(_)) => etcd::serves(context, machine).await?,
-            Err(error) => return Err(error),
-        }
+        etcd::start_again(context, machine).await?;
         return Err(FaultError::Gone("the fault did not last: etcd has data again".into()));
     }
     let helper = helper(context, machine)?;
