@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::{Check, Definition, Facts, Judgement, Key, TestContext, Tested, decided};
 use crate::model::{Machine, Service};
-use crate::probe::chain;
+use crate::probe::{chain, within};
 use crate::process::slowness;
 use crate::syntax::duration;
 use crate::syntax::table::{Field, Words};
@@ -90,11 +90,8 @@ async fn expiry(service: Service, machine: &Machine, context: &TestContext<'_>) 
         Service::Etcd => context.access.etcd_connector(machine.ip).await,
         _ => context.access.api_server_connector(machine.ip).await,
     };
-    let (connector, timeout) = (connector.map_err(|error| chain(&error))?, TIMEOUT * slowness());
-    match tokio::time::timeout(timeout, connector.certificate_expiry()).await {
-        Ok(expiry) => expiry.map(timestamp).map_err(|error| chain(&error)),
-        Err(_) => Err(format!("no answer within {timeout:?}")),
-    }
+    let connector = connector.map_err(|error| chain(&error))?;
+    within(TIMEOUT * slowness(), "answer", connector.certificate_expiry()).await.map(timestamp)
 }
 
 /// Some certificates never expire: they end in the last second of the year 9999, which is later than any [`Timestamp`].

@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 use super::{Check, Definition, Facts, Judgement, Key, TestContext, Tested};
 use crate::history::History;
 use crate::model::{Machine, Service};
-use crate::probe::{NAMESPACE, chain};
+use crate::probe::{NAMESPACE, within};
 use crate::process::slowness;
 use crate::syntax::table::{Field, Words};
 
@@ -69,7 +69,7 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, String>
     let service = serde_json::from_value(service).map_err(|error| error.to_string())?;
     let started = Instant::now();
     let name = loop {
-        match answer(services.create(&PostParams::default(), &service)).await {
+        match within(TIMEOUT, "answer", services.create(&PostParams::default(), &service)).await {
             Ok(created) => break created.name_any(),
             Err(error) if started.elapsed() >= NAMESPACE_CREATED => return Err(error),
             Err(_) => tokio::time::sleep(INTERVAL).await,
@@ -77,7 +77,7 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, String>
     };
     let created = Instant::now();
     let stale = loop {
-        match answer(endpoints.get_opt(&name)).await {
+        match within(TIMEOUT, "answer", endpoints.get_opt(&name)).await {
             Ok(Some(_)) => break Ok(None),
             last if created.elapsed() >= REACTION * slowness() => {
                 let masters = join_all(context.topology.masters().map(|master| lacks(context, master, &name))).await;
@@ -87,7 +87,7 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, String>
         }
     };
     // If this fails, the Service is deleted with its namespace.
-    let _ = answer(services.delete(&name, &DeleteParams::default())).await;
+    let _ = within(TIMEOUT, "answer", services.delete(&name, &DeleteParams::default())).await;
     stale
 }
 
@@ -96,13 +96,6 @@ async fn lacks(context: &TestContext<'_>, master: &Machine, service: &str) -> Op
     let services: Api<KubeService> = Api::namespaced(context.access.directly(master.ip).await.ok()?, NAMESPACE);
     let cached = tokio::time::timeout(TIMEOUT, services.get_with(service, &GetParams::at("0"))).await;
     matches!(cached, Ok(Err(kube::Error::Api(status))) if status.is_not_found()).then(|| master.name.to_string())
-}
-
-async fn answer<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, String> {
-    match tokio::time::timeout(TIMEOUT, request).await {
-        Ok(answer) => answer.map_err(|error| chain(&error)),
-        Err(_) => Err(format!("no answer within {TIMEOUT:?}")),
-    }
 }
 
 fn ignored(history: &History, stale: &[String]) -> String {

@@ -1,7 +1,5 @@
 //! Writes objects through the balancer to keep the cluster busy. Unlike the writer's, these writes are not checked.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
@@ -18,13 +16,13 @@ const OBJECTS: u64 = 100;
 /// How many writes can wait for an answer. During an outage, there are no more.
 const WAITING: usize = 200;
 
-/// Writes until cancelled, and then says how many writes there were. Counts those that succeeded.
-pub(super) async fn write(client: Client, per_second: u32, context: Context, done: Arc<AtomicU64>) {
+/// Writes until cancelled, and then says how many writes there were. Returns how many succeeded.
+pub(super) async fn write(client: Client, per_second: u32, context: Context) -> u64 {
     let objects: Api<Secret> = Api::namespaced(client, NAMESPACE);
     let mut ticks = context.ticks(Duration::from_secs(1) / per_second);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Burst);
     let mut writes = JoinSet::new();
-    let (mut failed, mut skipped) = (0_u64, 0_u64);
+    let (mut done, mut failed, mut skipped) = (0_u64, 0_u64, 0_u64);
     for number in 0_u64.. {
         tokio::select! {
             () = context.cancel.cancelled() => break,
@@ -32,7 +30,7 @@ pub(super) async fn write(client: Client, per_second: u32, context: Context, don
         }
         while let Some(written) = writes.try_join_next() {
             match written {
-                Ok(true) => _ = done.fetch_add(1, Ordering::Relaxed),
+                Ok(true) => done += 1,
                 _ => failed += 1,
             }
         }
@@ -50,8 +48,8 @@ pub(super) async fn write(client: Client, per_second: u32, context: Context, don
             });
         }
     }
-    let done = done.load(Ordering::Relaxed);
     context
         .recorder
         .notice(format!("background load: {done} writes succeeded, {failed} failed, {skipped} were not tried"));
+    done
 }

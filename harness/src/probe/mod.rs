@@ -17,7 +17,6 @@ mod watch;
 mod writer;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kube::Client;
@@ -37,7 +36,7 @@ use crate::record::Recorder;
 use crate::scenario::Scenario;
 use certificates::ServerCertificates;
 use etcd::Member;
-pub(crate) use poll::chain;
+pub(crate) use poll::{chain, within};
 use readyz::ApiServer;
 use requests::Endpoint;
 use stream::Stream;
@@ -97,8 +96,8 @@ pub(crate) struct Observers {
     /// The writer and the watch of its writes, until they are stopped.
     writing: Mutex<Option<Writing>>,
     writes: Writes,
-    /// How many writes of the background load succeeded.
-    load: Option<Arc<AtomicU64>>,
+    /// The background load. Its result says how many writes succeeded.
+    load: Option<AbortOnDropHandle<u64>>,
     /// A client that goes through the balancer.
     balancer: Client,
     /// Each master with a client of its API server.
@@ -180,9 +179,7 @@ impl Observers {
         }
         tasks.spawn(hash::compare(members, context.clone()));
         let load = scenario.load.writes.map(|per_second| {
-            let done = Arc::new(AtomicU64::default());
-            tasks.spawn(load::write(balancer.clone(), per_second, context.clone(), Arc::clone(&done)));
-            done
+            AbortOnDropHandle::new(tokio::spawn(load::write(balancer.clone(), per_second, context.clone())))
         });
         let writes = Writes::default();
         let writing = Writing::start(access, &writes, &context).await?;
@@ -218,13 +215,12 @@ impl Observers {
         loop {
             for (name, client) in &self.servers {
                 let writes = self.writes.lock().clone();
-                match tokio::time::timeout(AUDIT_TIMEOUT, audit::read(client.clone(), name, writes)).await {
-                    Ok(Ok(audit)) => {
+                match within(AUDIT_TIMEOUT, "answer", audit::read(client.clone(), name, writes)).await {
+                    Ok(audit) => {
                         self.context.recorder.record(What::WritesAudit(audit.clone()));
                         return audit;
                     }
-                    Ok(Err(error)) => report(format!("{name}: {}", chain(&error))),
-                    Err(_) => report(format!("{name}: no answer within {AUDIT_TIMEOUT:?}")),
+                    Err(error) => report(format!("{name}: {error}")),
                 }
             }
             tokio::time::sleep(AUDIT_PAUSE).await;
@@ -239,13 +235,13 @@ impl Observers {
     /// Stops all observers and waits until they have ended. Fails if one could not do its job.
     pub(crate) async fn stop(mut self) -> Result<(), String> {
         self.context.cancel.cancel();
+        let failed = |panic: JoinError| format!("an observer failed: {panic}");
         while let Some(ended) = self.tasks.join_next().await {
-            ended.map_err(|panic| format!("an observer failed: {panic}"))?;
+            ended.map_err(failed)?;
         }
-        match self.load {
-            Some(done) if done.load(Ordering::Relaxed) == 0 => {
-                Err("no write of the background load succeeded".to_owned())
-            }
+        let Some(load) = self.load else { return Ok(()) };
+        match load.await.map_err(failed)? {
+            0 => Err("no write of the background load succeeded".to_owned()),
             _ => Ok(()),
         }
     }

@@ -88,6 +88,16 @@ pub(super) async fn poll(mut server: impl Server, interval: Duration, mut contex
     }
 }
 
+/// The result of a request, or its error in one line. If it takes too long, the error says what was `awaited`, such as an `answer`.
+pub(crate) async fn within<T, E: std::error::Error>(
+    timeout: Duration,
+    awaited: &str,
+    request: impl Future<Output = Result<T, E>>,
+) -> Result<T, String> {
+    let result = tokio::time::timeout(timeout, request).await;
+    result.map_err(|_| format!("no {awaited} within {timeout:?}"))?.map_err(|error| chain(&error))
+}
+
 /// An error with its causes, in one line.
 pub(crate) fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();

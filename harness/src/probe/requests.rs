@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 use super::Context;
 use super::certificates::ServerCertificates;
-use super::poll::chain;
+use super::poll::within;
 use crate::cluster::{self, AccessError};
 use crate::event::What;
 use crate::process::slowness;
@@ -75,21 +75,19 @@ impl Endpoint {
 impl Sampler {
     async fn request(self: Arc<Self>) {
         let Context { recorder, cancel, .. } = &self.context;
-        let timeout = TIMEOUT * slowness();
         let started = Instant::now();
         let mut server = None;
         let answer = tokio::select! {
-            answer = tokio::time::timeout(timeout, self.attempt(&mut server)) => Some(answer),
+            answer = within(TIMEOUT * slowness(), "answer", self.attempt(&mut server)) => Some(answer),
             () = cancel.cancelled() => None,
         };
         // Applications may redirect.
         let first_error = if self.app.is_none() { 300 } else { 400 };
         let latency_ms = (started.elapsed().as_secs_f64() * 1e4).round() / 10.0;
         let (status, error) = match answer {
-            Some(Ok(Ok(status))) if status < first_error => (Some(status), None),
-            Some(Ok(Ok(status))) => (Some(status), Some(format!("HTTP status {status}"))),
-            Some(Ok(Err(error))) => (None, Some(chain(&error))),
-            Some(Err(_)) => (None, Some(format!("no answer within {timeout:?}"))),
+            Some(Ok(status)) if status < first_error => (Some(status), None),
+            Some(Ok(status)) => (Some(status), Some(format!("HTTP status {status}"))),
+            Some(Err(error)) => (None, Some(error)),
             None if started.elapsed() < OVERDUE * slowness() => return,
             None => (None, Some("no answer before the observers stopped".to_owned())),
         };

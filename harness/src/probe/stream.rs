@@ -12,7 +12,7 @@ use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
 use super::Context;
-use super::poll::chain;
+use super::poll::{chain, within};
 use super::writer::{NAMESPACE, Write, Writes, revision};
 use crate::event::{StreamState, What};
 use crate::process::slowness;
@@ -50,7 +50,6 @@ struct Delivery {
 
 impl Delivery {
     fn list(&mut self, revision: u64, writes: &[Write]) {
-        self.relisted += u64::from(self.listed > 0);
         (self.latest, self.listed) = (revision, revision);
         self.settle(writes);
     }
@@ -93,7 +92,6 @@ pub(super) struct Stream {
     context: Context,
     delivery: Delivery,
     state: StreamState,
-    connected: bool,
     /// When the watch last stopped delivering. None while it delivers.
     gap: Option<Instant>,
     /// The missed and repeated writes in the last event.
@@ -108,7 +106,6 @@ impl Stream {
             context,
             delivery: Delivery::default(),
             state: StreamState::Cut,
-            connected: false,
             gap: Some(Instant::now()),
             reported: (0, 0),
         }
@@ -141,8 +138,7 @@ impl Stream {
     async fn watch(&mut self, complete: &CancellationToken) -> Result<(), String> {
         let timeout = TIMEOUT * slowness();
         if self.delivery.listed == 0 {
-            let list = tokio::time::timeout(timeout, self.objects.list_metadata(&ListParams::default().limit(1))).await;
-            let list = list.map_err(|_| format!("no list within {timeout:?}"))?.map_err(|error| chain(&error))?;
+            let list = within(timeout, "list", self.objects.list_metadata(&ListParams::default().limit(1))).await?;
             let revision = list.metadata.resource_version.and_then(|revision| revision.parse().ok());
             self.delivery.list(revision.unwrap_or_default(), &self.writes.lock());
         }
@@ -152,7 +148,6 @@ impl Stream {
         let changes = changes.map_err(|_| format!("no watch within {timeout:?}"))?;
         let changes = changes.map_err(|error| self.refused(&error))?;
         futures::pin_mut!(changes);
-        self.connected = true;
         let mut ticks = self.context.ticks(INTERVAL);
         loop {
             self.update();
@@ -196,7 +191,6 @@ impl Stream {
     }
 
     fn disconnected(&mut self, error: String) {
-        self.connected = false;
         if self.state == StreamState::Delivers {
             self.gap = Some(self.delivery.pending_since(&self.writes.lock()).unwrap_or_else(Instant::now));
         }
@@ -206,7 +200,7 @@ impl Stream {
         }
     }
 
-    /// Records whether the watch delivers or stalls, if that has changed.
+    /// Records whether the connected watch delivers or stalls, if that has changed.
     fn update(&mut self) {
         let stall = STALL * slowness();
         let late = {
@@ -219,7 +213,7 @@ impl Stream {
                 (self.state, self.gap) = (StreamState::Stalls, Some(since));
                 self.record(None);
             }
-            (StreamState::Cut | StreamState::Stalls, None) if self.connected => {
+            (StreamState::Cut | StreamState::Stalls, None) => {
                 self.state = StreamState::Delivers;
                 self.record(None);
                 self.gap = None;

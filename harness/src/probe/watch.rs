@@ -25,14 +25,10 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// Starts a watch for each kind of object. DaemonSets and pods are only watched in the `default` namespace, unless checks need all.
 pub(super) fn start(tasks: &mut JoinSet<()>, client: &Client, all_namespaces: bool, context: &Context) {
+    let leases = |namespace| Api::namespaced(client.clone(), namespace);
     tasks.spawn(watch(NODES, Api::all(client.clone()), node, context.clone()));
-    tasks.spawn(watch(LEASES, Api::namespaced(client.clone(), "kube-node-lease"), lease, context.clone()));
-    tasks.spawn(watch(
-        COMPONENT_LEASES,
-        Api::namespaced(client.clone(), "kube-system"),
-        component_lease,
-        context.clone(),
-    ));
+    tasks.spawn(watch(LEASES, leases("kube-node-lease"), lease, context.clone()));
+    tasks.spawn(watch(COMPONENT_LEASES, leases("kube-system"), component_lease, context.clone()));
     tasks.spawn(watch(DAEMON_SETS, api(client, all_namespaces), daemon_set, context.clone()));
     tasks.spawn(watch(PODS, api(client, all_namespaces), pod, context.clone()));
 }

@@ -14,7 +14,7 @@ use kube::{Api, Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
 use super::Context;
-use super::poll::chain;
+use super::poll::within;
 use crate::event::What;
 use crate::process::slowness;
 
@@ -103,13 +103,9 @@ impl Writer {
 
     async fn write(&mut self, seq: u64, timeout: Duration) {
         let started = Instant::now();
-        let result = tokio::time::timeout(timeout, self.send(seq)).await;
+        let result = within(timeout, "acknowledgement", self.send(seq)).await;
         let latency_ms = (started.elapsed().as_secs_f64() * 1e4).round() / 10.0;
-        let (revision, error) = match result {
-            Ok(Ok(revision)) => (Some(revision), None),
-            Ok(Err(error)) => (None, Some(chain(&error))),
-            Err(_) => (None, Some(format!("no acknowledgement within {timeout:?}"))),
-        };
+        let (revision, error) = (result.as_ref().ok().copied(), result.err());
         match revision {
             Some(revision) => self.writes.lock().push(Write { seq, revision, at: Instant::now(), kept: Some(true) }),
             None => self.register = None,
