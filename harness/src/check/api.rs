@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{
-    Check, Definition, Facts, IN_A_STEP, Judgement, Key, NONE_CHOSEN, Share, Violation, key, targeted, unless,
-};
+use super::{Check, Definition, Facts, IN_A_STEP, Judgement, Key, Share, Violation, key, targeted, unless};
 use crate::history::{History, Outage, Request, between, percentile};
 use crate::model::{Role, Service, Target, Topology};
 use crate::syntax::duration::format_duration;
@@ -20,6 +18,8 @@ const TURNS: usize = 4;
 /// For this many seconds after a fault, the last answer of an API server may be out of date. For 3 s, it can repeat that it is ready: it
 /// asks etcd once per second and waits 2 s for the answer. Quorate asks it every half second, and also waits for 2 s.
 const REPEATED: f64 = 5.5;
+
+const NO_REQUEST: &str = "no request to the API has finished since the step began";
 
 /// The states, given the masters to ask.
 pub(super) static STATES: Words<fn(Option<Target>, &Scope) -> ApiIs> = Words {
@@ -94,12 +94,12 @@ impl Definition for ApiIs {
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: f64) -> Judgement {
+    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Judgement {
         match self {
             Self::Reachable => reachable(history, since),
             Self::Unreachable => unreachable(history, since),
-            Self::Balanced { on } => balanced(on, history, since),
-            Self::Ready { on, ready } => server(on, *ready, history, since),
+            Self::Balanced { on } => balanced(&targeted(Some(on), topology, history), history, since),
+            Self::Ready { on, ready } => server(&targeted(Some(on), topology, history), *ready, history, since),
         }
     }
 
@@ -113,7 +113,7 @@ fn reachable(history: &History, since: f64) -> Judgement {
     match sent_since(history, since).next_back() {
         Some(request) if request.ok => Judgement::Holds,
         Some(request) => Judgement::NotYet(format!("the API does not answer through the balancer: {}", why(request))),
-        None => Judgement::Unknown("no request to the API has finished since the step began".into()),
+        None => Judgement::Unknown(NO_REQUEST.into()),
     }
 }
 
@@ -121,15 +121,14 @@ fn reachable(history: &History, since: f64) -> Judgement {
 fn unreachable(history: &History, since: f64) -> Judgement {
     let latest: Vec<_> = sent_since(history, since).rev().take(UNREACHABLE).collect();
     let failed = latest.iter().take_while(|request| !request.ok).count();
-    let missing = match failed {
-        0 if latest.is_empty() => "no request to the API has finished since the step began".to_owned(),
-        0 => "the API answers through the balancer: the last request succeeded".to_owned(),
-        _ => format!("only the last {failed} requests to the API failed; unreachable means {UNREACHABLE} in a row"),
-    };
+    let too_few =
+        format!("only the last {failed} requests to the API failed; unreachable means {UNREACHABLE} in a row");
     match failed {
         UNREACHABLE => Judgement::Holds,
-        _ if failed == latest.len() => Judgement::Unknown(missing),
-        _ => Judgement::NotYet(missing),
+        0 if latest.is_empty() => Judgement::Unknown(NO_REQUEST.into()),
+        0 => Judgement::NotYet("the API answers through the balancer: the last request succeeded".into()),
+        _ if failed == latest.len() => Judgement::Unknown(too_few),
+        _ => Judgement::NotYet(too_few),
     }
 }
 
@@ -140,12 +139,8 @@ fn requests(history: &History, since: f64) -> Option<String> {
         return None;
     }
     let failed = sent_since(history, since).filter(|request| !request.ok).count();
-    let unready = by_server(history, since, false).into_keys().flatten().filter_map(|server| {
-        let state = history.servers.get(server).filter(|state| !state.ready)?;
-        let error = state.error.as_deref().unwrap_or("no reason given");
-        Some(format!("; the API server on {server} has not been ready since {:.1} s: {error}", state.at))
-    });
-    let unready: String = unready.collect();
+    let failing = by_server(history, since, false).into_keys().flatten();
+    let unready: String = failing.filter_map(|name| unready(name, history)).map(|it| format!("; {it}")).collect();
     let answered: Vec<_> = by_server(history, since, true).into_keys().flatten().collect();
     let by = if answered.is_empty() { String::new() } else { format!("; {} answered the others", answered.join(", ")) };
     let at = failures(history, since).map_or(String::new(), |at| format!(" ({at})"));
@@ -171,11 +166,7 @@ fn by_server(history: &History, since: f64, ok: bool) -> BTreeMap<Option<&str>, 
 }
 
 /// Whether every one of these masters has answered a request through the balancer.
-fn balanced(on: &Target, history: &History, since: f64) -> Judgement {
-    let names = targeted(on, history);
-    if names.is_empty() {
-        return Judgement::Unknown(NONE_CHOSEN.into());
-    }
+fn balanced(names: &[&str], history: &History, since: f64) -> Judgement {
     let answers = by_server(history, since, true);
     if answers.keys().all(Option::is_none) {
         return Judgement::Unknown("it is unknown which API server answered since the step began".into());
@@ -214,32 +205,28 @@ pub(super) fn long_outage<'a>(
 }
 
 /// Whether the API servers of these masters report that they are ready, or that they are not.
-fn server(on: &Target, ready: bool, history: &History, since: f64) -> Judgement {
-    let names = targeted(on, history);
-    if names.is_empty() {
-        return Judgement::Unknown(NONE_CHOSEN.into());
-    }
+fn server(names: &[&str], ready: bool, history: &History, since: f64) -> Judgement {
     let seen = |name: &&str| history.servers.get(*name).filter(|server| server.at >= since);
     if let Some(name) = names.iter().find(|name| seen(name).is_none()) {
         return Judgement::Unknown(format!("the API server on {name} has not been checked since the step began"));
     }
+    let mut are_ready = names.iter().filter(|name| seen(name).is_some_and(|server| server.ready));
+    if !ready {
+        return unless(&are_ready.map(|name| format!("the API server on {name} is ready")).collect::<Vec<_>>());
+    }
     // Answers are recorded only when they change, so their own time does not matter.
     let too_early = history.faults.last().is_some_and(|fault| history.now < fault.confirmed + REPEATED);
-    if ready
-        && too_early
-        && let Some(name) = names.iter().find(|name| seen(name).is_some_and(|server| server.ready))
-    {
+    if too_early && let Some(name) = are_ready.next() {
         return Judgement::Unknown(format!("the API server on {name} may repeat what it knew before the last fault"));
     }
-    let missing = names.iter().filter_map(|name| match (seen(name)?, ready) {
-        (server, true) if !server.ready => {
-            let error = server.error.as_deref().unwrap_or("no reason given");
-            Some(format!("the API server on {name} has not been ready since {:.1} s: {error}", server.at))
-        }
-        (server, false) if server.ready => Some(format!("the API server on {name} is ready")),
-        _ => None,
-    });
-    unless(&missing.collect::<Vec<_>>())
+    unless(&names.iter().filter_map(|name| unready(name, history)).collect::<Vec<_>>())
+}
+
+/// Since when and why the API server of a master has not been ready, if it is not.
+fn unready(name: &str, history: &History) -> Option<String> {
+    let server = history.servers.get(name).filter(|server| !server.ready)?;
+    let error = server.error.as_deref().unwrap_or("no reason given");
+    Some(format!("the API server on {name} has not been ready since {:.1} s: {error}", server.at))
 }
 
 /// Describes the share of failed requests if it is too large.

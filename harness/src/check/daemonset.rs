@@ -1,19 +1,15 @@
 //! Whether a DaemonSet has one Running and Ready pod on each machine where it should, and none elsewhere.
 
-use serde::Serialize;
-
 use super::names::{DAEMON_SETS, PODS};
-use super::{Check, Definition, Facts, Judgement, Key, key, pods, unlisted};
+use super::{Check, Definition, Facts, Judgement, Key, key, pods};
 use crate::event::Pod;
 use crate::history::History;
+use crate::model::named::named;
 use crate::model::{Service, Topology};
 use crate::syntax::name;
 use crate::syntax::table::{Field, Words};
 
-static PLACEMENTS: Words<Placement> = Words {
-    what: "a pod placement",
-    words: &[("one-per-master", Placement::OnePerMaster), ("one-per-node", Placement::OnePerNode)],
-};
+static PLACEMENTS: Words<Placement> = Words { what: "a pod placement", words: Placement::WORDS };
 
 pub(super) static KEY: Key = Key {
     fields: &[
@@ -43,14 +39,14 @@ pub struct DaemonSet {
     pub pods: Placement,
 }
 
-/// The machines that run the pods of a DaemonSet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Placement {
-    /// One on every master.
-    OnePerMaster,
-    /// One on every node.
-    OnePerNode,
+named! {
+    /// The machines that run the pods of a DaemonSet.
+    pub enum Placement {
+        /// One on every master.
+        OnePerMaster = "one-per-master",
+        /// One on every node.
+        OnePerNode = "one-per-node",
+    }
 }
 
 impl Definition for DaemonSet {
@@ -60,14 +56,12 @@ impl Definition for DaemonSet {
             Placement::OnePerNode => ("node", key::NODES),
         };
         let (workload, needs) = (Some(("DaemonSet", self.name.as_str())), Some(Service::Kubelet));
-        Facts { roles, needs, workload, ..Facts::new(format!("one pod of {} on every {kind}", self.name)) }
+        let words = format!("one pod of {} on every {kind}", self.name);
+        Facts { roles, needs, workload, watches: &[DAEMON_SETS, PODS], ..Facts::new(words) }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Judgement {
+    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Judgement {
         let Self { name, pods } = self;
-        if let Some(unknown) = unlisted(DAEMON_SETS, history, since).or_else(|| unlisted(PODS, history, since)) {
-            return unknown;
-        }
         if !history.daemon_sets.contains(name) {
             return Judgement::NotYet(format!("there is no DaemonSet `{name}`"));
         }

@@ -18,7 +18,7 @@ pub(super) trait Definition {
     fn facts(&self) -> Facts<'_>;
 
     /// Judges the check by what the observers have seen. Only what was seen since `since`, in seconds of the run, counts as current.
-    /// Without this, the latest test decides.
+    /// Without this, the latest test decides. It is called only when the `watches` of its facts are current, and `on` selects a machine.
     fn judge(&self, _: &Topology, history: &History, since: f64) -> Judgement {
         latest_test(&self.facts().words, history, since)
     }
@@ -52,6 +52,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) needs: Option<Service>,
     /// The kind and the name of the workload that it is about.
     pub(crate) workload: Option<(&'static str, &'a str)>,
+    /// The watches that it relies on. Its result is unknown until each has listed all objects since the step began.
+    pub(crate) watches: &'static [&'static str],
     /// What to write instead in `always`, if it makes sense only in a step.
     pub(crate) instead_of_always: Option<&'static str>,
     /// Whether its test works without the API. Then it always has a result, unless Quorate or its host has a problem.

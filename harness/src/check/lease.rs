@@ -1,7 +1,7 @@
 //! Whether another machine has taken over a component of the control plane.
 
 use super::names::COMPONENT_LEASES;
-use super::{Check, Definition, Facts, IN_A_STEP, Judgement, Key, unlisted};
+use super::{Check, Definition, Facts, IN_A_STEP, Judgement, Key};
 use crate::history::History;
 use crate::model::{Service, Topology};
 use crate::syntax::table::{Field, Words};
@@ -37,13 +37,10 @@ pub struct LeaseMoved {
 impl Definition for LeaseMoved {
     fn facts(&self) -> Facts<'_> {
         let words = format!("the lease of {} moved", self.component);
-        Facts { instead_of_always: Some(IN_A_STEP), ..Facts::new(words) }
+        Facts { instead_of_always: Some(IN_A_STEP), watches: &[COMPONENT_LEASES], ..Facts::new(words) }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: f64) -> Judgement {
-        if let Some(unknown) = unlisted(COMPONENT_LEASES, history, since) {
-            return unknown;
-        }
+    fn judge(&self, _: &Topology, history: &History, _: f64) -> Judgement {
         let name = self.component.as_str();
         let Some(fault) = &history.last_fault else {
             return Judgement::Unknown(format!(

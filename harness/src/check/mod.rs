@@ -166,6 +166,13 @@ pub enum Judgement {
 
 /// Judges a check. Only what was seen since `since`, in seconds of the run, counts as current.
 pub(crate) fn judge(check: &Check, topology: &Topology, history: &History, since: f64) -> Judgement {
+    let Facts { watches, on, .. } = check.facts();
+    if let Some(reason) = watches.iter().find_map(|of| unlisted(of, history, since)) {
+        return Judgement::Unknown(reason);
+    }
+    if targeted(on, topology, history).is_empty() {
+        return Judgement::Unknown("no machine has been chosen".into());
+    }
     match (check.definition().judge(topology, history, since), check) {
         (Judgement::Holds, Check::Not(check)) => Judgement::NotYet(format!("{check}")),
         (Judgement::NotYet(_), Check::Not(_)) => Judgement::Holds,
@@ -178,28 +185,26 @@ pub(crate) fn particulars(check: &Check, topology: &Topology, history: &History,
     check.definition().particulars(topology, history, since)
 }
 
-/// Returns `Unknown` if the watch of `of` has not listed all objects since `since`.
-fn unlisted(of: &str, history: &History, since: f64) -> Option<Judgement> {
+/// Why the watch of `of` has not listed all objects since `since`, unless it has.
+fn unlisted(of: &str, history: &History, since: f64) -> Option<String> {
     let listing = history.listed.get(of);
     if listing.and_then(|listing| listing.at).is_some_and(|at| at >= since) {
         return None;
     }
     let why = listing.and_then(|listing| listing.error.as_deref()).unwrap_or("no answer yet");
-    let reason = format!("the API has not listed {of} since the step began: {why}");
-    Some(Judgement::Unknown(reason))
+    Some(format!("the API has not listed {of} since the step began: {why}"))
 }
-
-const NONE_CHOSEN: &str = "no machine has been chosen";
 
 /// What to do with an invariant that makes sense only after something has happened.
 const IN_A_STEP: &str = "move it into a step with `expect` or `hold`";
 
-/// The machines that a target currently selects.
-pub(crate) fn targeted<'a>(target: &'a Target, history: &'a History) -> Vec<&'a str> {
+/// The machines that a target currently selects, or all nodes if there is no target.
+fn targeted<'a>(target: Option<&'a Target>, topology: &'a Topology, history: &'a History) -> Vec<&'a str> {
     match target {
-        Target::Machines(machines) => machines.iter().map(MachineName::as_str).collect(),
-        Target::Part { .. } => history.chosen(None).iter().map(String::as_str).collect(),
-        Target::Chosen(name) => history.chosen(name.as_deref()).iter().map(String::as_str).collect(),
+        None => topology.nodes().map(|machine| machine.name.as_str()).collect(),
+        Some(Target::Machines(machines)) => machines.iter().map(MachineName::as_str).collect(),
+        Some(Target::Part { .. }) => history.chosen(None).iter().map(String::as_str).collect(),
+        Some(Target::Chosen(name)) => history.chosen(name.as_deref()).iter().map(String::as_str).collect(),
     }
 }
 

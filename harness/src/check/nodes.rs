@@ -1,18 +1,16 @@
 //! Whether nodes are Ready, as far as their kubelets can have confirmed it.
 
-use serde::Serialize;
-
 use super::names::{LEASES, NODES};
-use super::{Check, Definition, Facts, Judgement, Key, NONE_CHOSEN, decided, key, kubelet, targeted, unlisted};
+use super::{Check, Definition, Facts, Judgement, Key, decided, key, kubelet, targeted};
 use crate::event::Ready;
 use crate::history::History;
+use crate::model::named::named;
 use crate::model::{Service, Target, Topology};
 use crate::syntax::table::{Field, Words};
 use crate::syntax::target;
 
 static READY: Words<Node> = Words { what: "`ready`", words: &[("ready", Node::ALL_READY)] };
-static STATES: Words<NodeState> =
-    Words { what: "a node state", words: &[("ready", NodeState::Ready), ("not-ready", NodeState::NotReady)] };
+static STATES: Words<NodeState> = Words { what: "a node state", words: NodeState::WORDS };
 
 pub(super) static ALL: Key = Key {
     fields: &[Field::required("nodes: ready", "All masters and workers are Ready", || READY.schema())],
@@ -47,14 +45,14 @@ pub struct Node {
     pub is: NodeState,
 }
 
-/// The state of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum NodeState {
-    /// Its Ready condition is True.
-    Ready,
-    /// Its Ready condition is False or Unknown.
-    NotReady,
+named! {
+    /// The state of a node.
+    pub enum NodeState {
+        /// Its Ready condition is True.
+        Ready = "ready",
+        /// Its Ready condition is False or Unknown.
+        NotReady = "not-ready",
+    }
 }
 
 impl Node {
@@ -72,22 +70,12 @@ impl Definition for Node {
             Some(node) => format!("{node} {state}"),
             None => format!("all nodes {state}"),
         };
-        Facts { on: self.node.as_ref(), roles: key::NODES, needs, ..Facts::new(words) }
+        Facts { on: self.node.as_ref(), roles: key::NODES, needs, watches: &[NODES, LEASES], ..Facts::new(words) }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Judgement {
-        if let Some(unknown) = unlisted(NODES, history, since).or_else(|| unlisted(LEASES, history, since)) {
-            return unknown;
-        }
-        let names: Vec<&str> = match &self.node {
-            Some(target) => targeted(target, history),
-            None => topology.nodes().map(|machine| machine.name.as_str()).collect(),
-        };
-        if names.is_empty() {
-            return Judgement::Unknown(NONE_CHOSEN.into());
-        }
+    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Judgement {
         let (mut missing, mut unknown) = (Vec::new(), Vec::new());
-        for name in names {
+        for name in targeted(self.node.as_ref(), topology, history) {
             let Some(node) = history.nodes.get(name).filter(|node| node.ready != Ready::Absent) else {
                 missing.push(format!("{name} is not a node of the cluster"));
                 continue;

@@ -1,7 +1,7 @@
 //! Whether a Deployment or a StatefulSet has all its pods, Running and Ready, on the given machines and nowhere else.
 
 use super::names::PODS;
-use super::{Check, Definition, Facts, Given, Judgement, Key, NONE_CHOSEN, key, pods, targeted, unlisted};
+use super::{Check, Definition, Facts, Given, Judgement, Key, key, pods, targeted};
 use crate::event::{Pod, Ready};
 use crate::history::History;
 use crate::model::named::named;
@@ -75,27 +75,14 @@ impl Definition for Replicas {
         let Self { kind, name, pods, on } = self;
         let place = on.as_ref().map_or(String::new(), |on| format!(" on {on}"));
         let words = format!("{pods} {} of {name}{place}", if *pods == 1 { "pod" } else { "pods" });
-        Facts {
-            on: on.as_ref(),
-            roles: key::NODES,
-            workload: Some((kind.as_str(), name.as_str())),
-            ..Facts::new(words)
-        }
+        let workload = Some((kind.as_str(), name.as_str()));
+        Facts { on: on.as_ref(), roles: key::NODES, workload, watches: &[PODS], ..Facts::new(words) }
     }
 
     /// Terminating pods do not count: a machine that is off cannot confirm that they are gone.
-    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Judgement {
-        if let Some(unknown) = unlisted(PODS, history, since) {
-            return unknown;
-        }
-        let machines = match &self.on {
-            Some(target) => targeted(target, history),
-            None => topology.nodes().map(|machine| machine.name.as_str()).collect(),
-        };
-        if machines.is_empty() {
-            return Judgement::Unknown(NONE_CHOSEN.into());
-        }
-        let Self { kind, name, pods, .. } = self;
+    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Judgement {
+        let Self { kind, name, pods, on } = self;
+        let machines = targeted(on.as_ref(), topology, history);
         let owner = kind.owner(name);
         let mine: Vec<(&String, &Pod)> =
             history.pods.iter().filter(|(_, pod)| pod.owner == owner && !pod.terminating).collect();
