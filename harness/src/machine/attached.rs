@@ -88,10 +88,6 @@ impl Attached {
         Ok(())
     }
 
-    pub(super) fn login(&self, name: &MachineName) -> Option<Login> {
-        self.machines.get(name).map(|machine| machine.login.clone())
-    }
-
     pub(super) fn switch(&self, name: &MachineName) -> Option<(&dyn Power, String)> {
         self.machines.get(name).map(|machine| (machine.power.as_ref(), machine.id.clone()))
     }

@@ -62,9 +62,7 @@ impl Power for Docker {
         let format = "{{.State.Status}}, exit code {{.State.ExitCode}}, started {{.State.StartedAt}}, finished {{.State.FinishedAt}}";
         match docker(["inspect", "--type", "container", "--format", format, id]).output().await {
             Ok(output) => Ok(observed(output.stdout.trim())),
-            Err(error) if error.tail().iter().any(|line| line.contains("No such")) => {
-                Ok(Observed::new(State::Absent, "no such container"))
-            }
+            Err(error) if error.mentions("No such") => Ok(Observed::new(State::Absent, "no such container")),
             Err(error) => Err(error.into()),
         }
     }
@@ -100,7 +98,7 @@ impl Provider for Docker {
                 sysctl::save()?;
                 Ok(sysctl::raise_inotify().await)
             }
-            Err(error) if error.tail().iter().any(|line| line.contains("overlaps")) => {
+            Err(error) if error.mentions("overlaps") => {
                 let fix = "remove it (`docker network ls` lists all networks), or choose another one with `--network`";
                 Err(MachineError::new(format!("{subnet} is in use by another Docker network"), fix))
             }
@@ -140,10 +138,7 @@ impl Provider for Docker {
     }
 
     async fn unrestored(&self) -> Option<String> {
-        let settings = sysctl::pending().await.unwrap_or_default();
-        (!settings.is_empty()).then(|| {
-            format!("kubelet changed kernel settings of this host. Restore them: sudo sysctl -w {}", settings.join(" "))
-        })
+        sysctl::advice().await
     }
 }
 

@@ -214,7 +214,7 @@ impl Fleet {
 
     /// How to log in to a machine that somebody else created.
     pub(crate) fn login(&self, name: &MachineName) -> Option<Login> {
-        if let Control::Attached(attached) = &self.control { attached.login(name) } else { None }
+        self.topology.attachment()?.handles.get(name).map(|handle| handle.login.clone())
     }
 
     /// A timeout for these machines, which is longer on a slow host.

@@ -86,7 +86,7 @@ impl Objects {
             // Without the provider's tool, there are none.
             Err(ProcessError::Start { program, .. }) if !is_on_path(&program) => Ok(Vec::new()),
             // There are no volumes either.
-            Err(error) if error.tail().iter().any(|line| line.contains("Storage pool not found")) => Ok(Vec::new()),
+            Err(error) if error.mentions("Storage pool not found") => Ok(Vec::new()),
             Err(error) => Err(error.into()),
         }
     }

@@ -87,7 +87,7 @@ impl Ssh {
     pub async fn close(&self) {
         if self.socket.exists() {
             let exit = self.ssh().args(["-O", "exit", &self.machine]).deadline(Duration::from_secs(3));
-            if let Err(error) = exit.run_async(&CancellationToken::new()).await {
+            if let Err(error) = exit.output().await {
                 tracing::debug!(%error, "the shared ssh connection did not close");
             }
         }

@@ -66,6 +66,11 @@ impl ProcessError {
             _ => &[],
         }
     }
+
+    /// Whether the last lines of its output contain a text.
+    pub(crate) fn mentions(&self, text: &str) -> bool {
+        self.tail().iter().any(|line| line.contains(text))
+    }
 }
 
 fn tail_of(tail: &[String], log: &Option<PathBuf>) -> String {

@@ -200,7 +200,7 @@ pub(super) async fn image_id(reference: &str, cancel: &CancellationToken) -> Res
     let inspect = Command::new("docker").args(["image", "inspect", "--format", "{{.Id}}", reference]);
     match inspect.deadline(Duration::from_secs(20)).run_async(cancel).await {
         Ok(output) => Ok(Some(output.stdout.trim().to_owned())),
-        Err(error) if error.tail().iter().any(|line| line.contains("No such image")) => Ok(None),
+        Err(error) if error.mentions("No such image") => Ok(None),
         Err(ProcessError::Start { .. }) => Err(ArtifactError::new(
             "docker is not on the PATH",
             "install it, for example with `apt-get install --no-install-recommends docker.io`",

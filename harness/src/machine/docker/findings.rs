@@ -23,23 +23,21 @@ const FAULTS: [(&str, Capability); 5] = [
 ];
 
 pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
-    let mut findings = vec![daemon(host).await];
-    if host.has("docker") {
-        findings.extend(control_groups(host));
-        findings.extend(topology.and_then(|topology| memory::findings(host, topology, Status::Limited)));
+    if !host.has("docker") {
+        let fix = format!("{}, or run `./quickstart setup`", tools::install("docker.io"));
+        return vec![Finding::new("docker", Status::Missing, "docker is not on the PATH", fix)];
     }
+    let mut findings = vec![daemon(host).await];
+    findings.extend(control_groups(host));
+    findings.extend(topology.and_then(|topology| memory::findings(host, topology, Status::Limited)));
     findings
 }
 
 async fn daemon(host: &Host) -> Finding {
     let problem = |status, found: &str, fix: &str| Finding::new("docker", status, found, fix);
-    if !host.has("docker") {
-        let fix = format!("{}, or run `./quickstart setup`", tools::install("docker.io"));
-        return problem(Status::Missing, "docker is not on the PATH", &fix);
-    }
     let version = match host.run("docker", &["info", "--format", "{{.ServerVersion}}"]).await {
         Ok(output) => output.stdout.trim().to_owned(),
-        Err(error) if error.tail().iter().any(|line| line.contains("permission denied")) => {
+        Err(error) if error.mentions("permission denied") => {
             let fix = "join the group docker and log in again: `sudo usermod -aG docker $USER`. Members of this group can become root";
             return problem(Status::Unusable, "you have no permission to use the Docker daemon", fix);
         }

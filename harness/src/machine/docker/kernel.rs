@@ -1,6 +1,6 @@
 //! What containers cannot do because they share the kernel of the host.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::machine::capability::Capability;
 use crate::machine::host::Host;
@@ -60,14 +60,11 @@ fn has_module(host: &Host, name: &str) -> bool {
 /// Whether cgroup v2 or v1 can limit disk writes.
 fn throttles(mounted: &Path) -> bool {
     let unified = std::fs::read_to_string(mounted.join("cgroup.controllers")).unwrap_or_default();
-    let first: PathBuf = mounted.join("blkio/blkio.throttle.write_bps_device");
-    unified.split_whitespace().any(|controller| controller == "io") || first.exists() || has_throttle(mounted)
-}
-
-/// In cgroup v1, the root group may lack the file that its children have.
-fn has_throttle(mounted: &Path) -> bool {
-    let groups = std::fs::read_dir(mounted.join("blkio")).into_iter().flatten().flatten();
-    groups.map(|group| group.path().join("blkio.throttle.write_bps_device")).any(|file| file.exists())
+    // In cgroup v1, the root group may lack the file that its children have.
+    let root = mounted.join("blkio");
+    let children = std::fs::read_dir(&root).into_iter().flatten().flatten().map(|child| child.path());
+    unified.split_whitespace().any(|controller| controller == "io")
+        || children.chain([root]).any(|group| group.join("blkio.throttle.write_bps_device").exists())
 }
 
 #[cfg(test)]

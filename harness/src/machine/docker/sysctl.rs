@@ -76,7 +76,7 @@ async fn unrestored() -> std::io::Result<Option<Settings>> {
     is_unused.then(changed).transpose()
 }
 
-/// Restores the settings if no machine of any run is left. [`pending`] lists those that could not be written.
+/// Restores the settings if no machine of any run is left. [`advice`] lists those that could not be written.
 pub(super) async fn restore_if_unused() -> Result<(), Error> {
     let _lock = lock(&CancellationToken::new()).await?;
     let Some(settings) = unrestored().await? else { return Ok(()) };
@@ -91,10 +91,11 @@ pub(super) async fn restore_if_unused() -> Result<(), Error> {
     Ok(())
 }
 
-/// The settings that still have to be restored, as `name=value` with the old value.
-pub(super) async fn pending() -> std::io::Result<Vec<String>> {
-    let settings = unrestored().await?.unwrap_or_default();
-    Ok(settings.into_iter().map(|(name, value)| format!("{name}={value}")).collect())
+/// Tells the user how to restore the settings that Quorate could not restore, if there are any.
+pub(super) async fn advice() -> Option<String> {
+    let settings = unrestored().await.ok().flatten().filter(|settings| !settings.is_empty())?;
+    let arguments: String = settings.iter().map(|(name, value)| format!(" {name}={value}")).collect();
+    Some(format!("kubelet changed kernel settings of this host. Restore them: sudo sysctl -w{arguments}"))
 }
 
 /// Raises the limit of inotify instances. Returns a warning if that fails.
