@@ -139,11 +139,11 @@ pub(super) struct Remote<'a> {
 impl Remote<'_> {
     /// Returns its folder in the cache. If it is missing or not complete, `download` fills a new one, which may already hold files of an
     /// interrupted attempt.
-    pub(super) async fn get<F: Future<Output = Result<()>>>(
+    pub(super) async fn get(
         &self,
         context: &Context,
         is_complete: impl Fn(&Path) -> bool,
-        download: impl FnOnce(PathBuf) -> F,
+        download: impl AsyncFnOnce(&Path) -> Result<()>,
     ) -> Result<PathBuf> {
         let Self { component, url, version, space } = self;
         let (folder, site) = (context.cache.folder(component), site_name(url));
@@ -162,7 +162,7 @@ impl Remote<'_> {
         context.cache.require_space(&format!("download {component} {version}"), *space)?;
         let part = folder.join(format!("{site}-v{version}.part"));
         create_folder(&part)?;
-        download(part.clone()).await?;
+        download(&part).await?;
         if release.exists() {
             std::fs::remove_dir_all(&release).map_err(ArtifactError::file("remove", &release))?;
         }
@@ -191,10 +191,7 @@ pub(crate) async fn lock(path: &Path, cancel: &CancellationToken, wait: impl Fn(
         if !std::mem::replace(&mut waiting, true) {
             wait();
         }
-        tokio::select! {
-            () = cancel.cancelled() => return Err(ArtifactError::Cancelled),
-            () = tokio::time::sleep(LOCK_RETRY) => {}
-        }
+        cancel.run_until_cancelled(tokio::time::sleep(LOCK_RETRY)).await.ok_or(ArtifactError::Cancelled)?;
     }
 }
 

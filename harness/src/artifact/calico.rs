@@ -96,7 +96,7 @@ impl Component for CalicoRelease {
         };
         let version = parse_version(&self.version).ok_or_else(missing)?;
         let release = Remote { component: self.name(), url, version: &version, space: SPACE };
-        let download = |part| download(url, self, part, context);
+        let download = async |part: &Path| download(url, self, part, context).await;
         let folder = release.get(context, |folder| in_cache(folder, self).is_some(), download).await?;
         in_cache(&folder, self).ok_or_else(missing)
     }
@@ -104,7 +104,7 @@ impl Component for CalicoRelease {
 
 /// Downloads a release from a site with the same layout as Calico's own: `URL/v3.32.1/release-v3.32.1.tgz` with `SHA256SUMS` beside it.
 /// Keeps the manifest and the images that it uses.
-async fn download(url: &str, release: &CalicoRelease, to: PathBuf, context: &Context) -> Result<()> {
+async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Context) -> Result<()> {
     let version = &release.version;
     let (folder, name) = (format!("{url}/v{version}"), archive_name(version));
     let published = download::published_checksum(&folder, "SHA256SUMS", &name, context).await?;
@@ -123,7 +123,7 @@ async fn download(url: &str, release: &CalicoRelease, to: PathBuf, context: &Con
         (is_image || path == Path::new(MANIFEST)).then_some(path)
     };
     download::unpack(archive, context, wanted).await?;
-    let (_, used) = contents(&to, version)?;
+    let (_, used) = contents(to, version)?;
     let finish = || {
         for entry in std::fs::read_dir(to.join(IMAGES))? {
             let path = entry?.path();
@@ -133,7 +133,7 @@ async fn download(url: &str, release: &CalicoRelease, to: PathBuf, context: &Con
         }
         std::fs::write(to.join(CHECKSUM), published)
     };
-    finish().map_err(ArtifactError::file("write to", &to))
+    finish().map_err(ArtifactError::file("write to", to))
 }
 
 /// Uses a release that the user has unpacked, without copying it.

@@ -24,12 +24,12 @@ pub(super) fn client() -> Result<&'static str> {
 
 /// Gets packages, and keeps their programs as a release in the cache. Returns its folder. The user's environments and caches stay as
 /// they are. `version` asks the programs in a folder for their version.
-pub(super) async fn install<F: Future<Output = Result<Version>>>(
+pub(super) async fn install(
     component: &str,
     packages: &[String],
     programs: &[&str],
     context: &Context,
-    version: impl FnOnce(PathBuf) -> F,
+    version: impl AsyncFnOnce(&Path) -> Result<Version>,
 ) -> Result<PathBuf> {
     let client = client()?;
     let (folder, cancel) = (context.cache.folder(component), &context.cancel);
@@ -67,7 +67,7 @@ pub(super) async fn install<F: Future<Output = Result<Version>>>(
         let remove = Command::new(client).args(["env", "remove", "--yes", "--quiet", "--prefix"]).arg(&environment);
         remove.run_async(cancel).await.map_err(failed("remove the environment of"))?;
     }
-    let release = folder.join(format!("{CHANNEL}-v{}", version(kept.clone()).await?));
+    let release = folder.join(format!("{CHANNEL}-v{}", version(&kept).await?));
     match keep(&kept, &release, CHANNEL) {
         Err(error) if !release.is_dir() => Err(error),
         // Another process may have been faster.

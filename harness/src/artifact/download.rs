@@ -185,15 +185,12 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<()> {
         if context.cancel.is_cancelled() {
             return Err(ArtifactError::Cancelled);
         }
-        let count = match reader.read(&mut buffer) {
-            Ok(0) => return Ok(()),
-            Ok(count) => count,
-            Err(error) => {
-                return Err(ArtifactError::Unavailable(format!(
-                    "the download of {url} stopped after {size} bytes: {error}"
-                )));
-            }
-        };
+        let count = reader.read(&mut buffer).map_err(|error| {
+            ArtifactError::Unavailable(format!("the download of {url} stopped after {size} bytes: {error}"))
+        })?;
+        if count == 0 {
+            return Ok(());
+        }
         file.write_all(&buffer[..count]).map_err(ArtifactError::file("write", part))?;
         size += count as u64;
         let percent = total.map(|total| size * 100 / total.max(1));

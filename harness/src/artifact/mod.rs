@@ -187,11 +187,9 @@ pub async fn node_image(
     cancel: &CancellationToken,
 ) -> Result<NodeImage> {
     let context = &Context::new(Cache::of_user()?.create()?, recorder, cancel);
-    let record = |name: &str, Programs { version, source, sha256, .. }: &Programs| {
-        let name = name.to_owned();
-        let version = version.to_string();
-        let source = source.clone();
-        recorder.record(What::Artifact(Artifact { name, version, source, sha256: sha256.clone() }));
+    let record = |name: &str, programs: &Programs| {
+        let Programs { version, source, sha256, .. } = programs.clone();
+        recorder.record(What::Artifact(Artifact { name: name.into(), version: version.to_string(), source, sha256 }));
     };
     let mut software = request.obtain(context).await?;
     let mut next = None;

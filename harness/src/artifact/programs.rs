@@ -199,15 +199,14 @@ impl Project {
     /// Gets a version from conda-forge, and returns its folder in the cache.
     async fn install(&self, version: &Version, context: &Context) -> Result<PathBuf> {
         let packages = [format!("{}={version}", self.name.to_lowercase())];
-        conda::install(self.name, &packages, self.programs, context, |_| async { Ok(version.clone()) }).await
+        conda::install(self.name, &packages, self.programs, context, async |_| Ok(version.clone())).await
     }
 
     /// Downloads a release from a site with the same layout as the project's own, and returns its folder in the cache. The archive is in
     /// `URL/vVERSION`.
     async fn download(&self, url: &str, version: &Version, context: &Context) -> Result<PathBuf> {
-        let programs = self.programs;
         let release = Remote { component: self.name, url, version, space: SPACE };
-        let fill = |part: PathBuf| async move {
+        let fill = async |part: &Path| {
             let (folder, (name, sums)) = (format!("{url}/v{version}"), (self.archive)(version));
             let sha256 = download::published_checksum(&folder, &sums, &name, context).await?;
             let archive = part.join(&name);
@@ -216,9 +215,9 @@ impl Project {
             let wanted =
                 move |path: &Path| path.file_name().filter(|name| all.iter().any(|it| it == name)).map(Into::into);
             download::unpack(archive, context, wanted).await?;
-            require_files(&part, programs)
+            require_files(part, self.programs)
         };
-        release.get(context, |folder| require_files(folder, programs).is_ok(), fill).await
+        release.get(context, |folder| require_files(folder, self.programs).is_ok(), fill).await
     }
 
     async fn inspect(&self, folder: &Path, source: String, cancel: &CancellationToken) -> Result<Programs> {

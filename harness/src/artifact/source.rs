@@ -45,9 +45,9 @@ pub enum Source {
 }
 
 impl FromStr for Source {
-    type Err = String;
+    type Err = Problem;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, Problem> {
         match text.split_once(':') {
             None if text == "cache" => Ok(Self::Cache),
             None if text == "upstream" => Ok(Self::Upstream),
@@ -59,17 +59,14 @@ impl FromStr for Source {
                 // An attacker on the network could replace the programs and their checksums.
                 if !download::is_safe(&url) {
                     let fix = "use https://, or download the release yourself and use folder:PATH";
-                    return Err(
-                        Problem::new("plain HTTP is not safe: programs from this site run on this host", fix).into()
-                    );
+                    return Err(Problem::new("plain HTTP is not safe: programs from this site run on this host", fix));
                 }
                 Ok(Self::Mirror(url))
             }
             _ => Err(Problem::new(
                 format!("`{text}` is not a source"),
                 "use folder:PATH, cache, mirror:URL, upstream, conda-forge or debian",
-            )
-            .into()),
+            )),
         }
     }
 }
@@ -161,13 +158,9 @@ pub(super) async fn try_all<C: Component>(component: &C, sources: &[Source], con
         }
     }
     let option = format!("--{}-from", component.name().to_lowercase());
-    Err(ArtifactError::Unavailable(
-        Problem::new(
-            format!("no source has {}:{reasons}", component.wanted()),
-            format!("check the connection to the internet, or add a source that has it: `{option} mirror:URL`"),
-        )
-        .into(),
-    ))
+    let problem = format!("no source has {}:{reasons}", component.wanted());
+    let fix = format!("check the connection to the internet, or add a source that has it: `{option} mirror:URL`");
+    Err(ArtifactError::Unavailable(Problem::new(problem, fix).into()))
 }
 
 /// The absolute path of a user's folder, and its description for reports.
@@ -218,9 +211,9 @@ pub(super) mod tests {
         }
         assert_eq!("mirror:http://127.0.0.1/".parse::<Source>().unwrap(), Source::Mirror("http://127.0.0.1".into()));
         for text in ["", "folder", "folder:", "mirror:", "mirror:ftp://m", "cache:x", "ubuntu"] {
-            assert!(text.parse::<Source>().unwrap_err().contains("is not a source"), "{text}");
+            assert!(text.parse::<Source>().unwrap_err().what.contains("is not a source"), "{text}");
         }
-        assert!("mirror:http://m/".parse::<Source>().unwrap_err().starts_with("plain HTTP is not safe"));
+        assert!("mirror:http://m/".parse::<Source>().unwrap_err().what.starts_with("plain HTTP is not safe"));
     }
 
     #[tokio::test]

@@ -23,29 +23,22 @@ pub(super) const DEBIAN: &[Tool] = &[("dpkg", "dpkg"), ("flock", "util-linux"), 
 
 /// Fails if a tool is missing. `what` is the work that needs the tools, as a phrase that fits after "cannot".
 pub(super) fn require(what: &str, tools: &[Tool]) -> Result<()> {
-    let missing = missing(tools, is_installed);
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let problem = format!("cannot {what}: this host lacks {}", missing.join(", "));
-    Err(ArtifactError::new(problem, install(&missing)))
+    let Some((packages, fix)) = missing(tools, is_installed) else { return Ok(()) };
+    Err(ArtifactError::new(format!("cannot {what}: this host lacks {packages}"), fix))
 }
 
-/// The missing packages for a build with an empty cache, and the command that installs them. `more` are tools that not every build needs.
+/// What is [`missing`] for a build with an empty cache. `more` are tools that not every build needs.
 pub(crate) fn all_missing(more: &[Tool], has: impl Fn(&str) -> bool) -> Option<(String, String)> {
-    let missing = missing(&[TREE, IMAGE, DEBIAN, more].concat(), has);
-    (!missing.is_empty()).then(|| (missing.join(", "), install(&missing)))
+    missing(&[TREE, IMAGE, DEBIAN, more].concat(), has)
 }
 
-fn missing(tools: &[Tool], has: impl Fn(&str) -> bool) -> Vec<&'static str> {
-    let mut missing: Vec<&str> = tools.iter().filter(|(tool, _)| !has(tool)).map(|(_, package)| *package).collect();
-    missing.sort_unstable();
-    missing.dedup();
-    missing
-}
-
-fn install(packages: &[&str]) -> String {
-    format!("`apt-get install --no-install-recommends {}`", packages.join(" ").replace(" and ", " "))
+/// The packages of the missing tools, and the command that installs them.
+fn missing(tools: &[Tool], has: impl Fn(&str) -> bool) -> Option<(String, String)> {
+    let mut packages: Vec<&str> = tools.iter().filter(|(tool, _)| !has(tool)).map(|(_, package)| *package).collect();
+    packages.sort_unstable();
+    packages.dedup();
+    let install = format!("`apt-get install --no-install-recommends {}`", packages.join(" ").replace(" and ", " "));
+    (!packages.is_empty()).then(|| (packages.join(", "), install))
 }
 
 /// `/usr/sbin` is on root's PATH, but not on every user's.

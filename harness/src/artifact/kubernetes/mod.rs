@@ -104,7 +104,7 @@ async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
         return Ok(release);
     }
     let packages = ["kubernetes-server", "kubernetes-client"].map(|name| format!("{name}={version}"));
-    let version = |programs: PathBuf| async move { ask_version(&programs, &context.cancel).await };
+    let version = async |programs: &Path| ask_version(programs, &context.cancel).await;
     conda::install("kubernetes", &packages, &PROGRAMS, context, version).await
 }
 

@@ -2,7 +2,7 @@
 //! `URL/release/v1.31.2/bin/linux/amd64/kubeadm`, a `.sha256` beside each file, and the newest patch release in
 //! `URL/release/stable-1.31.txt`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use semver::Version;
 use tokio_util::sync::CancellationToken;
@@ -28,17 +28,14 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
             newest_patch(url, release, &context.cancel).await?
         }
     };
-    let fill = |part: PathBuf| {
-        let version = &version;
-        async move {
-            for name in PROGRAMS {
-                let from = format!("{url}/release/v{version}/bin/linux/{}/{name}", architecture());
-                let sha256 = download::text(format!("{from}.sha256"), &context.cancel).await?;
-                let sha256 = sha256.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
-                download::fetch(&from, &part.join(name), &sha256, context).await?;
-            }
-            Ok(())
+    let fill = async |part: &Path| {
+        for name in PROGRAMS {
+            let from = format!("{url}/release/v{version}/bin/linux/{}/{name}", architecture());
+            let sha256 = download::text(format!("{from}.sha256"), &context.cancel).await?;
+            let sha256 = sha256.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
+            download::fetch(&from, &part.join(name), &sha256, context).await?;
         }
+        Ok(())
     };
     let release = Remote { component: "Kubernetes", url, version: &version, space: SPACE };
     release.get(context, |folder| require_files(folder, &PROGRAMS).is_ok(), fill).await
