@@ -20,11 +20,6 @@ pub(super) fn ignored(provisioner: &Provisioner) -> String {
     ignored.join(",")
 }
 
-/// Whether machines with this cgroup driver have cgroup v1. With v2, systemd is the driver.
-fn is_cgroup_v1(driver: &str) -> bool {
-    driver == "cgroupfs"
-}
-
 /// The phase to skip: the DNS starts after all nodes have joined, so that its pods are on different nodes.
 pub(super) const SKIPPED: &str = "addon/coredns";
 
@@ -37,7 +32,6 @@ fn cri_socket(provisioner: &Provisioner) -> String {
 pub(super) fn init(provisioner: &Provisioner, machine: &Machine, driver: &str) -> Result<String, minijinja::Error> {
     let own = context! {
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
-        timeout => timeout(provisioner.fleet.timeout(DEFAULT_TIMEOUT)),
         etcd => provisioner.topology.of_role(Role::Etcd).map(|etcd| format!("https://{}:2379", etcd.ip)).collect::<Vec<_>>(),
         ..kubelet(provisioner, driver)
     };
@@ -73,7 +67,8 @@ fn timeout(patience: Duration) -> Option<u64> {
 fn kubelet(provisioner: &Provisioner, driver: &str) -> Value {
     context! {
         cgroup_driver => driver,
-        tolerate_cgroup_v1 => is_cgroup_v1(driver) && provisioner.release().refuses_cgroup_v1,
+        // With cgroup v2, systemd is the driver.
+        tolerate_cgroup_v1 => driver == "cgroupfs" && provisioner.release().refuses_cgroup_v1,
         container => provisioner.fleet.in_containers(),
         kubelet_in_container => include_str!("kubelet-in-container.yaml").trim_end(),
     }
@@ -81,7 +76,7 @@ fn kubelet(provisioner: &Provisioner, driver: &str) -> Value {
 
 /// The configuration of `kubeadm join`.
 pub(super) fn join(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) -> Result<String, minijinja::Error> {
-    let own = context! { ca_hash, timeout => timeout(provisioner.fleet.timeout(DEFAULT_TIMEOUT)), control_plane => machine.role == Role::Master };
+    let own = context! { ca_hash, control_plane => machine.role == Role::Master };
     render(include_str!("kubeadm-join.yaml"), context! { ..own, ..common(provisioner, machine) })
 }
 
@@ -95,6 +90,7 @@ fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
         node => machine.name.as_str(),
         address => machine.ip.to_string(),
         balancer => provisioner.api_address().to_string(),
+        timeout => timeout(provisioner.fleet.timeout(DEFAULT_TIMEOUT)),
         token => provisioner.secrets.token.as_str(),
         certificate_key => provisioner.secrets.certificate_key.as_str(),
     }
