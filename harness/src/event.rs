@@ -178,6 +178,7 @@ pub struct Artifact {
 pub struct Pod {
     /// The DaemonSet it belongs to, or `deployment/NAME`.
     pub owner: String,
+    /// Its name, after its namespace and a slash unless that is `default`.
     pub pod: String,
     /// The node it is bound to.
     pub node: Option<String>,

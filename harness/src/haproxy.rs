@@ -145,7 +145,9 @@ fn moved_lines(sections: &[Section<'_>], frontend: &Section<'_>, topology: &Topo
 fn master_lines(api: &Section<'_>, topology: &Topology) -> BTreeMap<usize, String> {
     let masters: Vec<(&str, String)> = topology.masters().map(|it| (it.name.as_str(), it.ip.to_string())).collect();
     let mut servers: Vec<&Line<'_>> = api.servers().collect();
-    if servers.iter().any(|line| masters.iter().any(|(_, ip)| line.words[2].contains(ip))) {
+    // An address can have a prefix such as `ipv4@`, and a port.
+    let is_master = |address: &str| address.split(['@', ':']).any(|part| masters.iter().any(|(_, ip)| ip == part));
+    if servers.iter().any(|line| is_master(line.words[2])) {
         return BTreeMap::new();
     }
     // Backup servers get the masters that are left.

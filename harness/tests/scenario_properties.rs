@@ -137,6 +137,17 @@ fn etcd_runs_on_etcd_machines_or_else_on_masters() {
 }
 
 #[test]
+fn an_inherited_virtual_address_moves_to_another_network_with_the_machines() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("moved.yaml");
+    fs::write(&path, "extends: stacked-3-vip\nnetwork: 10.9.8.0/24\n").unwrap();
+    // A virtual address outside of the network is an error.
+    if let Err(problems) = load_topology(Some(&path), &LoadOptions::default()) {
+        panic!("{}", problems.render(Rendering::Plain));
+    }
+}
+
+#[test]
 fn a_topology_says_only_what_differs_from_the_one_that_it_extends() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("wider.yaml");

@@ -21,7 +21,8 @@ fn exec_script(run: &mut Running<'_>, script: &str, argument: &str) -> String {
 
 #[test]
 fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks_the_run() {
-    let bench = Bench::new(QUORATE);
+    // Settings for the user's own Vagrantfiles must not reach those of a run.
+    let bench = Bench::new(QUORATE).env("VAGRANT_DOTFILE_PATH", ".theirs").env("VAGRANT_VAGRANTFILE", "Theirs");
     let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
     run.wait_for_start("hold for");
     exec(&mut run, "master1", &["pkill", "-KILL", "-x", "etcd"]);

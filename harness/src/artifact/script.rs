@@ -47,7 +47,10 @@ pub(super) async fn as_user(script: &Path, apt: &Path, cancel: &CancellationToke
 pub(super) async fn as_root(script: &Path, apt: &Path, cancel: &CancellationToken) -> Result<Command> {
     let apt = format!("APT_CONFIG={}", apt.display());
     if !rustix::process::geteuid().is_root() {
-        let refused = |_| ArtifactError::new("sudo needs a password", NEEDS_ROOT);
+        let refused = |error| match error {
+            ProcessError::Status { .. } => ArtifactError::new("sudo needs a password", NEEDS_ROOT),
+            error => ArtifactError::command("become root")(error),
+        };
         Command::as_root("true").run_async(cancel).await.map_err(refused)?;
     }
     Ok(Command::as_root("unshare").args(NAMESPACE).args(["env", &apt, "bash"]).arg(script).label(name(script)))

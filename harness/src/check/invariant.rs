@@ -378,10 +378,7 @@ pub(crate) fn is_judged(invariant: &Invariant, topology: &Topology, history: &Hi
         Invariant::OutageBelow(Traffic::Writes, _) => history.writes.iter().any(|write| write.ok),
         Invariant::OutageBelow(on, _) => on.sent_since(history, since).next().is_some(),
         Invariant::ErrorShareBelow(on, _) => on.sent_since(history, since).nth(ENOUGH - 1).is_some(),
-        Invariant::LatencyBelow(on, _) => {
-            let counts = |request: &&Request| request.ok || *on != Traffic::Writes;
-            on.sent_since(history, since).filter(counts).nth(ENOUGH - 1).is_some()
-        }
+        Invariant::LatencyBelow(on, _) => on.sent_since(history, since).filter(|it| it.ok).nth(ENOUGH - 1).is_some(),
         Invariant::WritesNoneLost => writes::is_audited(history),
         Invariant::Stays(check) => !matches!(judge(check, topology, history, since), Judgement::Unknown(_)),
     }

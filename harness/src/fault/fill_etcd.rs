@@ -37,12 +37,12 @@ pub(super) fn facts() -> Facts {
 /// Restarts the member with a quota slightly above the size of its database, and writes keys until the quota is reached. This raises an
 /// alarm for the whole cluster: no member accepts writes until the alarm is disarmed.
 pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
-    let raised = etcd::alarms(context, machine).await?;
+    let raised = etcd::alarms(context, machine).await.map_err(FaultError::refused)?;
     if !raised.is_empty() {
-        return Err(FaultError::Other(format!("etcd already has an alarm: {}", Json::from(raised))));
+        return Err(FaultError::Refused(format!("etcd already has an alarm: {}", Json::from(raised))));
     }
     let begun = Timestamp::now();
-    let quota = etcd::size(context, machine).await? + ROOM;
+    let quota = etcd::size(context, machine).await.map_err(FaultError::refused)? + ROOM;
     let add = format!(r"s|^\( *- \)--data-dir=.*|&\n\1--quota-backend-bytes={quota}|");
     etcd::control(context, machine, "change", &[&"-e", &"/--quota-backend-bytes=/d", &"-e", &add]).await?;
     etcd::serves(context, machine).await?;

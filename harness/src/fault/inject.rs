@@ -50,6 +50,13 @@ pub enum FaultError {
     Other(String),
 }
 
+impl FaultError {
+    /// Marks an error that happened before the fault changed anything, so that the fault is not reverted.
+    pub(super) fn refused(self) -> Self {
+        Self::Refused(self.to_string())
+    }
+}
+
 /// The result of work on a fault.
 pub(super) type Result<T, E = FaultError> = std::result::Result<T, E>;
 
@@ -250,5 +257,37 @@ impl FaultContext<'_> {
         let Done { begun, proof } = done;
         let (machine, verb) = (machine.to_string(), verb.clone());
         self.recorder.record(What::Fault { step: self.step, machine, verb, reverted, begun, proof });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::attached::Attached;
+
+    /// Reverting `fill-etcd` would compact the database and disarm alarms that Quorate has not raised.
+    #[tokio::test]
+    async fn a_fault_that_gives_up_before_it_changes_etcd_is_not_reverted() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, file) = (folder.path(), folder.path().join("cluster.yaml"));
+        let cluster = "name: theirs\nmay-be-broken: true\ndistribution: kubeadm\napi: masters\nnetwork: 10.0.0.0/24\n\
+                       machines: { m1: { role: master, ip: 10.0.0.1, ssh: root@10.0.0.1 } }\n";
+        std::fs::write(&file, cluster).unwrap();
+        let topology = crate::scenario::load_cluster(&file).unwrap();
+        let (attached, recorder) = (Attached::new(topology.attachment().unwrap()).unwrap(), Recorder::unwritten());
+        let context = FaultContext {
+            fleet: &Fleet::attached(attached, &topology, path, path.to_owned(), recorder.clone()),
+            // Without credentials, nothing can be sent to etcd.
+            access: &Access::new(path.to_owned(), topology.api_port()),
+            recorder: &recorder,
+            cancel: &CancellationToken::new(),
+            step: None,
+            active: &Active::default(),
+            layout: topology.layout,
+        };
+        for verb in [Verb::FillEtcd, Verb::Wipe] {
+            context.inject(&verb, &[MachineName("m1".into())]).await.unwrap_err();
+            assert_eq!(context.active.described(), [""; 0]);
+        }
     }
 }

@@ -77,13 +77,16 @@ pub(super) fn facts() -> Facts {
     }
 }
 
-pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
-    // What the revert needs.
-    let helper = helper(context, machine)?;
-    list(context, helper).await?;
+/// Checks that the revert will have all that it needs. Returns the folder with the data of the member.
+async fn prepare(context: &FaultContext<'_>, machine: &MachineName) -> Result<String> {
+    list(context, helper(context, machine)?).await?;
     etcd::option(context, machine, "name").await?;
     etcd::option(context, machine, "initial-cluster").await?;
-    let data = etcd::option(context, machine, "data-dir").await?;
+    etcd::option(context, machine, "data-dir").await
+}
+
+pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
+    let data = prepare(context, machine).await.map_err(FaultError::refused)?;
     let begun = Timestamp::now();
     let stopped = etcd::control(context, machine, "stop", &[]).await?;
     let wiped = context.script(machine, "wipe", include_str!("wipe.sh"), &[data]).await?;

@@ -303,7 +303,7 @@ impl History {
         let booted = match verb {
             Verb::Start | Verb::Crash => Some(*begun),
             // Start times of pods are in whole seconds. A pod that started just before the reboot must not count as restarted.
-            Verb::Reboot => Some(*begun + SHUTDOWN),
+            Verb::Reboot => begun.checked_add(SHUTDOWN).ok(),
             _ => before,
         };
         let wall = if verb.reverts() { *begun } else { event.wall };

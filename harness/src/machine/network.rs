@@ -89,8 +89,10 @@ fn is_free(routes: &[Route], network: Ipv4Net) -> Finding {
 async fn routes(host: &Host) -> Result<Vec<Route>, Error> {
     let output = host.run("ip", &["-json", "-4", "route", "show", "table", "all"]).await?;
     let mut routes: Vec<Route> = serde_json::from_str(&output.stdout)?;
-    if host.has("VBoxManage") {
-        let output = host.run("VBoxManage", &["list", "hostonlyifs"]).await?;
+    // A broken VirtualBox must not stop other providers. Its own findings say what is wrong.
+    if host.has("VBoxManage")
+        && let Ok(output) = host.run("VBoxManage", &["list", "hostonlyifs"]).await
+    {
         routes.extend(output.stdout.split("\n\n").filter_map(host_only));
     }
     Ok(routes)
@@ -120,13 +122,17 @@ mod tests {
     use crate::machine::providers::by_name;
     use crate::scenario::{LoadOptions, load_topology};
 
+    fn install(folder: &std::path::Path, program: &str, script: &str) {
+        let path = folder.join(program);
+        std::fs::write(&path, format!("#!/bin/sh\n{script}\n")).unwrap();
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
     /// Moves machines to a network on a host with routes to these ones. Returns the network, and keeps it reserved.
     async fn reserve_on(used: &[&str], network: Option<&str>) -> (Ipv4Net, Option<Reservation>) {
         let folder = tempfile::tempdir().unwrap();
         let routes: Vec<String> = used.iter().map(|used| format!(r#"{{"dst":"{used}","dev":"br-1"}}"#)).collect();
-        let ip = folder.path().join("ip");
-        std::fs::write(&ip, format!("#!/bin/sh\necho '[{}]'\n", routes.join(","))).unwrap();
-        std::fs::set_permissions(&ip, std::fs::Permissions::from_mode(0o755)).unwrap();
+        install(folder.path(), "ip", &format!("echo '[{}]'", routes.join(",")));
         let options = LoadOptions { network: network.map(|it| it.parse().unwrap()), ..LoadOptions::default() };
         let mut topology = load_topology(None, &options).unwrap();
         let (host, docker) = (Host::at(folder.path(), folder.path()), by_name("docker").unwrap());
@@ -176,6 +182,15 @@ mod tests {
             assert_eq!(overlap(ours, destination(other).unwrap()), expected, "{other}");
         }
         assert!(destination("default").is_none());
+    }
+
+    #[tokio::test]
+    async fn a_broken_virtualbox_does_not_keep_other_providers_from_the_network() {
+        let folder = tempfile::tempdir().unwrap();
+        install(folder.path(), "ip", "echo []");
+        install(folder.path(), "VBoxManage", "exit 1");
+        let found = finding(&Host::at(folder.path(), folder.path()), DEFAULT_NETWORK).await;
+        assert!(!found.blocks(), "{found:?}");
     }
 
     /// Recorded with VirtualBox 7.2.22.

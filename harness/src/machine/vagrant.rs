@@ -108,12 +108,23 @@ impl Vagrant {
         id(&self.folder.join(".vagrant/machines").join(machine).join(self.provider))
     }
 
+    /// The OpenSSH configuration of a running machine.
+    pub(super) async fn ssh_config(&self, machine: &MachineName) -> Result<String, ProcessError> {
+        self.unlogged("ssh-config").arg(machine.as_str()).output().await.map(|output| output.stdout)
+    }
+
     fn command(&self, verb: &str) -> Command {
-        command_in(&self.folder, verb).log(&self.log)
+        self.unlogged(verb).log(&self.log)
+    }
+
+    /// A command whose output is not mixed with Vagrant's warnings.
+    fn unlogged(&self, verb: &str) -> Command {
+        // The user's settings could point Vagrant at the user's own machines.
+        command_in(&self.folder, verb).env("VAGRANT_DOTFILE_PATH", ".vagrant").env("VAGRANT_VAGRANTFILE", "Vagrantfile")
     }
 }
 
-/// The OpenSSH configuration of a machine, or of all machines, which must be running.
+/// The OpenSSH configuration of one or all machines in the Vagrantfile of a user. They must be running.
 pub(crate) async fn ssh_config(folder: &Path, machine: Option<&str>) -> Result<String, ProcessError> {
     command_in(folder, "ssh-config").args(machine).output().await.map(|output| output.stdout)
 }

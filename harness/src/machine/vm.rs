@@ -151,7 +151,7 @@ impl<H: Hypervisor> Provider for Vms<H> {
     }
 
     async fn ssh_config(&self, vagrant: &Vagrant, _site: &Site, machine: &Machine) -> Result<String, MachineError> {
-        Ok(vagrant::ssh_config(vagrant.folder(), Some(machine.name.as_str())).await?)
+        Ok(vagrant.ssh_config(&machine.name).await?)
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {

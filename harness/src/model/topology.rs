@@ -174,7 +174,7 @@ impl Topology {
     /// The master whose own address clients use for the API, instead of a balancer's.
     pub(crate) fn sole_api(&self) -> Option<&Machine> {
         let api = self.attachment()?.api.as_ref()?;
-        self.masters().find(|master| api.contains(&format!("//{}:", master.ip)))
+        self.masters().find(|master| api.split(['/', ':']).any(|part| part.parse() == Ok(master.ip)))
     }
 
     /// How to reach the cluster, if somebody else built it.

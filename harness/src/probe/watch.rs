@@ -216,7 +216,7 @@ fn pod(pod: &Pod, deleted: bool) -> Option<What> {
         .filter_map(|container| Some(container.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0));
     Some(What::Pod(event::Pod {
         owner,
-        pod: pod.name_any(),
+        pod: key(pod),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).map(machine),
         phase: phase.unwrap_or_else(|| "Unknown".to_owned()),
         ready,
@@ -301,6 +301,19 @@ mod tests {
         assert_eq!(reported, [true, false, true]);
         cancel.cancel();
         watching.await.unwrap();
+    }
+
+    #[test]
+    fn pods_of_two_namespaces_have_different_names() {
+        let name_in = |namespace: &str| {
+            let owner = serde_json::json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1" });
+            let metadata = serde_json::json!({ "name": "db-0", "namespace": namespace, "ownerReferences": [owner] });
+            match pod(&serde_json::from_value(serde_json::json!({ "metadata": metadata })).unwrap(), false) {
+                Some(What::Pod(event::Pod { pod, .. })) => pod,
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!([name_in("default"), name_in("shop")], ["db-0", "shop/db-0"]);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::engine::Engine;
 use super::failure::{Result, broken, end, within};
 use super::reuse;
-use super::store::{Entry, Folder, StoreError, remove_folder};
+use super::store::{Entry, Folder, StoreError};
 use crate::attach::{api, credentials};
 use crate::cluster::Access;
 use crate::event::Phase;
@@ -22,8 +22,7 @@ use crate::fault::{Ended, FaultContext};
 use crate::machine::attached::Attached;
 use crate::machine::power::State;
 use crate::machine::{Fleet, vagrant};
-use crate::model::Login;
-use crate::model::{Attachment, Machine, MachineName};
+use crate::model::{Attachment, Login, Machine, MachineName, Topology};
 use crate::problem::{Error, Problem};
 use crate::record::Recorder;
 use crate::scenario::{self, Rendering};
@@ -91,11 +90,23 @@ pub(super) async fn release(
     if is_gone(attachment) {
         return Ok(Vec::new());
     }
-    let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
     let attached = Attached::new(attachment)?;
-    let fleet = Fleet::attached(attached, &topology, folder.path(), folder.sockets(), recorder.clone());
+    let fleet = Fleet::attached(attached, &topology, folder.path(), folder.sockets(), Recorder::unwritten());
     // The host may have been rebooted since.
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder.sockets())?;
+    let restored = restore(folder, &fleet, &topology, attachment, faults).await;
+    fleet.close().await;
+    restored
+}
+
+async fn restore(
+    folder: &Folder,
+    fleet: &Fleet,
+    topology: &Topology,
+    attachment: &Attachment,
+    faults: Vec<(MachineName, Verb)>,
+) -> Result<Vec<String>, Error> {
+    let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
     let connections = fleet.machines().map(async |machine| {
         let runs = async || fleet.state(&machine.name, &cancel).await.map(|observed| observed.state == State::Running);
         if runs().await?
@@ -111,7 +122,7 @@ pub(super) async fn release(
     let access = Access::new(folder.credentials(), topology.api_port());
     let (active, layout) = (active(folder.clone(), faults), topology.layout);
     let context = FaultContext {
-        fleet: &fleet,
+        fleet,
         access: &access,
         recorder: &recorder,
         cancel: &cancel,
@@ -127,7 +138,7 @@ pub(super) async fn release(
         let clear = async {
             // The certificate may have been renewed since.
             let kubeconfig = attachment.kubeconfig.clone().unwrap_or_else(|| access.kubeconfig());
-            access.use_kubeconfig(&kubeconfig, &api(&topology, attachment).await?)?;
+            access.use_kubeconfig(&kubeconfig, &api(topology, attachment).await?)?;
             let client = access.through_balancer().await?;
             reuse::clear_until_done(client, |error| tracing::debug!(error)).await
         };
@@ -141,8 +152,7 @@ pub(super) async fn release(
             fleet.connect_to(name, LIMIT, &cancel).await?.script(script, &[]).run_async(&cancel).await?;
         }
     }
-    fleet.close().await;
-    remove_folder(&folder.credentials())?;
+
     let reverted = reverted.into_iter().map(|fault| format!("reverted {fault}"));
     Ok(reverted.chain(gone.into_iter().map(|fault| format!("nothing to do for {fault}"))).collect())
 }

@@ -62,7 +62,7 @@ async fn run_on(
         }
         Some(machine) => {
             let mut script = format!("export KUBECONFIG={}\n", engine.scenario.topology.layout.kubeconfig);
-            for (name, value) in variables.iter().filter(|(name, _)| !name.ends_with("CONFIG")) {
+            for (name, value) in variables.iter().filter(|(name, _)| name != "KUBECONFIG" && name != "SSH_CONFIG") {
                 let value = shlex::try_quote(value).map_err(broken)?;
                 let _ = writeln!(script, "export {name}={value}");
             }

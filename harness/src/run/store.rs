@@ -302,8 +302,8 @@ impl Folder {
         Ok(remains)
     }
 
-    /// Removes everything in the ledger, newest first, but not the evidence. The caller must hold the run's lock. Returns what
-    /// happened to each fault in a cluster that somebody else built.
+    /// Removes everything in the ledger, newest first, and the credentials, but not the evidence. The caller must hold the run's lock.
+    /// Returns what happened to each fault in a cluster that somebody else built.
     pub async fn remove(&self) -> Result<Vec<String>, StoreError> {
         let ledger = self.ledger()?;
         let mut notes = Vec::new();
@@ -328,6 +328,7 @@ impl Folder {
                 _ => {}
             }
         }
+        remove_folder(&self.credentials())?;
         if !ledger.is_empty() {
             self.enter(&Entry::Removed)?;
         }
@@ -405,7 +406,7 @@ pub(crate) fn runs() -> PathBuf {
 }
 
 /// Removes a folder if it exists.
-pub(super) fn remove_folder(path: &Path) -> Result<(), StoreError> {
+fn remove_folder(path: &Path) -> Result<(), StoreError> {
     match std::fs::remove_dir_all(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed.map_err(StoreError::file(path)),
@@ -448,6 +449,14 @@ mod tests {
         assert_eq!(folder.ledger().unwrap(), []);
         folder.enter(&machines()).unwrap();
         assert_eq!(folder.ledger().unwrap(), [machines()]);
+    }
+
+    #[tokio::test]
+    async fn credentials_are_removed_even_if_attaching_failed() {
+        let (_temp, folder) = folder();
+        std::fs::create_dir(folder.credentials()).unwrap();
+        folder.remove().await.unwrap();
+        assert!(!folder.credentials().exists());
     }
 
     #[test]

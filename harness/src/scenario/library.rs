@@ -92,7 +92,7 @@ pub(super) fn expand(node: &Node, trail: &mut Vec<PathBuf>, problems: &mut Probl
         return Found { node: node.clone(), complete: false };
     };
     if let Some(network) = node.get("network").and_then(|network| network.scalar()?.parse().ok()) {
-        move_machines(&mut base, network);
+        move_addresses(&mut base, network);
     }
     if let Value::Map(entries) = &mut base.value {
         entries.retain(|entry| entry.key != "name");
@@ -100,13 +100,16 @@ pub(super) fn expand(node: &Node, trail: &mut Vec<PathBuf>, problems: &mut Probl
     Found { node: merge(base, node), complete }
 }
 
-/// Moves the machines of a topology to the network of one that extends it.
-fn move_machines(base: &mut Node, network: Ipv4Net) {
-    let Some(Node { value: Value::Map(machines), .. }) = base.get_mut("machines") else { return };
-    for ip in machines.iter_mut().filter_map(|machine| machine.value.get_mut("ip")) {
+/// Moves the addresses of a topology to the network of one that extends it.
+fn move_addresses(base: &mut Node, network: Ipv4Net) {
+    let move_one = |ip: &mut Node| {
         if let Some(Ok(address)) = ip.scalar().map(str::parse) {
             ip.value = Value::Scalar(relocate(address, network).to_string());
         }
+    };
+    base.get_mut("virtual-address").into_iter().for_each(move_one);
+    if let Some(Node { value: Value::Map(machines), .. }) = base.get_mut("machines") {
+        machines.iter_mut().filter_map(|machine| machine.value.get_mut("ip")).for_each(move_one);
     }
 }
 

@@ -328,6 +328,7 @@ fn error_share_and_latency_are_judged_at_the_end_if_there_were_enough_requests()
         // The error share and the latency are only judged at the end.
         assert_eq!(violated(invariant, &story(200, 200, 0), 10.0), None);
     }
+    assert!(!is_judged(&latency, &topology(), &story(200, 200, 0).0, 10.0), "a failed request has no latency");
     assert_eq!(last(&share, &story(200, 9, 0)), None);
     let message = last(&share, &story(200, 10, 0)).unwrap();
     assert!(message.contains("5.00 % of the requests to the API failed (limit 5 %): 10 of 200"), "{message}");
