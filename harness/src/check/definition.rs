@@ -50,7 +50,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) roles: &'static [Role],
     /// The service that must run on these machines for the check to succeed.
     pub(crate) needs: Option<Service>,
-    /// The kind and the name of the workload that it is about.
+    /// The kind and the name of the workload that it is about. If the name has a namespace, the watches cover all namespaces.
     pub(crate) workload: Option<(&'static str, &'a str)>,
     /// The watches that it relies on. Its result is unknown until each has listed all objects since the step began.
     pub(crate) watches: &'static [&'static str],

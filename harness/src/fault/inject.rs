@@ -31,7 +31,7 @@ const GONE: i32 = 3;
 const REFUSED: i32 = 4;
 
 pub(super) static RESTORE: Key =
-    Key::machines("restore: master2", "Revert network, disk, memory, etcd and clock faults", Verb::Restore);
+    Key::machines("restore: master2", "Revert all faults that no other step reverts", Verb::Restore);
 
 /// Why a fault could not be injected or reverted. Each of these breaks a run: nothing is known about the cluster.
 #[derive(Debug, thiserror::Error)]

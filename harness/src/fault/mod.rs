@@ -121,7 +121,7 @@ pub enum Verb {
         #[serde(serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
         by: SignedDuration,
     },
-    /// Reverts all active faults of the network, the disk, the memory, etcd's data and the clock.
+    /// Reverts all active faults that no other step reverts.
     Restore,
 }
 
