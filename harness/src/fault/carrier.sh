@@ -1,13 +1,18 @@
 #!/usr/bin/env bash
 # Waits until the interface with this address has a carrier (1) or has none (0), and prints the proof: carrier.sh ADDRESS 1|0
 address=$1 wanted=$2
-interface=$(interface_of "$address")
 for _ in $(seq 50); do
-  carrier=$(cat "/sys/class/net/$interface/carrier")
+  if interface=$(interface_of "$address" 2> /dev/null); then
+    carrier=$(cat "/sys/class/net/$interface/carrier")
+    proof="$interface has carrier $carrier"
+  else
+    # systemd-networkd and NetworkManager remove the addresses of an interface without a carrier.
+    carrier=0 proof="no interface has the address $address"
+  fi
   if [ "$carrier" = "$wanted" ]; then
-    echo "$interface has carrier $carrier"
+    echo "$proof"
     exit 0
   fi
   sleep 0.1
 done
-fail "$interface has carrier $carrier after 5 s"
+fail "$proof after 5 s"

@@ -32,6 +32,18 @@ mkdir -p /opt/cni
 if [ -d /opt/cni/bin ] && [ ! -L /opt/cni/bin ]; then mv /opt/cni/bin /opt/cni/bin.box; fi
 ln -sfn /usr/lib/cni /opt/cni/bin
 
+# systemd-networkd would delete the routes to the pods whenever it configures an interface, and when the cable is pulled.
+if systemctl is-active --quiet systemd-networkd; then
+  interface=$(ip -o -4 address show to "$address" | awk '{ print $2; exit }')
+  file=$(networkctl status --full "$interface" | sed -n 's|^ *Network File: /.*/||p')
+  if [ -n "$file" ]; then
+    mkdir -p /etc/systemd/networkd.conf.d "/etc/systemd/network/$file.d"
+    printf '[Network]\nManageForeignRoutes=no\nManageForeignRoutingPolicyRules=no\n' >/etc/systemd/networkd.conf.d/quorate.conf
+    printf '[Network]\nIgnoreCarrierLoss=yes\n' >"/etc/systemd/network/$file.d/quorate.conf"
+    systemctl restart systemd-networkd
+  fi
+fi
+
 # Without this, kubelet would use the address of the provider's interface.
 echo "KUBELET_EXTRA_ARGS=--node-ip=$address" >/etc/default/kubelet
 
