@@ -253,6 +253,8 @@ pub(crate) fn conflict(active: &Verb, next: &Verb) -> bool {
         (FillEtcd, KillService { .. }) => false,
         // No member runs there, or one that starts again has no limit.
         (FillEtcd | Wipe | SlowDisk { .. }, _) => uses(Service::Etcd),
+        // `resume` would correct the clock.
+        (SkewClock { .. }, Pause) => true,
         // It measures the disk with a file.
         (FillDisk { .. }, SlowDisk { .. }) => true,
         _ => false,

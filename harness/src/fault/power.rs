@@ -42,7 +42,8 @@ pub(super) fn facts(verb: &Verb) -> Facts {
         Verb::Kill => (Capability::Power, off(&KILL)),
         Verb::Stop => (Capability::Power, off(&STOP)),
         Verb::Pause => {
-            let lasting = Facts::from_outside(&PAUSE, "freezes the machine through its provider");
+            let lasting =
+                Facts::from_outside(&PAUSE, "freezes the machine through its provider; `resume` corrects its clock");
             (Capability::Pause, Facts { inverse: Some(Verb::Resume), disables: Service::all(), ..lasting })
         }
         Verb::Resume => (Capability::Pause, Facts::brief(&RESUME)),

@@ -35,6 +35,15 @@ impl Clock {
         Ok(Self::new(theirs, asked, answered))
     }
 
+    /// Sets the clock of a machine to the host's time if it is more than a second behind.
+    pub(super) async fn catch_up(ssh: &Ssh, cancel: &CancellationToken) -> Result<(), MachineError> {
+        let clock = Self::read(ssh, cancel).await?;
+        if clock.ahead < 0.0 && clock.is_wrong(Duration::from_secs(1)) {
+            ssh.command(["date", "--set", &format!("@{:.3}", now())]).run_async(cancel).await?;
+        }
+        Ok(())
+    }
+
     /// Whether it differs from the host's clock by more than allowed, even after subtracting the measurement error.
     pub(crate) fn is_wrong(self, allowed: Duration) -> bool {
         self.ahead.abs() - self.error > allowed.as_secs_f64()

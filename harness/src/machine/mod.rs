@@ -349,10 +349,17 @@ impl Fleet {
         interruptible(cancel, power.switch(&id, Switch::Pause)).await.map_err(cannot(format!("pause {name}")))
     }
 
-    /// Lets a paused machine continue.
+    /// Lets a paused machine continue, with the right time: the clock of a virtual machine may have stopped too.
     pub async fn resume(&self, name: &MachineName, cancel: &CancellationToken) -> Result<(), MachineError> {
         let (power, id) = self.switch(name)?;
-        interruptible(cancel, power.switch(&id, Switch::Resume)).await.map_err(cannot(format!("resume {name}")))
+        interruptible(cancel, power.switch(&id, Switch::Resume)).await.map_err(cannot(format!("resume {name}")))?;
+        if self.can([name], Capability::OwnClock).await {
+            let ssh = self.connect_to(name, LOGIN, cancel).await?;
+            // The connection may not have survived the pause.
+            ssh.wait(self.timeout(LOGIN), cancel).await.map_err(cannot(format!("log in to {name}")))?;
+            Clock::catch_up(&ssh, cancel).await.map_err(cannot(format!("set the clock of {name}")))?;
+        }
+        Ok(())
     }
 
     /// Plugs in or pulls the cable of a machine's private network.

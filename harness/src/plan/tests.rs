@@ -46,6 +46,7 @@ kill: master1; restore: masters => 1: there is no fault on master1, master2, mas
 isolate: master1; restore: master2 => 1: there is no fault on master2 => write `- restore: master1` instead
 isolate: master1; isolate: masters => 1: cannot `isolate master1` while `isolate` is active there, since line 4 => write
 isolate: master1; partition: { on: master1 } => 1: cannot `partition master1 from all others` while `isolate` is active => write
+skew-clock: { on: master1, by: 5m }; pause: master1 => 1: cannot `pause master1` while `skew-clock` is active => write
 partition: { on: master1 }; kill: master1 => 1: cannot `kill master1` while `partition` is active there => write
 slow-disk: { on: master1, rate: 1MiB }; reboot: master1 => 1: cannot `reboot master1` while `slow-disk` is active => write
 isolate: minority; stop: chosen => 1: cannot `stop minority from line 4` while `isolate` is active => write `- restore: chosen`
