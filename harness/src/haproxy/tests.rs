@@ -79,7 +79,7 @@ fn the_masters_take_the_place_of_the_users_servers() {
 }
 
 #[test]
-fn a_server_whose_address_begins_like_that_of_a_master_is_replaced_too() {
+fn a_server_is_replaced_even_if_a_masters_address_is_a_prefix_of_its_own() {
     let text = with_file("stacked-3", "listen k\n bind *:6443\n server a 172.27.11.100:6443\n").unwrap().text;
     assert!(text.contains("server a 172.27.11.10:6443") && text.contains("172.27.11.30:6443"), "{text}");
 }

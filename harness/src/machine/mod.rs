@@ -349,7 +349,7 @@ impl Fleet {
         interruptible(cancel, power.switch(&id, Switch::Pause)).await.map_err(cannot(format!("pause {name}")))
     }
 
-    /// Lets a paused machine continue, with the right time: the clock of a virtual machine may have stopped too.
+    /// Lets a paused machine continue. Corrects the clock of a virtual machine, which may have stopped during the pause.
     pub async fn resume(&self, name: &MachineName, cancel: &CancellationToken) -> Result<(), MachineError> {
         let (power, id) = self.switch(name)?;
         interruptible(cancel, power.switch(&id, Switch::Resume)).await.map_err(cannot(format!("resume {name}")))?;

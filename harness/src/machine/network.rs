@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broken_virtualbox_does_not_keep_other_providers_from_the_network() {
+    async fn a_broken_virtualbox_does_not_block_other_providers() {
         let folder = tempfile::tempdir().unwrap();
         install(folder.path(), "ip", "echo []");
         install(folder.path(), "VBoxManage", "exit 1");

@@ -117,14 +117,14 @@ impl Vagrant {
         self.unlogged(verb).log(&self.log)
     }
 
-    /// A command whose output is not mixed with Vagrant's warnings.
+    /// A command without a log. Logging would mix Vagrant's warnings into its output.
     fn unlogged(&self, verb: &str) -> Command {
         // The user's settings could point Vagrant at the user's own machines.
         command_in(&self.folder, verb).env("VAGRANT_DOTFILE_PATH", ".vagrant").env("VAGRANT_VAGRANTFILE", "Vagrantfile")
     }
 }
 
-/// The OpenSSH configuration of one or all machines in the Vagrantfile of a user. They must be running.
+/// The OpenSSH configuration of one or all machines in the user's own Vagrantfile. They must be running.
 pub(crate) async fn ssh_config(folder: &Path, machine: Option<&str>) -> Result<String, ProcessError> {
     command_in(folder, "ssh-config").args(machine).output().await.map(|output| output.stdout)
 }

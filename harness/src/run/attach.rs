@@ -99,6 +99,7 @@ pub(super) async fn release(
     restored
 }
 
+/// The part of [`release`] that needs connections to the machines.
 async fn restore(
     folder: &Folder,
     fleet: &Fleet,
