@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
+use std::ops::Range;
+use std::rc::Rc;
 use std::time::Duration;
 
 use ipnet::Ipv4Net;
@@ -16,7 +18,10 @@ use minijinja::context;
 use crate::model::{API_PORT, LoadBalancer, Machine, Role, Topology};
 use crate::problem::Problem;
 use crate::syntax::duration::format_duration;
-use crate::template::render;
+use crate::syntax::format_size;
+use crate::syntax::source::MAX_BYTES;
+
+mod tags;
 
 /// A configuration that works in a cluster.
 #[derive(Debug, Clone)]
@@ -34,6 +39,12 @@ pub(crate) struct Haproxy {
 pub(crate) enum BadHaproxy {
     #[error(transparent)]
     Template(#[from] minijinja::Error),
+    #[error("{problem}")]
+    Tag {
+        /// The bytes of the template.
+        range: Range<usize>,
+        problem: Problem,
+    },
     #[error("{problem}")]
     Config {
         /// The line of the rendered file, from 0.
@@ -66,11 +77,15 @@ pub(crate) struct Behavior {
 
 const TIMEOUTS: [&str; 3] = ["client", "connect", "server"];
 
+/// The longest line in bytes. The line of a server is copied for each master.
+const LONGEST_LINE: usize = 16 << 10;
+
 impl Haproxy {
     /// The configuration for the balancer of a cluster.
     pub(crate) fn of(topology: &Topology, settings: &LoadBalancer) -> Result<Self, BadHaproxy> {
         let own = settings.template.as_ref().map(|template| template.text.as_str());
-        let text = render(own.unwrap_or(include_str!("haproxy/default.cfg")), variables(topology, settings))?;
+        let text = tags::render(own.unwrap_or(include_str!("haproxy/default.cfg")), variables(topology, settings))?;
+        check_size(&text)?;
         // Only OpenSSL of Fedora and its relatives has this profile.
         let text = &text.replace("PROFILE=SYSTEM", "DEFAULT");
         let sections = sections(text);
@@ -192,7 +207,7 @@ struct Section<'a> {
     name: &'a str,
     lines: Vec<Line<'a>>,
     /// The lines of the last `defaults` before it.
-    defaults: Vec<Line<'a>>,
+    defaults: Rc<[Line<'a>]>,
 }
 
 fn begins_section(word: &str) -> bool {
@@ -203,15 +218,17 @@ fn begins_section(word: &str) -> bool {
 
 fn sections(text: &str) -> Vec<Section<'_>> {
     let mut sections: Vec<Section<'_>> = Vec::new();
+    let mut defaults: Rc<[Line<'_>]> = Rc::default();
     for (at, line) in text.lines().enumerate() {
         let words = line.split_whitespace().take_while(|word| !word.starts_with('#'));
         let words: Vec<&str> = words.map(|word| word.trim_matches('"')).collect();
         let Some(kind) = words.first() else { continue };
         if begins_section(kind) {
             let name = words.get(1).copied().unwrap_or_default();
-            let defaults = sections.iter().rfind(|section| section.kind == "defaults");
-            let defaults = defaults.map(|defaults| defaults.lines.clone()).unwrap_or_default();
-            sections.push(Section { at, kind, name, lines: Vec::new(), defaults });
+            if let Some(previous) = sections.last().filter(|section| section.kind == "defaults") {
+                defaults = previous.lines.as_slice().into();
+            }
+            sections.push(Section { at, kind, name, lines: Vec::new(), defaults: Rc::clone(&defaults) });
         } else if let Some(section) = sections.last_mut() {
             // HAProxy itself refuses a line outside of a section.
             section.lines.push(Line { at, words });
@@ -319,22 +336,37 @@ fn check_frontend(frontend: &Section<'_>, api: &Section<'_>, topology: &Topology
 
 /// The line that rejects everybody who is not in a list of addresses, if there is one, and the list lacks this network.
 fn allow_list<'a, 'b>(section: &'a Section<'b>, network: Ipv4Net) -> Option<&'a Line<'b>> {
-    let names_source =
-        |word: &str| word == "src" || section.all(&["acl", word.trim_start_matches('!'), "src"]).next().is_some();
+    let acls = section.all(&["acl"]).filter(|line| line.words.get(2) == Some(&"src"));
+    let acls: BTreeSet<&str> = acls.map(|line| line.words[1]).collect();
+    let names_source = |word: &str| word == "src" || acls.contains(word.trim_start_matches('!'));
     let by_source = |line: &Line<'_>| line.words.iter().any(|word| names_source(word));
     let listed = section.lines.iter().filter(|line| line.words.contains(&"src")).flat_map(|line| &line.words);
     if listed.filter_map(|word| word.parse::<Ipv4Net>().ok()).any(|listed| listed.contains(&network)) {
         return None;
     }
-    let accepts = |line: &Line<'_>| line.words.get(2) == Some(&"accept") && by_source(line);
+    let accepts_some = section.lines.iter().any(|line| line.words.get(2) == Some(&"accept") && by_source(line));
     section.lines.iter().find(|line| match line.words[..] {
-        ["tcp-request", _, "reject"] => section.lines.iter().any(accepts),
+        ["tcp-request", _, "reject"] => accepts_some,
         ["tcp-request", _, "reject", "unless", ..] => by_source(line),
         ["tcp-request", _, "reject", "if", ref condition @ ..] => {
             by_source(line) && condition.iter().any(|word| word.starts_with('!'))
         }
         _ => false,
     })
+}
+
+/// Fails if the rendered file or one of its lines is too long.
+fn check_size(text: &str) -> Result<(), BadHaproxy> {
+    // Rendering adds a newline.
+    if text.len() as u64 > MAX_BYTES + 1 {
+        let problem = format!("the tags make this file larger than {}", format_size(MAX_BYTES));
+        return Err(bad(0, problem, "repeat less text"));
+    }
+    if let Some(at) = text.lines().position(|line| line.len() > LONGEST_LINE) {
+        let problem = format!("this line is longer than {}", format_size(LONGEST_LINE as u64));
+        return Err(bad(at, problem, "shorten it, or split it into several lines"));
+    }
+    Ok(())
 }
 
 /// Fails at a line that Quorate or HAProxy 2.6 does not support.
@@ -523,8 +555,9 @@ impl Behavior {
     fn time_to_notice(&self) -> Option<[Duration; 2]> {
         self.check.as_ref()?;
         let [normal, failing] = self.pauses;
-        let least = self.patience * self.fall + failing * self.fall.saturating_sub(1);
-        Some([least, least + normal])
+        let least =
+            self.patience.saturating_mul(self.fall).saturating_add(failing.saturating_mul(self.fall.saturating_sub(1)));
+        Some([least, least.saturating_add(normal)])
     }
 }
 

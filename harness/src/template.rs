@@ -8,7 +8,11 @@ const FUEL: u64 = 100_000;
 
 /// Renders a template. The last newline of its text is kept.
 pub(crate) fn render(template: &str, values: Value) -> Result<String, Error> {
-    let mut environment = Environment::new();
+    render_in(Environment::new(), template, values)
+}
+
+/// The same with only the filters, tests and functions of this environment.
+pub(crate) fn render_in(mut environment: Environment<'_>, template: &str, values: Value) -> Result<String, Error> {
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     // For exact positions in errors.
     environment.set_debug(true);

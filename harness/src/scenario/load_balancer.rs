@@ -110,6 +110,9 @@ pub(super) fn check_template(topology: &Topology, settings: &LoadBalancer, probl
         Err(BadHaproxy::Config { line, problem: Problem { what: problem, fix } }) => {
             problems.error(&template.line(line), problem).fix(fix);
         }
+        Err(BadHaproxy::Tag { range, problem: Problem { what: problem, fix } }) => {
+            problems.error(&Place::new(template, range.start, range.end), problem).fix(fix);
+        }
         Err(BadHaproxy::Template(error)) => {
             let range = error.range().unwrap_or_default();
             let detail = error.detail().map(|detail| format!(": {detail}")).unwrap_or_default();

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
+use std::iter;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,19 +12,22 @@ use miette::{MietteError, MietteSpanContents, SourceCode, SourceSpan, SpanConten
 use super::{Problems, format_size};
 
 /// The largest file that is read.
-const MAX_BYTES: u64 = 1 << 20;
+pub(crate) const MAX_BYTES: u64 = 1 << 20;
 
 /// The text of a file, without a byte order mark.
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) path: PathBuf,
     pub(crate) text: String,
+    /// The byte offset of each line.
+    line_starts: Vec<usize>,
 }
 
 impl Source {
     pub(crate) fn new(path: &Path, text: &str) -> Arc<Self> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_owned();
-        Arc::new(Self { path: path.to_owned(), text })
+        let line_starts = iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
+        Arc::new(Self { path: path.to_owned(), text, line_starts })
     }
 
     /// Reads a file from the command line.
@@ -73,9 +77,19 @@ impl Source {
 
     /// A line, counted from 0.
     pub(crate) fn line(self: &Arc<Self>, number: usize) -> Place {
-        let start: usize = self.text.split_inclusive('\n').take(number).map(str::len).sum();
+        let start = self.line_start(number);
         let line = self.text[start..].lines().next().unwrap_or_default();
         Place::new(self, start + line.len() - line.trim_start().len(), start + line.trim_end().len())
+    }
+
+    /// The byte offset of a line, counted from 0. After the last line, this is the end of the text.
+    fn line_start(&self, number: usize) -> usize {
+        self.line_starts.get(number).copied().unwrap_or(self.text.len())
+    }
+
+    /// The number of the line with this byte offset, counted from 0.
+    fn line_at(&self, offset: usize) -> usize {
+        self.line_starts.partition_point(|start| *start <= offset) - 1
     }
 }
 
@@ -87,13 +101,16 @@ impl SourceCode for Source {
         lines_before: usize,
         lines_after: usize,
     ) -> Result<Box<dyn SpanContents<'a> + 'a>, MietteError> {
-        let found = self.text.read_span(span, lines_before, lines_after)?;
-        let before = &self.text.as_bytes()[..found.span().offset()];
-        let line = before.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
-        let column = String::from_utf8_lossy(line).chars().count();
-        let (line, count) = (found.line(), found.line_count());
+        // Miette would search the whole text for each message.
+        let start = self.line_start(self.line_at(span.offset()).saturating_sub(lines_before));
+        let span = SourceSpan::from((span.offset() - start, span.len()));
+        let found = self.text[start..].read_span(&span, lines_before, lines_after)?;
+        let span = SourceSpan::from((start + found.span().offset(), found.span().len()));
+        let before = &self.text.as_bytes()[self.line_start(self.line_at(span.offset()))..span.offset()];
+        let column = String::from_utf8_lossy(before).chars().count();
+        let line = self.line_at(start) + found.line();
         let name = self.path.display().to_string();
-        Ok(Box::new(MietteSpanContents::new_named(name, found.data(), *found.span(), line, column, count)))
+        Ok(Box::new(MietteSpanContents::new_named(name, found.data(), span, line, column, found.line_count())))
     }
 }
 
@@ -129,7 +146,8 @@ pub struct Place {
 impl Place {
     /// The text between two byte offsets, which are rounded down to the start of a character.
     pub(crate) fn new(source: &Arc<Source>, start: usize, end: usize) -> Self {
-        let floor = |at: usize| (0..=at).rfind(|at| source.text.is_char_boundary(*at)).unwrap_or(0);
+        let floor =
+            |at: usize| (0..=at.min(source.text.len())).rfind(|at| source.text.is_char_boundary(*at)).unwrap_or(0);
         let start = floor(start);
         Self { source: Arc::clone(source), start, end: floor(end).max(start) }
     }
@@ -141,7 +159,7 @@ impl Place {
 
     /// The line, from 1.
     pub(crate) fn line(&self) -> usize {
-        1 + self.source.text[..self.start].matches('\n').count()
+        1 + self.source.line_at(self.start)
     }
 
     /// The same as in events.
@@ -160,8 +178,15 @@ impl Place {
         rest.find('\n').unwrap_or(rest.len())
     }
 
+    /// The length in bytes of its lines, the one before them and the one after them.
+    pub(crate) fn excerpt_len(&self) -> usize {
+        let first = self.source.line_at(self.start).saturating_sub(1);
+        let last = self.source.line_at(self.end) + 1;
+        self.source.line_start(last + 1) - self.source.line_start(first)
+    }
+
     fn line_start(&self) -> usize {
-        self.source.text[..self.start].rfind('\n').map_or(0, |at| at + 1)
+        self.source.line_start(self.source.line_at(self.start))
     }
 }
 
