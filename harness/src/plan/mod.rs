@@ -15,10 +15,13 @@ pub use provider::unsupported;
 use walk::Walk;
 
 /// Everything that is wrong with the steps of a scenario. If they can work, this warns about checks that will fail.
-pub(crate) fn check(scenario: &Scenario) -> Problems {
+pub fn check(scenario: &Scenario) -> Problems {
     let mut walk = Walk::new(&scenario.topology);
     let mut problems = Problems::default();
     for step in scenario.steps.iter().chain(&scenario.finally) {
+        if problems.has_too_many_errors() {
+            break;
+        }
         if let Err(Problem { what, fix }) = walk.step(step) {
             problems.error(&step.place, what).fix(fix);
         } else {

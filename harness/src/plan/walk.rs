@@ -1,5 +1,6 @@
 //! Walks through the steps of a scenario and tracks the active faults, to find steps that cannot work and checks that must fail.
 
+use std::cell::OnceCell;
 use std::fmt;
 
 use crate::check::{Always, Check};
@@ -11,6 +12,9 @@ use crate::haproxy::Haproxy;
 use crate::model::{Machine, MachineName, Part, Role, Service, Target, Topology};
 use crate::problem::Problem;
 use crate::scenario::{Action, Problems, Procedure, Snapshot, Step};
+
+/// Each step is compared with all active faults, so their number is limited. A fault counts once for each machine.
+const MOST_ACTIVE_FAULTS: usize = 500;
 
 fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, Problem> {
     Err(Problem::new(problem.into(), fix.into()))
@@ -52,6 +56,8 @@ pub(super) struct Walk<'a> {
     refused: Vec<Target>,
     /// The lines of the invariants that a step breaks.
     broken: Vec<u32>,
+    /// The balancing algorithm. It is found only once, because that reads the whole configuration of HAProxy.
+    balance: OnceCell<Option<String>>,
     /// The checks that will fail.
     pub(super) warnings: Problems,
 }
@@ -67,6 +73,7 @@ impl<'a> Walk<'a> {
             any_snapshot: false,
             refused: Vec::new(),
             broken: Vec::new(),
+            balance: OnceCell::new(),
             warnings: Problems::default(),
         }
     }
@@ -190,11 +197,9 @@ impl<'a> Walk<'a> {
             let problem = format!("this check will fail: {names} {are} still active");
             return invalid(problem, self.revert_first(&faults) + others);
         }
-        if let (Check::Api(ApiIs::Balanced { on: Target::Machines(on) }), Some(recipe)) = (check, topology.recipe())
+        if let Check::Api(ApiIs::Balanced { on: Target::Machines(on) }) = check
             && on.len() > 1
-            && let Ok(Haproxy { behavior, .. }) = Haproxy::of(topology, &recipe.load_balancer)
-            && let balance @ ("source" | "stick on src" | "kube-vip") =
-                if self.has_kube_vip() { "kube-vip" } else { behavior.balance.as_str() }
+            && let Some(balance @ ("source" | "stick on src" | "kube-vip")) = self.balance()
         {
             let problem =
                 format!("this check will fail: with `{balance}`, all requests from this host go to one master");
@@ -232,6 +237,15 @@ impl<'a> Walk<'a> {
             Check::VirtualAddressHeld => self.has_virtual_address(),
             _ => Ok(()),
         }
+    }
+
+    /// How the balancer chooses a master, if Quorate builds it.
+    fn balance(&self) -> Option<&str> {
+        if self.has_kube_vip() {
+            return Some("kube-vip");
+        }
+        let read = || Some(Haproxy::of(self.topology, &self.topology.recipe()?.load_balancer).ok()?.behavior.balance);
+        self.balance.get_or_init(read).as_deref()
     }
 
     fn has_kube_vip(&self) -> bool {
@@ -291,6 +305,11 @@ impl<'a> Walk<'a> {
         }
         if *verb == Verb::Wipe {
             self.keeps_quorum(&subjects)?;
+        }
+        if !verb.reverts() && self.active.0.len() + subjects.len() > MOST_ACTIVE_FAULTS {
+            let problem =
+                format!("more than {MOST_ACTIVE_FAULTS} faults would be active, counted once for each machine");
+            return invalid(problem, "revert some faults before this step");
         }
         subjects.iter().try_for_each(|subject| self.allows(verb, subject))?;
         for subject in &subjects {

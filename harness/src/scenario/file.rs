@@ -12,7 +12,11 @@ use crate::check::invariant;
 use crate::model::{
     DEFAULT_NETWORK, KubernetesVersion, Machine, NetworkPlugin, Origin, Role, Topology, Workload, relocate,
 };
-use crate::syntax::{Field, Node, Place, Problems, Scope, Source, Table, name, target, text, text_schema, yaml};
+use crate::syntax::{
+    Field, Node, Place, Problems, Scope, Source, Table, at_most, name, target, text, text_schema, yaml,
+};
+
+const MOST_INVARIANTS: usize = 100;
 
 pub(crate) static SCENARIO: Table = Table {
     what: "a scenario",
@@ -169,7 +173,10 @@ fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) 
     scope.choices = steps.iter().flat_map(target::choices).collect();
     scope.runs = steps.iter().any(|step| step.get("run").is_some());
     let load = fields.read("load", problems, |n, p| background::decode(n, &scope, p));
-    let always = fields.read("always", problems, |n, p| invariant::decode(n, &scope, p));
+    let always = fields.read("always", problems, |node, problems| {
+        at_most(node, MOST_INVARIANTS, "invariants", problems)?;
+        invariant::decode(node, &scope, problems)
+    });
     let steps = fields.read("steps", problems, |n, p| step::decode(n, &scope, p));
     let finally = fields.read("finally", problems, |n, p| step::decode_finally(n, &scope, p));
     if let (Some(always), Some(steps)) = (fields.get("always"), &steps)
@@ -207,23 +214,29 @@ fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) 
 /// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command, a template or a manifest.
 fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
     let (topology, recipe) = (&scenario.topology, scenario.topology.recipe()?);
-    let mut texts: Vec<String> = scenario.apps().iter().map(|app| app.address().to_owned()).collect();
+    let mut addresses: BTreeSet<_> = scenario.apps().iter().flat_map(|app| addresses_in(app.address())).collect();
+    let mut scripts = BTreeSet::new();
     for step in scenario.steps.iter().chain(&scenario.finally) {
-        if let Action::Run(Procedure { command, .. }) = &step.action {
-            let script = step.place.source.folder().join(command.split_whitespace().next().unwrap_or_default());
-            let script = Source::read_named(&script, &step.place, "script", &mut Problems::default());
-            texts.extend(script.map(|script| script.text.clone()));
-            texts.push(command.clone());
+        let Action::Run(Procedure { command, .. }) = &step.action else { continue };
+        addresses.extend(addresses_in(command));
+        let script = step.place.source.folder().join(command.split_whitespace().next().unwrap_or_default());
+        let is_new = script.canonicalize().is_ok_and(|script| scripts.insert(script));
+        if is_new && let Ok(script) = Source::open(&script, step.place.source.folder()) {
+            addresses.extend(addresses_in(&script.text));
         }
     }
-    texts.extend(recipe.load_balancer.template.iter().map(|template| template.text.clone()));
-    if let Workload::Manifest { text, .. } = &recipe.workload {
-        texts.push(text.clone());
+    if let Some(template) = &recipe.load_balancer.template {
+        addresses.extend(addresses_in(&template.text));
     }
-    let words = texts.iter().flat_map(|text| text.split(|c: char| !c.is_ascii_digit() && c != '.'));
-    let addresses: BTreeSet<Ipv4Addr> = words.filter_map(|word| word.parse().ok()).collect();
+    if let Workload::Manifest { text, .. } = &recipe.workload {
+        addresses.extend(addresses_in(text));
+    }
     let mut machines = topology.machines.values().map(|machine| (machine, relocate(machine.ip, DEFAULT_NETWORK)));
     machines.find(|(_, address)| addresses.contains(address))
+}
+
+fn addresses_in(text: &str) -> impl Iterator<Item = Ipv4Addr> {
+    text.split(|c: char| !c.is_ascii_digit() && c != '.').filter_map(|word| word.parse().ok())
 }
 
 /// Reports a cluster that is too small for a scenario.

@@ -1,9 +1,11 @@
 //! Finds topologies and workloads by name or path, and merges topologies with those that they extend.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 
 use super::shipped::TOPOLOGIES;
@@ -11,6 +13,9 @@ use crate::model::relocate;
 use crate::syntax::{Entry, Node, Place, Problems, Source, Value, did_you_mean, listed, quoted, yaml};
 
 const DEFAULT: &str = "stacked-3";
+
+/// The most files in a chain of `extends`.
+const LONGEST_CHAIN: usize = 10;
 
 /// A kind of file that others refer to by name or path.
 pub(super) struct Kind {
@@ -80,6 +85,12 @@ pub(super) fn find(reference: &Node, trail: &mut Vec<PathBuf>, problems: &mut Pr
             .fix("remove `extends`, or name another topology, such as `stacked-3`");
         return None;
     }
+    if trail.len() == LONGEST_CHAIN {
+        problems
+            .error(&reference.place, format!("more than {LONGEST_CHAIN} topologies extend each other"))
+            .fix("merge some of them into one file");
+        return None;
+    }
     trail.push(file);
     let node = yaml::parse(&source, problems)?;
     Some(expand(&node, trail, problems))
@@ -97,7 +108,7 @@ pub(super) fn expand(node: &Node, trail: &mut Vec<PathBuf>, problems: &mut Probl
     if let Value::Map(entries) = &mut base.value {
         entries.retain(|entry| entry.key != "name");
     }
-    Found { node: merge(base, node), complete }
+    Found { node: merge(base.value, node), complete }
 }
 
 /// Moves the addresses of a topology to the network of one that extends it.
@@ -123,13 +134,16 @@ pub(super) fn shipped_path(folder: &str, name: &str) -> PathBuf {
 }
 
 /// Overrides the keys of a mapping with those of another, and merges the mappings in them.
-fn merge(base: Node, over: &Node) -> Node {
-    let (Value::Map(mut entries), Value::Map(above)) = (base.value, &over.value) else { return over.clone() };
-    for entry in above {
-        match entries.iter_mut().find(|below| below.key == entry.key) {
-            Some(below) => *below = Entry { value: merge(below.value.clone(), &entry.value), ..entry.clone() },
-            None => entries.push(entry.clone()),
-        }
+fn merge(base: Value, over: &Node) -> Node {
+    let Value::Map(below) = base else { return over.clone() };
+    let Some(above) = over.entries() else { return over.clone() };
+    let mut entries: IndexMap<String, Entry> = below.into_iter().map(|entry| (entry.key.clone(), entry)).collect();
+    for Entry { key, place, value } in above {
+        let value = match entries.get_mut(key) {
+            Some(below) => merge(mem::replace(&mut below.value.value, Value::Null), value),
+            None => value.clone(),
+        };
+        entries.insert(key.clone(), Entry { key: key.clone(), place: place.clone(), value });
     }
-    Node { place: over.place.clone(), value: Value::Map(entries) }
+    Node { place: over.place.clone(), value: Value::Map(entries.into_values().collect()) }
 }

@@ -9,8 +9,11 @@ use serde_json::{Value as Json, json};
 use super::{cluster, network};
 use crate::model::{Machine, MachineName, Role};
 use crate::syntax::{
-    Entry, Field, Node, Problems, Scope, Table, Words, format_size, name, number, number_schema, quoted, size, target,
+    Entry, Field, Node, Problems, Scope, Table, Words, at_most, format_size, name, number, number_schema, quoted, size,
+    target,
 };
+
+const MOST_MACHINES: usize = 250;
 
 static ROLE: Words<Role> = Words {
     what: "a role",
@@ -63,6 +66,7 @@ pub(super) fn decode(
             .fix("write `master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 }`");
         return None;
     };
+    at_most(node, MOST_MACHINES, "machines", problems)?;
     scope.complete = complete;
     let mut machines: IndexMap<MachineName, Machine> = IndexMap::new();
     for Entry { key, place, value } in entries {

@@ -9,7 +9,9 @@ use super::{Action, Load, Procedure, Step, format_duration, format_size, procedu
 use crate::check::key as check;
 use crate::fault;
 use crate::model::Target;
-use crate::syntax::{Choice, Field, Node, Problems, Scope, Table, duration, list};
+use crate::syntax::{Choice, Field, Node, Problems, Scope, Table, at_most, duration, list};
+
+const MOST_STEPS: usize = 1000;
 
 const RUN: Field = Field::required(
     "run: { command: ./replace-master.sh, within: 10m }",
@@ -33,6 +35,7 @@ static STEPS: LazyLock<Choice> = LazyLock::new(|| {
 });
 
 pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Step>> {
+    at_most(node, MOST_STEPS, "steps", problems)?;
     let items = list(node, problems)?;
     if items.is_empty() {
         problems.error(&node.place, "there are no steps").fix("add a step: `- expect: { nodes: ready, within: 5m }`");
@@ -44,6 +47,7 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
 
 /// Reads the steps that run at the end.
 pub(super) fn decode_finally(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Step>> {
+    at_most(node, MOST_STEPS, "steps", problems)?;
     Some(list(node, problems)?.iter().filter_map(|item| decode_last(item, scope, problems)).collect())
 }
 

@@ -19,7 +19,7 @@ pub(crate) use problem::{Diagnostic, Problems, did_you_mean, listed, quoted};
 pub(crate) use size::format_size;
 pub(crate) use source::{Place, Source};
 pub(crate) use table::{
-    Choice, Field, Table, Words, boolean, boolean_schema, list, number, number_schema, text, text_schema,
+    Choice, Field, Table, Words, at_most, boolean, boolean_schema, list, number, number_schema, text, text_schema,
 };
 pub(crate) use target::Scope;
 pub(crate) use yaml::{Entry, Node, Value};

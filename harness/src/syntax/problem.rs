@@ -13,6 +13,12 @@ use crate::problem::Problem;
 
 /// Longer lines are not shown.
 const LONGEST_LINE: usize = 400;
+/// Longer excerpts, with the lines around them, are not shown.
+const LONGEST_EXCERPT: usize = 4000;
+/// Longer messages and fixes are cut off.
+const LONGEST_MESSAGE: usize = 2000;
+/// The most errors about one file that are kept. The same goes for warnings.
+const MOST_PROBLEMS: usize = 100;
 
 /// An error or a warning.
 #[derive(Debug, Clone)]
@@ -42,7 +48,7 @@ impl Diagnostic {
 
     /// Says how to fix it.
     pub(crate) fn fix(&mut self, help: impl Into<String>) -> &mut Self {
-        self.help = Some(help.into());
+        self.help = Some(shortened(help.into()));
         self
     }
 
@@ -53,7 +59,8 @@ impl Diagnostic {
 
     /// The same for a terminal, with the lines that it is about.
     fn report(&self) -> Report {
-        let shown = self.place.as_ref().filter(|place| place.line_len() <= LONGEST_LINE);
+        let is_short = |place: &&Place| place.line_len() <= LONGEST_LINE && place.excerpt_len() <= LONGEST_EXCERPT;
+        let shown = self.place.as_ref().filter(is_short);
         let message = if shown.is_some() { self.message.clone() } else { self.with_place() };
         let severity = if self.is_error { Severity::Error } else { Severity::Warning };
         let diagnostic = MietteDiagnostic::new(message).with_severity(severity);
@@ -105,27 +112,46 @@ impl Rendering {
 
 /// The errors and warnings about some files.
 #[derive(Debug, Clone, Default)]
-pub struct Problems(Vec<Diagnostic>);
+pub struct Problems {
+    kept: Vec<Diagnostic>,
+    /// The latest problem that was not kept, because there were too many.
+    dropped: Option<Box<Diagnostic>>,
+}
 
 impl Problems {
     /// Whether there are neither errors nor warnings.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.kept.is_empty()
     }
 
     /// Whether there are errors.
     pub fn has_errors(&self) -> bool {
-        self.0.iter().any(|problem| problem.is_error)
+        self.kept.iter().any(|problem| problem.is_error)
+    }
+
+    /// Whether there are so many errors that it is no use to look for more.
+    pub(crate) fn has_too_many_errors(&self) -> bool {
+        self.dropped.is_some() && self.count(true) >= MOST_PROBLEMS
+    }
+
+    /// Whether problems were dropped, because there were too many.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.dropped.is_some()
+    }
+
+    fn count(&self, is_error: bool) -> usize {
+        self.kept.iter().filter(|problem| problem.is_error == is_error).count()
     }
 
     /// All of them, errors first.
     pub fn iter(&self) -> impl Iterator<Item = &Diagnostic> {
-        self.0.iter()
+        self.kept.iter()
     }
 
     /// Adds the problems of another file.
     pub fn extend(&mut self, other: Self) {
-        self.0.extend(other.0);
+        self.kept.extend(other.kept);
+        self.dropped = self.dropped.take().or(other.dropped);
         self.sort();
     }
 
@@ -133,7 +159,7 @@ impl Problems {
     pub fn render(&self, rendering: Rendering) -> String {
         let handler = rendering.handler();
         let mut text = String::new();
-        for problem in &self.0 {
+        for problem in &self.kept {
             if handler.render_report(&mut text, problem.report().as_ref()).is_err() {
                 text.push_str(&problem.with_place());
             }
@@ -150,13 +176,13 @@ impl Problems {
     pub(crate) fn brief(&self) -> String {
         let brief =
             |problem: &Diagnostic| Problem::new(problem.with_place(), problem.help().unwrap_or_default()).to_string();
-        self.0.iter().map(brief).collect::<Vec<_>>().join("\n")
+        self.kept.iter().map(brief).collect::<Vec<_>>().join("\n")
     }
 
     /// Sorts them and removes duplicates: several files may refer to the same bad file.
     pub(crate) fn sort(&mut self) {
-        self.0.sort_by(|a, b| a.order().cmp(&b.order()));
-        self.0.dedup_by(|a, b| a.order() == b.order() && a.message == b.message);
+        self.kept.sort_by(|a, b| a.order().cmp(&b.order()));
+        self.kept.dedup_by(|a, b| a.order() == b.order() && a.message == b.message);
     }
 
     pub(crate) fn error(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
@@ -183,23 +209,34 @@ impl Problems {
     }
 
     fn push(&mut self, is_error: bool, place: Option<&Place>, message: impl Into<String>) -> &mut Diagnostic {
-        self.0.push(Diagnostic { is_error, message: message.into(), help: None, place: place.cloned() });
-        let last = self.0.len() - 1;
-        &mut self.0[last]
+        let problem = Diagnostic { is_error, message: shortened(message.into()), help: None, place: place.cloned() };
+        if self.count(is_error) >= MOST_PROBLEMS {
+            return self.dropped.insert(Box::new(problem));
+        }
+        self.kept.push(problem);
+        let last = self.kept.len() - 1;
+        &mut self.kept[last]
     }
 }
 
 impl fmt::Display for Problems {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let errors = self.0.iter().filter(|problem| problem.is_error).count();
-        let counts = [(errors, "error"), (self.0.len() - errors, "warning")];
+        let counts = [(self.count(true), "error"), (self.count(false), "warning")];
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
         let counts = counts.map(|(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" }));
-        f.write_str(&counts.collect::<Vec<_>>().join(", "))
+        let more = self.is_incomplete().then(|| "and more that are not shown".to_owned());
+        f.write_str(&counts.chain(more).collect::<Vec<_>>().join(", "))
     }
 }
 
 impl std::error::Error for Problems {}
+
+fn shortened(text: String) -> String {
+    match text.char_indices().nth(LONGEST_MESSAGE) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}
 
 /// Text of a user in a message: in backticks, without control characters, and not too long.
 pub(crate) fn quoted(text: &str) -> String {
@@ -211,9 +248,17 @@ pub(crate) fn quoted(text: &str) -> String {
 
 /// The most similar known word, if the difference can be a typo: `unpause` is not `pause`.
 pub(crate) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    // A comparison takes time and memory for each pair of letters, and both words may come from a file.
+    const LONGEST: usize = 100;
+    const MOST_COMPARISONS: usize = 100;
+    if word.len() > LONGEST {
+        return None;
+    }
     let word = word.to_lowercase().replace(['_', ' '], "-");
-    let distances = known.into_iter().map(|known| (strsim::damerau_levenshtein(&word, known), known));
-    let similar = distances.filter(|(distance, known)| *distance <= (known.len().max(word.len()) / 4).max(1));
+    let most_typos = |known: &str| (known.len().max(word.len()) / 4).max(1);
+    let candidates = known.into_iter().filter(|known| known.len().abs_diff(word.len()) <= most_typos(known));
+    let distances = candidates.take(MOST_COMPARISONS).map(|known| (strsim::damerau_levenshtein(&word, known), known));
+    let similar = distances.filter(|(distance, known)| *distance <= most_typos(known));
     similar.min_by_key(|(distance, _)| *distance).map(|(_, known)| known)
 }
 

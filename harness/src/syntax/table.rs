@@ -5,6 +5,9 @@ use serde_json::{Map, Value as Json, json};
 use super::problem::{nearest, suggest};
 use super::{Entry, Node, Problems, Value, listed, quoted};
 
+/// How many keys of an unknown mapping are searched for a typo. No step or check has more.
+const MOST_KEYS: usize = 10;
+
 /// A key of a mapping.
 #[derive(Clone, Copy)]
 pub(crate) struct Field {
@@ -53,6 +56,9 @@ impl Table {
 
     /// The same for a mapping that may be incomplete: then no key is missing.
     pub(crate) fn open_part<'a>(&self, node: &'a Node, complete: bool, problems: &mut Problems) -> Option<Fields<'a>> {
+        if problems.has_too_many_errors() {
+            return None;
+        }
         let required = self.fields.iter().filter(|field| field.required);
         let Some(entries) = node.entries() else {
             let mut examples: Vec<_> = required.map(|field| field.example).collect();
@@ -65,6 +71,9 @@ impl Table {
         let unknown: Vec<&Entry> = entries.iter().filter(|entry| !self.has(&entry.key)).collect();
         for entry in &unknown {
             unknown_key(entry, self.what, self.fields, problems);
+            if problems.has_too_many_errors() {
+                return None;
+            }
         }
         let is_misspelled =
             |field: &Field| unknown.iter().any(|entry| nearest(&entry.key, self.keys()) == Some(field.name));
@@ -157,11 +166,15 @@ pub(crate) struct Choice {
 impl Choice {
     /// Finds the table of a mapping, and checks the mapping against it. Returns the key that tells it from the others.
     pub(crate) fn open<'a>(&self, node: &'a Node, problems: &mut Problems) -> Option<(&'static str, Fields<'a>)> {
+        if problems.has_too_many_errors() {
+            return None;
+        }
         let entries = node.entries().unwrap_or_default();
         let keys = self.tables.iter().map(|table| table.fields[0].name);
         let Some((key, table)) = keys.clone().zip(&self.tables).find(|(key, _)| node.get(key).is_some()) else {
             let known: Vec<Field> = self.tables.iter().map(|table| table.fields[0]).collect();
-            match entries.iter().find(|entry| nearest(&entry.key, keys.clone()).is_some()).or(entries.first()) {
+            let is_typo = |entry: &&Entry| nearest(&entry.key, keys.clone()).is_some();
+            match entries.iter().take(MOST_KEYS).find(is_typo).or(entries.first()) {
                 Some(entry) => unknown_key(entry, self.what, &known, problems),
                 None => not_a_mapping(self.what, self.example, node, problems),
             }
@@ -222,6 +235,18 @@ pub(crate) fn list<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a [N
         problems.expected("a list", node).fix(fix);
     }
     node.items()
+}
+
+/// Reports a list or mapping with more than `most` items. `what` names them, in the plural.
+pub(crate) fn at_most(node: &Node, most: usize, what: &str, problems: &mut Problems) -> Option<()> {
+    let extra = match &node.value {
+        Value::List(items) => items.get(most).map(|item| &item.place),
+        Value::Map(entries) => entries.get(most).map(|entry| &entry.place),
+        Value::Null | Value::Scalar(_) => None,
+    };
+    let Some(place) = extra else { return Some(()) };
+    problems.error(place, format!("there are more than {most} {what}")).fix(format!("remove some {what}"));
+    None
 }
 
 /// Reads `true` or `false`.

@@ -65,7 +65,9 @@ impl Scope {
         if known.contains(&name) {
             return true;
         }
-        let fix = did_you_mean(name, known).unwrap_or_else(|| {
+        // The search for a similar name is slow.
+        let similar = if problems.is_incomplete() { None } else { did_you_mean(name, known) };
+        let fix = similar.unwrap_or_else(|| {
             format!(
                 "set `workload` in the topology to a manifest that has it, or write `NAMESPACE/{name}` if it is not in `default`"
             )
@@ -210,6 +212,9 @@ fn is_free(name: &str, place: &Place, scope: &Scope, problems: &mut Problems) ->
 fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option<Vec<MachineName>> {
     let mut machines: Vec<MachineName> = Vec::new();
     for item in items {
+        if problems.has_too_many_errors() {
+            return None;
+        }
         let name = item.scalar().unwrap_or_default();
         if !scope.has_machine(name) {
             if is_reserved(name) || scope.has_choice(name) {

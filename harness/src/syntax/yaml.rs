@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::iter;
 use std::sync::Arc;
 
+use indexmap::IndexMap;
 use serde_saphyr::granit_parser::{self, ErrorKind, Event, Parser, ScalarStyle, ScanError, Span, StrInput};
 
 use super::{Place, Problems, Source, quoted};
@@ -71,6 +72,15 @@ impl Node {
         if let Value::Scalar(text) = &self.value { Some(text) } else { None }
     }
 
+    /// The number of levels of lists and mappings.
+    fn depth(&self) -> usize {
+        match &self.value {
+            Value::Null | Value::Scalar(_) => 0,
+            Value::List(items) => 1 + items.iter().map(Self::depth).max().unwrap_or(0),
+            Value::Map(entries) => 1 + entries.iter().map(|entry| entry.value.depth()).max().unwrap_or(0),
+        }
+    }
+
     /// The meaning of a scalar. `what` and `fix` are for the error if it has none.
     pub(crate) fn parse<'a, T>(
         &'a self,
@@ -87,8 +97,12 @@ impl Node {
     }
 }
 
-/// The largest tree. Aliases could make it far larger than its text.
+/// The limits for a tree. Aliases could make it far larger and deeper than its text.
 const MOST_VALUES: usize = 100_000;
+const MOST_BYTES: usize = 4 << 20;
+const DEEPEST_ALIAS: usize = 64;
+
+const ALIASES_TOO_LARGE: &str = "aliases make the YAML too large";
 
 /// Parses a file with one document.
 pub(crate) fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
@@ -110,7 +124,7 @@ pub(crate) fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Nod
 /// Parses a file with any number of documents, and skips empty ones.
 pub(crate) fn documents(source: &Arc<Source>, problems: &mut Problems) -> Option<Vec<Node>> {
     let parser = Parser::new_from_str_with_options(&source.text, granit_parser::options! { emit_comments: false });
-    let mut reader = Reader { source, parser, anchors: HashMap::new(), count: 0, problems };
+    let mut reader = Reader { source, parser, anchors: HashMap::new(), size: Size::default(), problems };
     let mut documents = reader.values().map_err(|error| report(source, &error, reader.problems)).ok()?;
     documents.retain(|document| !matches!(document.value, Value::Null));
     Some(documents)
@@ -124,6 +138,9 @@ fn report(source: &Arc<Source>, error: &ScanError, problems: &mut Problems) {
         return;
     }
     let (problem, fix) = match error.kind() {
+        ErrorKind::Custom(problem) if problem == ALIASES_TOO_LARGE => {
+            (problem.clone(), "use fewer aliases, or aliases for smaller values")
+        }
         ErrorKind::Custom(problem) => (problem.clone(), "check whether this is the right file"),
         ErrorKind::RecursionLimitExceeded => {
             ("the YAML is too deeply nested".to_owned(), "check whether this is the right file")
@@ -144,14 +161,38 @@ fn place(source: &Arc<Source>, span: Span) -> Place {
     Place::new(source, range.start, range.end)
 }
 
+/// The size of a tree.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    values: usize,
+    /// The length of all its text.
+    bytes: usize,
+}
+
+impl Size {
+    /// Counts a copy before it is made.
+    fn add_copy(&mut self, copy: Self, span: Span) -> Result<(), ScanError> {
+        self.values += copy.values;
+        self.bytes += copy.bytes;
+        self.check(span, ALIASES_TOO_LARGE)
+    }
+
+    fn check(self, span: Span, problem: &'static str) -> Result<(), ScanError> {
+        if self.values > MOST_VALUES || self.bytes > MOST_BYTES {
+            return Err(ScanError::new(span.start, problem));
+        }
+        Ok(())
+    }
+}
+
 /// Builds trees from the events of the parser.
 struct Reader<'a> {
     source: &'a Arc<Source>,
     parser: Parser<'a, StrInput<'a>>,
-    /// The values that aliases can stand for, each with the number of values in it.
-    anchors: HashMap<usize, (Node, usize)>,
-    /// The number of values so far.
-    count: usize,
+    /// The values that aliases can stand for, each with its size.
+    anchors: HashMap<usize, (Node, Size)>,
+    /// The size of all values so far.
+    size: Size,
     problems: &'a mut Problems,
 }
 
@@ -164,11 +205,12 @@ impl Reader<'_> {
     /// The next value, unless the list, the mapping or the file ends.
     fn value(&mut self) -> Result<Option<Node>, ScanError> {
         while let Some((event, span)) = self.parser.next().transpose()? {
-            let before = self.count;
-            self.count += 1;
+            let before = self.size;
+            self.size.values += 1;
             let mut place = place(self.source, span);
             let (value, anchor) = match event {
                 Event::Scalar(text, style, anchor, _) => {
+                    self.size.bytes += text.len();
                     let is_null = style == ScalarStyle::Plain && ["", "~", "null", "Null", "NULL"].contains(&&*text);
                     (if is_null { Value::Null } else { Value::Scalar(text.into_owned()) }, anchor)
                 }
@@ -178,40 +220,38 @@ impl Reader<'_> {
                     place = entries.first().map_or(place, |first| first.place.clone());
                     (Value::Map(entries), anchor)
                 }
-                Event::Alias(anchor) => {
-                    let known = self.anchors.get(&anchor);
-                    let (node, count) = known
-                        .ok_or_else(|| ScanError::new(span.start, "this alias stands for a value that contains it"))?;
-                    self.count += count;
-                    self.check_size(span)?;
-                    return Ok(Some(node.clone()));
-                }
+                Event::Alias(anchor) => return self.alias(anchor, span).map(Some),
                 Event::SequenceEnd | Event::MappingEnd => return Ok(None),
                 _ => continue,
             };
-            self.check_size(span)?;
+            self.size.check(span, "the YAML is too large")?;
             let node = Node { place, value };
             // Values without an anchor have the number 0.
             if anchor > 0 {
-                let count = self.count - before;
-                // The copy takes memory too.
-                self.count += count;
-                self.check_size(span)?;
-                self.anchors.insert(anchor, (node.clone(), count));
+                let size = Size { values: self.size.values - before.values, bytes: self.size.bytes - before.bytes };
+                self.size.add_copy(size, span)?;
+                self.anchors.insert(anchor, (node.clone(), size));
             }
             return Ok(Some(node));
         }
         Ok(None)
     }
 
-    fn check_size(&self, span: Span) -> Result<(), ScanError> {
-        let is_small = self.count <= MOST_VALUES;
-        is_small.then_some(()).ok_or_else(|| ScanError::new(span.start, "the YAML is too large"))
+    /// A copy of the value that has this anchor.
+    fn alias(&mut self, anchor: usize, span: Span) -> Result<Node, ScanError> {
+        let Some((node, size)) = self.anchors.get(&anchor) else {
+            return Err(ScanError::new(span.start, "this alias stands for a value that contains it"));
+        };
+        self.size.add_copy(*size, span)?;
+        if node.depth() > DEEPEST_ALIAS {
+            return Err(ScanError::new(span.start, "this alias stands for a value that is too deeply nested"));
+        }
+        Ok(node.clone())
     }
 
     /// The entries of the mapping that has begun.
     fn entries(&mut self) -> Result<Vec<Entry>, ScanError> {
-        let mut entries: Vec<Entry> = Vec::new();
+        let mut entries: IndexMap<String, Entry> = IndexMap::new();
         while let Some(Node { place, value: key }) = self.value()?
             && let Some(mut value) = self.value()?
         {
@@ -220,7 +260,7 @@ impl Reader<'_> {
                 self.problems.error(&place, "a key must be a word").fix(fix);
                 continue;
             };
-            if let Some(first) = entries.iter().find(|other| other.key == key) {
+            if let Some(first) = entries.get(&key) {
                 let problem = format!("duplicate key {}: the first is on line {}", quoted(&key), first.place.line());
                 self.problems.error(&place, problem).fix("remove one of the two");
                 continue;
@@ -229,9 +269,9 @@ impl Reader<'_> {
             if matches!(value.value, Value::Null | Value::Map(_)) {
                 value.place = place.clone();
             }
-            entries.push(Entry { key, place, value });
+            entries.insert(key.clone(), Entry { key, place, value });
         }
-        Ok(entries)
+        Ok(entries.into_values().collect())
     }
 }
 
