@@ -24,7 +24,7 @@ pub use crate::machine::vagrant::{Vagrant, render as render_vagrantfile};
 pub use crate::machine::{Fleet, MachineError, providers, remove as remove_machines};
 pub use crate::model::{Layout, Machine, MachineName, State, Target, Topology};
 pub use crate::paths::state as state_folder;
-pub use crate::plan::unsupported as unsupported_steps;
+pub use crate::plan::{check as check_steps, unsupported as unsupported_steps};
 pub use crate::problem::Problem;
 pub use crate::process::{Command, ProcessError, is_on_path};
 pub use crate::record::Recorder;
@@ -32,3 +32,8 @@ pub use crate::report::Summary;
 pub use crate::report::numbers::Name;
 pub use crate::run::store::{Alive, Entry, Folder};
 pub use crate::scenario::{Action, LoadOptions, Rendering, Shipped, load, load_topology, validate};
+
+/// What `quorate plan` prints about a scenario.
+pub fn outline(scenario: &crate::scenario::Scenario) -> String {
+    crate::plan::outline::Outline::of(scenario).to_string()
+}

@@ -1,0 +1,8 @@
+//! Cluster files, with a scenario that fits every cluster.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|content: &[u8]| {
+    let cluster = quorate_fuzz::write("cluster.yaml", content);
+    quorate_fuzz::read(include_bytes!("../../../../scenarios/kill-one-master.yaml"), Some(cluster));
+});

@@ -1,0 +1,5 @@
+//! Scenarios and topologies.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|content: &[u8]| quorate_fuzz::read(content, None));

@@ -1,0 +1,40 @@
+//! What the fuzz targets share. They only read and check files, as `quorate validate` does: nothing runs, and nothing connects.
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::LazyLock;
+
+use quorate::testing::{LoadOptions, Rendering, check_steps, outline, validate};
+
+/// The folder of this process. Files in it cannot name files outside of it, unless it is in a Git repository.
+static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {
+    let folder = std::env::temp_dir().join(format!("quorate-fuzz-{}", std::process::id()));
+    fs::create_dir_all(&folder).expect("the temporary folder is writable");
+    folder
+});
+
+/// Writes a file, and returns its path.
+pub fn write(name: &str, content: &[u8]) -> PathBuf {
+    let path = FOLDER.join(name);
+    fs::write(&path, content).expect("the temporary folder is writable");
+    path
+}
+
+/// Reads a scenario or a topology, and puts its plan and its problems into words.
+pub fn read(content: &[u8], cluster: Option<PathBuf>) {
+    let options = LoadOptions { cluster, ..LoadOptions::default() };
+    let problems = match validate(&write("scenario.yaml", content), &options) {
+        Ok((Some(scenario), mut warnings)) => {
+            outline(&scenario);
+            warnings.extend(check_steps(&scenario));
+            warnings
+        }
+        Ok((None, warnings)) => warnings,
+        Err(problems) => {
+            assert!(problems.has_errors(), "the file was refused without an error");
+            problems
+        }
+    };
+    let text = problems.render(Rendering::Plain);
+    assert!(problems.iter().all(|problem| problem.help().is_some()), "a problem has no fix: {text}");
+}
