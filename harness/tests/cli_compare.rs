@@ -137,6 +137,21 @@ fn clean_deletes_old_runs_only_on_request() {
     assert!(state.output(&["clean", "--older-than", "1"], 2).contains("write it as `30d`"));
 }
 
+/// The test that `quorate init` writes relies on this. Without programs on the PATH, each run is broken at once.
+#[test]
+fn a_scenario_with_a_baseline_runs_often_enough_to_detect_a_regression() {
+    for (earlier, options, expected) in [(5, &[][..], 3), (5, &["-n", "1"], 1), (2, &[], 0)] {
+        let state = State::new();
+        state.baseline(&state.runs("01", "kill-one-master", &BEFORE[..earlier]));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        command.args(["run", "kill-one-master", "--provider", "docker", "--baseline", "b.yaml"]).args(options);
+        command.env("PATH", "/nowhere").env("QUORATE_STATE", state.0.path()).current_dir(state.0.path());
+        let printed = String::from_utf8(command.output().unwrap().stderr).unwrap();
+        assert_eq!(printed.matches("BROKEN  kill-one-master in").count(), expected, "{printed}");
+        assert_eq!(printed.contains("the baseline has too few runs"), expected == 0, "{printed}");
+    }
+}
+
 #[test]
 fn a_run_with_a_bad_baseline_does_not_start() {
     let state = State::new();

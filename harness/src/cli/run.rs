@@ -55,8 +55,10 @@ pub(crate) struct Args {
     #[arg(long)]
     suite: bool,
     /// Run each scenario N times and summarize the runs
-    #[arg(short = 'n', long, value_name = "N", default_value_t = 1, alias = "repeat", value_parser = count)]
-    count: u32,
+    ///
+    /// Default: once, or with --baseline as often as it takes to detect a regression.
+    #[arg(short = 'n', long, value_name = "N", alias = "repeat", value_parser = count)]
+    count: Option<u32>,
     /// Compare the runs with this baseline, which `quorate baseline` creates
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
@@ -197,10 +199,15 @@ pub(crate) async fn run(mut args: Args) -> Exit {
         return Err(Problem::new("`--keep` and `--baseline` work with one scenario only", "name one scenario").into());
     }
     let mut series = Series::new(&scenarios[0].name, args.baseline.as_deref())?;
+    let count = match args.count {
+        Some(count) => count as usize,
+        None if args.keep => 1,
+        None => series.default_count()?,
+    };
     let signals = Signals::listen()?;
     let interrupt = Interrupt::default();
     let listener = tokio::spawn(interrupt.clone().listen(signals));
-    let runs: Vec<_> = group_by_cluster(scenarios).into_iter().flat_map(|it| vec![it; args.count as usize]).collect();
+    let runs: Vec<_> = group_by_cluster(scenarios).into_iter().flat_map(|it| vec![it; count]).collect();
     let result = run_all(&args, &runs, &mut series, &interrupt).await;
     listener.abort();
     let reported = series.report(args.mode(), args.summary.as_deref(), args.junit.as_deref());

@@ -11,6 +11,7 @@ use crate::compare::{Comparison, judge, series};
 use crate::event::{Verdict, What};
 use crate::history::log::{self, Log};
 use crate::output;
+use crate::problem::Problem;
 use crate::record;
 use crate::report::terminal::Mode;
 use crate::report::{Summary, html, json, junit, markdown, regression};
@@ -34,6 +35,11 @@ impl Series {
         let baseline = Baseline::read(file)?;
         judge::check_scenarios(&baseline.scenario, scenario)?;
         Ok(Self { baseline: Some((file.to_owned(), baseline)), folders: Vec::new() })
+    }
+
+    /// How often to run a scenario if the user does not say: once, or as often as the comparison with the baseline needs.
+    pub(super) fn default_count(&self) -> Result<usize, Problem> {
+        self.baseline.as_ref().map_or(Ok(1), |(_, baseline)| judge::runs_for(baseline))
     }
 
     /// Writes all reports, prints the result, and returns the exit code.

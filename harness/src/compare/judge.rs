@@ -9,6 +9,8 @@ use crate::problem::Problem;
 pub(crate) const ALPHA: f64 = 0.02;
 /// The number of new runs at which [`needed`] gives up.
 const MAX_RUNS: usize = 1000;
+/// The most runs that Quorate starts for a comparison without being asked to.
+const MAX_DEFAULT_RUNS: usize = 5;
 
 /// Compares the new runs `after` with the earlier runs `before`, which come from `file`.
 pub(crate) fn compare(before: &Baseline, file: Option<String>, after: &Baseline) -> Result<Comparison, String> {
@@ -36,6 +38,17 @@ pub(crate) fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
         true => Ok(()),
         false => Err(Problem::new(format!("cannot compare scenario {after} with scenario {before}"), fix).into()),
     }
+}
+
+/// How often to run a scenario, so that a comparison with this baseline can find a regression.
+pub(crate) fn runs_for(baseline: &Baseline) -> Result<usize, Problem> {
+    let earlier = baseline.runs.len();
+    needed(earlier).filter(|needed| *needed <= MAX_DEFAULT_RUNS).ok_or_else(|| {
+        Problem::new(
+            format!("the baseline has too few runs to detect a regression: {earlier}"),
+            "create it from at least five runs (`quorate run -n 5 SCENARIO`), or choose the number of new runs with `-n`",
+        )
+    })
 }
 
 /// How many new runs are needed to distinguish a change from chance.

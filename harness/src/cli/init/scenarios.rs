@@ -33,6 +33,7 @@ fn run(root: &Path, name: &str, file: &Path) -> Result<(), Failed> {
     quorate.arg("--summary").arg(summaries.join(format!("{name}.md")));
     let baseline = root.join("baselines").join(format!("{name}.yaml"));
     if baseline.exists() {
+        // Quorate then repeats the scenario, because one slow run proves nothing.
         quorate.arg("--baseline").arg(baseline);
     }
     let status = quorate.status().map_err(|error| format!("cannot start quorate: {error}"))?;

@@ -82,6 +82,19 @@ fn too_few_runs_prove_nothing() {
 }
 
 #[test]
+fn the_default_number_of_runs_is_the_smallest_that_detects_a_regression() {
+    for earlier in [3, 4, 5, 7, 10, 49] {
+        let mut noise = Noise::new(1);
+        let before = of(&noise.rows(earlier, IDS.len(), 1.0), 1);
+        let runs = runs_for(&before).unwrap();
+        let mut regressed =
+            |runs, factor| compare(&before, None, &of(&noise.rows(runs, IDS.len(), factor), 2)).unwrap().regressed();
+        assert!(regressed(runs, 3.0) && !regressed(runs, 1.0), "{earlier}");
+        assert!(runs == 1 || !regressed(runs - 1, 3.0), "{earlier}");
+    }
+}
+
+#[test]
 fn direction_and_limit_decide_what_a_change_means() {
     let before = [10.0, 10.1, 9.9, 10.2, 9.8];
     let times = |factor: f64| before.map(|value| value * factor);
