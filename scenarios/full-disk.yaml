@@ -2,11 +2,11 @@
 name: full-disk
 description: |
   The disk of one etcd member fills up. Later, the database of another member reaches its quota, and the whole
-  cluster rejects writes until there is space again and the alarm is disarmed.
+  cluster rejects writes to the API until there is space again and the alarm is disarmed.
 
   A failure in the first part means that a full disk on one master affects more than its own etcd member, or that
   the member does not recover. A failure in the second part means that the usual repair (compact, defragment,
-  disarm) does not bring writes back, and you would need a backup.
+  disarm) does not bring these writes back, and you would need a backup.
 topology: stacked-3
 always:
   - api: { outage-below: 20s }

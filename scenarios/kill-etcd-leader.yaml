@@ -3,8 +3,8 @@ name: kill-etcd-leader
 description: |
   The master with the etcd leader loses power and comes back. The other members must elect a new leader.
 
-  A failure means that clients lose the API for longer than an election should take, that a write was lost with the
-  leader, or that the master did not recover by itself.
+  A failure means that clients lose the API for longer than an election should take, that a write to the API was lost
+  with the leader, or that the master did not recover by itself.
 topology: stacked-3
 always:
   - api: { outage-below: 20s }

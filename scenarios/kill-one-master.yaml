@@ -9,7 +9,7 @@ description: |
 topology: stacked-3                 # the cluster: three masters with etcd, behind a load balancer
 always:                             # from the first successful `expect` to the end
   - api: { outage-below: 15s }      # clients never lose the API for 15 s or more
-  - writes: { none-lost: true }     # no acknowledged write is lost
+  - writes: { none-lost: true }     # no acknowledged write to the API is lost
 steps:
   - expect: { nodes: ready, within: 5m }
   - kill: one-master                # cut the power

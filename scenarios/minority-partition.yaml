@@ -5,7 +5,7 @@ description: |
   masters only, so the balancer keeps sending it requests.
 
   A failure means that a network partition stops the majority too, or that the minority does not catch up
-  afterwards. If a write was lost, the minority accepted writes without a quorum.
+  afterwards. If a write to the API was lost, the minority accepted writes without a quorum.
 topology: stacked-3
 always:
   - api: { outage-below: 20s }

@@ -3,8 +3,8 @@ name: power-cut
 description: |
   All machines lose power at once, including the balancer. Then they start again, and the cluster must recover by itself.
 
-  A failure means that the cluster does not recover by itself after a power cut, or that it lost acknowledged writes. Have a written
-  procedure for restoring etcd from a snapshot.
+  A failure means that the cluster does not recover by itself after a power cut, or that it lost acknowledged writes to the API.
+  Have a written procedure for restoring etcd from a snapshot.
 topology: stacked-3
 always:
   - writes: { none-lost: true }

@@ -3,8 +3,8 @@ name: quorum-lost
 description: |
   Two of three masters lose power at once. etcd has no quorum, so the API must not answer. Then they come back.
 
-  A failure means that the cluster accepted writes without a quorum, lost acknowledged writes, or did not recover by
-  itself after a larger power cut. Have a written procedure for restoring etcd from a snapshot, and test it: see
+  A failure means that the cluster accepted writes to the API without a quorum, lost acknowledged ones, or did not
+  recover by itself after a larger power cut. Have a written procedure for restoring etcd from a snapshot, and test it: see
   restored-snapshot.
 topology: stacked-3
 always:

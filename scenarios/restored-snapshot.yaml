@@ -1,15 +1,15 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: restored-snapshot
 description: |
-  etcd is restored from a snapshot on all masters, while clients read and write. Afterwards, writes from after the snapshot must be
-  gone, earlier ones must exist, and no pods may run that the restored cluster does not know.
+  etcd is restored from a snapshot on all masters, while clients read and write. Afterwards, writes to the API from after the snapshot
+  must be gone, earlier ones must exist, and no pods may run that the restored cluster does not know.
 
   A failure means that the procedure loses data, or leaves writes or pods from after the snapshot behind. If writes are out of order,
   etcd uses old revision numbers again, and clients that watch the API miss changes.
 
   Copy this scenario to test your own procedure. The masters need etcdctl, and from etcd 3.6 on also etcdutl.
 topology: stacked-3
-# With this many writes, Quorate notices if etcd uses old revision numbers again after the restore.
+# With this many writes to the API, Quorate notices if etcd uses old revision numbers again after the restore.
 load: { writes: 50 }
 always:
   - writes: { none-lost: true }

@@ -4,6 +4,7 @@
 //! state of the cluster over time.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -48,7 +49,7 @@ impl Event {
         let (What::Fault { begun, .. }
         | What::Machine { since: Some(begun), .. }
         | What::Restart { since: Some(begun), .. }
-        | What::Crash { since: begun, .. }
+        | What::Crash(Crash { since: begun, .. })
         | What::Warning { since: begun, .. }) = &self.what
         else {
             return self.at;
@@ -268,6 +269,31 @@ pub struct Test {
     pub found: Json,
 }
 
+/// A container or a kubelet that did not run, or kept crashing, when the run failed or broke.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Crash {
+    pub machine: String,
+    /// The name of the container, or `kubelet`.
+    #[serde(default)]
+    pub name: String,
+    /// Its pod, unless it is a part of the control plane.
+    pub pod: Option<String>,
+    /// When the container that ended was created, by the machine's clock.
+    pub started: Option<Timestamp>,
+    /// When it ended, by the machine's clock.
+    pub since: Timestamp,
+    /// How often it had been restarted before.
+    pub restarts: Option<u32>,
+    /// What ended, how it ended, and its last errors.
+    pub message: String,
+}
+
+impl fmt::Display for Crash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.machine, self.message)
+    }
+}
+
 /// What happened. Machines and nodes have the names of the topology.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
@@ -317,6 +343,9 @@ pub enum What {
         invariant: String,
         /// Its line in the scenario file, from 1.
         line: u32,
+        /// Whether it says that no write to the API is lost.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        durability: bool,
     },
     /// A span of work starts.
     SpanStarted {
@@ -535,14 +564,7 @@ pub enum What {
         machine: String,
         message: String,
     },
-    /// A part of the control plane did not run when the cluster failed to come up.
-    Crash {
-        machine: String,
-        /// When it ended, by the machine's clock.
-        since: Timestamp,
-        /// Which part, how it ended, and its last errors.
-        message: String,
-    },
+    Crash(Crash),
     /// Kubernetes reported a problem: an event of the type `Warning`.
     Warning {
         /// The kind and the name of the object.
@@ -552,6 +574,9 @@ pub enum What {
         message: String,
         /// When it was last reported, by the clock of the cluster.
         since: Timestamp,
+        /// Whether the object is a pod that still had this problem, and had not started.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pending: bool,
     },
     /// An invariant was violated.
     Violation {

@@ -1,4 +1,4 @@
-//! Tests the script that finds out why a cluster does not come up, with fake tools. An end-to-end test covers etcd with a wrong flag.
+//! Tests the script that finds out which containers keep crashing, with fake tools. End-to-end tests cover etcd.
 
 #![allow(clippy::unwrap_used)]
 
@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 const HEALTHY: [(&str, &str, u32); 4] = [
@@ -15,9 +16,25 @@ const HEALTHY: [(&str, &str, u32); 4] = [
     ("kube-scheduler", "RUNNING", 0),
 ];
 
-/// The output of the script on a master with these containers (name, state, restarts; newest first), all with this log, and with this
+/// What the script says on a master with these containers (name, state, restarts; newest first), all with this log, and with this
 /// journal of kubelet, which has restarted this often.
 fn crashed(containers: &[(&str, &str, u32)], log: &str, journal: &str, restarts: u32) -> String {
+    let containers: Vec<Value> = containers.iter().map(|it| container(*it, 10)).collect();
+    crashed_among(&containers, log, journal, restarts)
+}
+
+/// A container that was created, and perhaps ended, this many seconds ago.
+fn container((name, state, attempt): (&str, &str, u32), age: i64) -> Value {
+    let time = Timestamp::now() - SignedDuration::from_secs(age);
+    let message = if attempt == 9 { "exec: no such file" } else { "" };
+    let is_control_plane = HEALTHY.iter().any(|(other, ..)| *other == name);
+    let labels = json!({ "io.kubernetes.pod.name": format!("{name}-x2x"), "io.kubernetes.pod.uid": name,
+        "io.kubernetes.pod.namespace": if is_control_plane { "kube-system" } else { "default" } });
+    json!({ "status": { "id": name, "metadata": { "name": name, "attempt": attempt }, "state": format!("CONTAINER_{state}"),
+        "createdAt": time, "finishedAt": time, "exitCode": if name == "job" { 0 } else { 2 }, "message": message, "labels": labels } })
+}
+
+fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) -> String {
     let folder = tempfile::tempdir().unwrap();
     let write = |path: &str, text: &str| {
         let path = folder.path().join(path);
@@ -29,12 +46,6 @@ fn crashed(containers: &[(&str, &str, u32)], log: &str, journal: &str, restarts:
         write(&format!("etc/kubernetes/manifests/{name}.yaml"), "");
     }
     write("var/lib/kubelet/config.yaml", "");
-    let container = |(id, (name, state, attempt)): (usize, &(&str, &str, u32))| {
-        let message = if *attempt == 9 { "exec: no such file" } else { "" };
-        json!({ "status": { "id": id, "metadata": { "name": name, "attempt": attempt }, "state": format!("CONTAINER_{state}"),
-            "finishedAt": "2026-12-23T16:26:13Z", "exitCode": 2, "message": message } })
-    };
-    let containers: Vec<Value> = containers.iter().enumerate().map(container).collect();
     write("containers", &containers.iter().map(Value::to_string).collect::<Vec<_>>().join("\n"));
     write("log", log);
     write("journal", journal);
@@ -52,8 +63,10 @@ fn crashed(containers: &[(&str, &str, u32)], log: &str, journal: &str, restarts:
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/run/crashed.sh");
     let output = Command::new("bash").arg(script).arg(folder.path()).env("PATH", path).output().unwrap();
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-    // Leave out the time.
-    String::from_utf8(output.stdout).unwrap().split_once(' ').map_or(String::new(), |(_, message)| message.to_owned())
+    // Leave out the first line of each paragraph, which has the times.
+    let output = String::from_utf8(output.stdout).unwrap();
+    let messages = output.split("\n\n").filter_map(|paragraph| paragraph.trim().split_once('\n'));
+    messages.flat_map(|(_, message)| [message, "\n"]).collect()
 }
 
 #[test]
@@ -81,6 +94,31 @@ fn a_container_that_runs_for_a_moment_between_crashes_is_found() {
     containers.splice(1..2, [("kube-apiserver", "RUNNING", 3), ("kube-apiserver", "EXITED", 2)]);
     let expected = "kube-apiserver exited with 2 after 2 restarts:\nno certificate\n";
     assert_eq!(crashed(&containers, "no certificate\n", "", 0), expected);
+}
+
+#[test]
+fn a_panic_is_shown_without_its_stack_trace() {
+    let trace = "zap.(*Logger).Panicf()\n".repeat(6);
+    let log = format!("failed to dial\npanic: tocommit(9) is out of range\n\ngoroutine 1 [running]:\n{trace}");
+    let expected = "etcd exited with 2 after 3 restarts:\npanic: tocommit(9) is out of range\n";
+    assert_eq!(crashed(&[("etcd", "EXITED", 3)], &log, "", 0), expected);
+}
+
+#[test]
+fn a_container_of_the_workload_is_named_only_while_it_keeps_crashing() {
+    let crashes = "shop in pod shop-x2x exited with 2 after 3 restarts:\nno database\n";
+    for (attempts, expected) in [
+        (vec![(("shop", "EXITED", 3), 40)], crashes),
+        (vec![(("shop", "RUNNING", 4), 2), (("shop", "EXITED", 3), 80)], crashes),
+        (vec![(("shop", "RUNNING", 4), 100), (("shop", "EXITED", 3), 180)], ""),
+        (vec![(("shop", "RUNNING", 1), 2), (("shop", "EXITED", 0), 3)], ""),
+        (vec![(("shop", "EXITED", 3), 3600)], ""),
+        (vec![(("job", "EXITED", 3), 40)], ""),
+    ] {
+        let containers = HEALTHY.iter().map(|it| (*it, 600)).chain(attempts.clone());
+        let containers: Vec<Value> = containers.map(|(it, age)| container(it, age)).collect();
+        assert_eq!(crashed_among(&containers, "no database\n", "", 0), expected, "{attempts:?}");
+    }
 }
 
 #[test]

@@ -209,6 +209,22 @@ mod full {
     }
 
     #[test]
+    fn the_panic_of_a_member_that_was_rolled_back_is_the_cause() {
+        let run = assert_fails("member-rolled-back.yaml", &["step 6", "the etcd member on master"]);
+        run.assert_cause("panic: tocommit(");
+    }
+
+    #[test]
+    fn the_last_words_and_the_events_of_pods_that_do_not_run_are_shown() {
+        let run = assert_fails("pods-do-not-start.yaml", &["step 3", "shop"]);
+        run.assert_cause("cannot open the database");
+        let warnings = run.summary().failure.unwrap().warnings.join("\n");
+        for expected in ["Pod without-node: FailedScheduling", "Pod without-image: "] {
+            assert!(warnings.contains(expected), "{}", run.details());
+        }
+    }
+
+    #[test]
     fn a_partitioned_etcd_member_is_named() {
         let run = assert_fails(
             "partitioned-member-still-expected.yaml",

@@ -77,7 +77,7 @@ fn class(what: &What) -> &'static str {
     match what {
         What::Fault { verb, .. } if verb.reverts() => "revert",
         What::Fault { .. } => "fault",
-        What::Violation { .. } | What::Unexplained { .. } | What::Crash { .. } => "failed",
+        What::Violation { .. } | What::Unexplained { .. } | What::Crash(_) => "failed",
         What::Choice { .. } | What::Notice { .. } => "note",
         _ => "",
     }
@@ -159,11 +159,11 @@ impl Describer {
                 format!("the watch on {of} was interrupted{}", because(error))
             }
             What::Stream { state: StreamState::Delivers, gap, .. } if *gap > 0.0 => {
-                format!("the watch on writes resumed after {}", time(*gap))
+                format!("the watch on writes to the API resumed after {}", time(*gap))
             }
-            What::Stream { state: StreamState::Stalls, .. } => "the watch on writes stalled".to_owned(),
+            What::Stream { state: StreamState::Stalls, .. } => "the watch on writes to the API stalled".to_owned(),
             What::Stream { state: StreamState::Cut, error, .. } => {
-                format!("the watch on writes was interrupted{}", because(error))
+                format!("the watch on writes to the API was interrupted{}", because(error))
             }
             What::WritesAudit(WritesAudit { server, acknowledged, lost, disordered, leftover, .. }) => {
                 let leftover = match leftover {
@@ -171,7 +171,7 @@ impl Describer {
                     leftover => format!(", {leftover} left over from after the snapshot"),
                 };
                 format!(
-                    "{acknowledged} acknowledged writes read back from {server}: {lost} lost, {disordered} out of order{leftover}"
+                    "{acknowledged} acknowledged writes to the API read back from {server}: {lost} lost, {disordered} out of order{leftover}"
                 )
             }
             What::Test(Test { check, judgement: Judgement::Holds, .. }) => check.clone(),
@@ -179,7 +179,7 @@ impl Describer {
             What::Violation { invariant, .. } => format!("violated: {invariant}"),
             What::Notice { message } => format!("note: {message}"),
             What::Unexplained { message, .. } => format!("unexplained: {message}"),
-            What::Crash { machine, message, .. } => format!("{machine}: {message}"),
+            What::Crash(crash) => crash.to_string(),
             What::Warning { object, reason, message, .. } => format!("{object}: {reason}: {message}"),
             _ => return None,
         })

@@ -1,24 +1,24 @@
 //! Why a run did not pass, and what to do next. All reports say this in the same words.
 
-use std::ops::RangeInclusive;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::cause::{Cause, Symptom, machines_in};
 use super::describe::shorten;
 use super::regression;
 use super::span::{Fault, Outcome, Span, Step};
 use super::summary::{Always, Failure, Summary};
 use super::words::{command, first_line, label};
-use crate::event::{Event, FileRole, Phase, Verdict, What};
-use crate::history::History;
+use crate::event::{Event, FileRole, Phase, Verdict, What, rounded};
 use crate::paths;
 
 /// How many problems that Kubernetes reported are shown.
-const WARNINGS: usize = 3;
+const WARNINGS: usize = 5;
 
 impl Failure {
     /// Why the run did not pass, if it did not.
     pub(super) fn of(events: &[Event], summary: &Summary) -> Option<Self> {
-        let failed = summary.verdict == Verdict::Failed;
         if summary.verdict == Verdict::Passed {
             return None;
         }
@@ -32,62 +32,67 @@ impl Failure {
             Some((Always { invariant, line, .. }, it)) => (format!("{invariant} (line {line})"), it.message.as_str()),
             None => unmet(summary, span),
         };
-        let faults: Vec<&Fault> = summary.faults.iter().filter(|fault| fault.begun <= at).collect();
-        let is_active = |fault: &&Fault| !fault.reverts && fault.over.is_none_or(|over| over > at);
-        let active: Vec<&Fault> = faults.iter().copied().filter(is_active).collect();
-        // An outage begins before it exceeds its limit. The reason for a failed check is probably the last fault or revert.
-        let changed = faults.last().filter(|_| failed).map(|last| last.begun);
-        let crash = crash(events, span).filter(|_| summary.verdict == Verdict::Broken);
-        let since = violated.map(|(_, violation)| violation.begun).or(changed).or(crash.map(|(since, ..)| since));
-        let cause = match crash {
-            Some((_, machine, message)) => Some(format!("{machine}: {message}")),
-            None if !failed => None,
-            None if active.is_empty() => {
-                let last = || faults.iter().rfind(|fault| !fault.reverts).map(|last| describe(summary, &[last], at));
-                violated
-                    .and_then(|_| restarts(summary, at))
-                    .map(|restarts| restarts + &quorum(events, at))
-                    .or_else(last)
-            }
-            None => {
-                let steps = active.chunk_by(|one, other| one.step == other.step);
-                let steps: Vec<String> = steps.map(|faults| describe(summary, faults, at)).collect();
-                Some(steps.join("; ") + &quorum(events, at))
-            }
+        let mut machines = machines_in(instead, events);
+        machines.extend(span.and_then(|span| span.machine.as_deref()));
+        let symptom = Symptom {
+            events,
+            summary,
+            at,
+            begun: violated.map(|(_, violation)| violation.begun).filter(|begun| *begun < at),
+            violated: violated.is_some(),
+            in_bring_up: span.is_some_and(|span| span.phase == Phase::BringUp),
+            machines,
+            text: &format!("{expected} {instead}"),
         };
+        let (cause, crashed) = match symptom.cause() {
+            Some(Cause::Crash(crashed)) => (Some(crashed.crash.to_string()), Some(crashed)),
+            Some(Cause::Steps(steps)) => (Some(steps), None),
+            None => (None, None),
+        };
+        // An outage begins before it exceeds its limit. A check has probably been false since the last fault or revert.
+        let changed = summary.faults.iter().rfind(|fault| fault.begun <= at && summary.verdict == Verdict::Failed);
+        let since = violated.map(|(_, violation)| violation.begun).or(changed.map(|fault| fault.begun));
         let from = since.or(span.map(|span| span.start)).unwrap_or(at);
         let is_violated_step = |it: &&Span| {
             violated.is_some() && it.step.is_some() && it.start <= at && it.end.is_none_or(|end| end >= at)
         };
         let step = summary.spans.iter().find(is_violated_step).or(span).and_then(|span| span.step);
-        let warnings = if failed { warnings(events, &format!("{expected} {instead}"), from..=at) } else { Vec::new() };
         Some(Self {
             at,
             step,
             cause,
-            warnings,
-            machine: crash.map_or_else(|| machine(events, instead, &active), |(_, it, _)| Some(it.to_owned())),
-            logs_from: since.unwrap_or(at),
+            crashes: symptom.other_crashes(crashed.map(|it| it.crash)),
+            warnings: warnings(&symptom, from),
+            machine: crashed.map(|it| it.crash.machine.clone()).or_else(|| machine(events, instead, &symptom.active())),
+            logs_from: crashed.map(|it| rounded(it.ended.max(0.0))).or(since).unwrap_or(at),
             instead: shorten(instead),
             expected,
         })
+    }
+
+    /// Whether the cluster itself explains why the scenario has not started.
+    fn is_explained_before_the_steps(&self) -> bool {
+        self.step.is_none() && (self.cause.is_some() || !self.warnings.is_empty())
     }
 }
 
 /// What to read first about a run, with a label for each part.
 pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
     let mut parts = Vec::new();
-    if let Some(Failure { expected, instead, cause, warnings, .. }) = &summary.failure {
+    if let Some(Failure { expected, instead, cause, crashes, warnings, .. }) = &summary.failure {
         let labels = if summary.verdict == Verdict::Failed { ["expected", "instead"] } else { ["during", "because"] };
         parts.extend(labels.into_iter().zip([expected.clone(), instead.clone()]));
         parts.extend(cause.iter().map(|cause| ("likely cause", cause.clone())));
+        parts.extend(crashes.iter().map(|crash| ("crashing", crash.clone())));
         parts.extend(warnings.iter().map(|warning| ("Kubernetes", warning.clone())));
     }
     if summary.verdict == Verdict::Broken {
-        parts.push((
-            "meaning",
-            "Quorate or its host had a problem, so the run says nothing about the cluster".to_owned(),
-        ));
+        let meaning = if summary.failure.as_ref().is_some_and(Failure::is_explained_before_the_steps) {
+            "the cluster was not ready, so the run says nothing about failover"
+        } else {
+            "Quorate or its host had a problem, so the run says nothing about the cluster"
+        };
+        parts.push(("meaning", meaning.to_owned()));
     }
     parts.extend(summary.comparisons.iter().flat_map(regression::verdict).map(|it| ("baseline", it)));
     parts.extend(summary.caveats.iter().map(|caveat| ("note", caveat.clone())));
@@ -107,7 +112,9 @@ pub(super) fn next_steps(summary: &Summary, evidence: Option<&Path>) -> Vec<(&'s
 fn commands(summary: &Summary, failure: &Failure, evidence: Option<&Path>) -> Vec<(&'static str, String)> {
     let run = &summary.run;
     let first = match (summary.verdict, &failure.machine) {
-        (verdict, Some(machine)) if verdict == Verdict::Failed || failure.cause.is_some() => {
+        (verdict, Some(machine))
+            if verdict == Verdict::Failed || failure.cause.is_some() || !failure.warnings.is_empty() =>
+        {
             // Only runs in the state folder can be named by their id.
             let elsewhere = evidence.filter(|folder| folder.parent() != Some(&paths::state().join("runs")));
             let id = elsewhere.map_or_else(|| run.id.clone(), |folder| folder.display().to_string());
@@ -153,69 +160,33 @@ fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) 
     (expected, message.unwrap_or(&summary.reason))
 }
 
-/// The faults of one step, as they were at this time.
-fn describe(summary: &Summary, faults: &[&Fault], at: f64) -> String {
-    let fault = faults[0];
-    // The title of a step names all its machines.
-    let step = summary.steps.iter().find(|step| fault.step == Some(step.step) && faults.len() > 1);
-    let title = step.map_or(&fault.title, |step| &step.title);
-    let (state, since) = match fault.over {
-        Some(over) if over <= at => ("ended at", over),
-        _ => ("active since", fault.begun),
-    };
-    format!("{title} (step {}, {state} {since:.1} s)", fault.step.unwrap_or_default() + 1)
-}
-
-/// The restarts that were under way at this time.
-fn restarts(summary: &Summary, at: f64) -> Option<String> {
-    summary.steps.iter().find_map(|step| {
-        let under_way = step.restarts.iter().filter(|restart| (restart.start..restart.end).contains(&at));
-        let names: Vec<String> = under_way.map(ToString::to_string).collect();
-        (!names.is_empty()).then(|| format!("restart of {} (step {})", names.join(" and "), step.step + 1))
-    })
-}
-
-/// Says if too few etcd members answered for a quorum.
-fn quorum(events: &[Event], at: f64) -> String {
-    let members = History::of(events.iter().filter(|event| event.at <= at)).etcd;
-    let (all, answer) = (members.len(), members.values().filter(|member| member.member.is_some()).count());
-    let needed = all / 2 + 1;
-    if all == 0 || answer >= needed {
-        String::new()
-    } else {
-        format!(": {answer} of {all} etcd members answered, and a quorum needs {needed}")
-    }
-}
-
-/// The part of the control plane that did not run after this work: since when, on which machine, and its last errors. The machine that
-/// the work was about comes first.
-fn crash<'a>(events: &'a [Event], span: Option<&Span>) -> Option<(f64, &'a str, &'a str)> {
-    let span = span?;
-    let crashes = events.iter().filter(|event| Some(event.at) >= span.end).filter_map(|event| match &event.what {
-        What::Crash { machine, message, .. } => Some((event.began(), machine.as_str(), message.as_str())),
-        _ => None,
-    });
-    crashes.min_by_key(|(_, machine, _)| span.machine.as_deref() != Some(machine))
-}
-
-/// The latest problems that Kubernetes reported in this time about objects in a text. Pods begin with the name of their workload.
-fn warnings(events: &[Event], text: &str, time: RangeInclusive<f64>) -> Vec<String> {
-    let words: Vec<&str> = text.split(|c: char| !c.is_alphanumeric() && !"-.".contains(c)).collect();
-    let is_named = |object: &str| {
-        let name = object.split(' ').next_back().unwrap_or_default();
-        words.iter().any(|word| name.strip_prefix(word).is_some_and(|rest| rest.is_empty() || rest.starts_with('-')))
-    };
-    let mut found: Vec<(f64, String)> = Vec::new();
-    for event in events.iter().filter(|event| time.contains(&event.began())) {
-        let What::Warning { object, reason, message, .. } = &event.what else { continue };
-        let message = first_line(message);
-        // Several pods can have the same problem.
-        if is_named(object) && !found.iter().any(|(_, other)| other.ends_with(message)) {
-            found.push((event.began(), format!("{object}: {reason}: {message}")));
+/// The latest problems that Kubernetes reported: about the objects that the failure names, from this time on, and about pods that had
+/// not started.
+fn warnings(symptom: &Symptom<'_>, from: f64) -> Vec<String> {
+    let verdict = symptom.summary.verdict;
+    let mut found = Vec::new();
+    // Earlier warnings belong to a cluster that was replaced.
+    for event in symptom.events.iter().filter(|event| event.at >= from) {
+        let What::Warning { object, reason, message, since, pending } = &event.what else { continue };
+        let is_named = symptom.names(object.split(' ').next_back().unwrap_or_default());
+        let is_current = *pending || (from..=symptom.at).contains(&event.began());
+        let is_shown = match verdict {
+            Verdict::Failed => *pending || is_named && is_current,
+            Verdict::Broken => {
+                is_named && object.starts_with("Pod ") && (*pending || symptom.in_bring_up && is_current)
+            }
+            Verdict::Passed | Verdict::Interrupted => false,
+        };
+        if is_shown {
+            let message = first_line(message);
+            found.push(((!is_named, !pending, Reverse(since)), message, format!("{object}: {reason}: {message}")));
         }
     }
-    found.sort_by(|one, other| other.0.total_cmp(&one.0));
-    found.into_iter().take(WARNINGS).map(|(_, warning)| warning).collect()
+    found.sort();
+    // Several pods can have the same problem.
+    let mut messages = BTreeSet::new();
+    found.retain(|(_, message, _)| messages.insert(*message));
+    found.into_iter().take(WARNINGS).map(|(.., warning)| warning).collect()
 }
 
 /// The machine whose logs probably explain the failure: one with an active fault, or else one that the message names.
@@ -232,6 +203,7 @@ fn machine(events: &[Event], message: &str, active: &[&Fault]) -> Option<String>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::event::Crash;
     use crate::report::testing::{self, LogBuilder, Work, work};
 
     fn failure(events: &[Event]) -> Failure {
@@ -259,7 +231,7 @@ mod tests {
         let told = failure(&log.finish()).warnings;
         let expected = [
             "Node worker1: Rebooted: Node worker1 has been rebooted",
-            "Pod web-5d8f-x2x: FailedScheduling: 0/5 nodes are available",
+            "Pod web-5d8f-y3y: FailedScheduling: 0/5 nodes are available",
         ];
         assert_eq!(told, expected);
     }
@@ -302,8 +274,16 @@ mod tests {
     fn the_crash_that_kept_the_cluster_from_coming_up_is_the_cause() {
         let mut log = LogBuilder::new("crash");
         let mut crash = |at, machine: &str, message: &str| {
-            let (machine, message) = (machine.to_owned(), message.to_owned());
-            log.add(at, What::Crash { machine, since: "2026-11-23T06:01:51Z".parse().unwrap(), message });
+            let crash = Crash {
+                machine: machine.to_owned(),
+                name: message.split(' ').next().unwrap().to_owned(),
+                pod: None,
+                started: None,
+                since: testing::wall(17.0),
+                restarts: None,
+                message: message.to_owned(),
+            };
+            log.add(at, What::Crash(crash));
         };
         crash(9.0, "master2", "of a cluster that was replaced");
         crash(21.0, "master1", "kube-apiserver exited with 1 after 3 restarts:\nError: context deadline exceeded");

@@ -2,7 +2,9 @@
 //!
 //! `summarize` turns the events into a [`Summary`]. The other modules write it as text, Markdown, HTML, JSON or JUnit XML.
 
+mod cause;
 mod describe;
+mod durability;
 mod failure;
 pub(crate) mod html;
 pub(crate) mod json;

@@ -22,9 +22,9 @@ pub struct Restart {
     pub end: f64,
     /// The requests that were sent to the API through the balancer meanwhile.
     pub api: Option<Requests>,
-    /// Longest time between two acknowledged writes, in seconds. Absent if no write was sent.
+    /// Longest time between two acknowledged writes to the API, in seconds. Absent if no write was sent.
     pub longest_write_gap: Option<f64>,
-    /// Longest time in which the watch of the writes was cut or late, in seconds.
+    /// Longest time in which the watch of these writes was cut or late, in seconds.
     pub longest_watch_gap: f64,
 }
 

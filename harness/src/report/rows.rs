@@ -69,7 +69,10 @@ pub(super) fn restarts(summary: &Summary) -> Vec<[String; 6]> {
     });
     let mut rows: Vec<_> = rows.collect();
     if !rows.is_empty() {
-        rows.insert(0, ["service", "step", "period", "write gap", "watch gap", "failed requests"].map(str::to_owned));
+        rows.insert(
+            0,
+            ["service", "step", "period", "API write gap", "watch gap", "failed requests"].map(str::to_owned),
+        );
     }
     rows
 }
@@ -115,16 +118,16 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
         more.push_str(&format!(", {} left over from after the snapshot", writes.leftover));
     }
     [
-        row("writes: acknowledged", writes.acknowledged.to_string(), more),
-        row("writes: longest gap", time(writes.longest_gap), ""),
+        row("writes to the API: acknowledged", writes.acknowledged.to_string(), more),
+        row("writes to the API: longest gap", time(writes.longest_gap), ""),
     ]
 }
 
 fn watch(watch: &Watch) -> [[String; 3]; 2] {
     let more = format!("{} changes missed, {} repeated", watch.missed, watch.repeated);
     [
-        row("watch on writes: interruptions", watch.cuts.to_string(), more),
-        row("watch on writes: longest gap", time(watch.longest_gap), ""),
+        row("watch on writes to the API: interruptions", watch.cuts.to_string(), more),
+        row("watch on writes to the API: longest gap", time(watch.longest_gap), ""),
     ]
 }
 
@@ -149,10 +152,10 @@ mod tests {
         let rows: Vec<_> =
             numbers(&summary).iter().map(|[name, value, more]| format!("{name} = {value} ({more})")).collect();
         for expected in [
-            "writes: acknowledged = 480 (3 not acknowledged, 1 lost, 2 out of order, 3 left over from after the snapshot)",
-            "writes: longest gap = 12.2 s ()",
-            "watch on writes: interruptions = 4 (5 changes missed, 6 repeated)",
-            "watch on writes: longest gap = 13.0 s ()",
+            "writes to the API: acknowledged = 480 (3 not acknowledged, 1 lost, 2 out of order, 3 left over from after the snapshot)",
+            "writes to the API: longest gap = 12.2 s ()",
+            "watch on writes to the API: interruptions = 4 (5 changes missed, 6 repeated)",
+            "watch on writes to the API: longest gap = 13.0 s ()",
         ] {
             assert!(rows.iter().any(|row| row == expected), "{expected} is not in {rows:?}");
         }

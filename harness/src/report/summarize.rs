@@ -1,5 +1,6 @@
 //! Computes the summary of a run from its events.
 
+use super::durability;
 use super::numbers::numbers;
 use super::observed::observed;
 use super::requests::{App, Requests};
@@ -43,6 +44,7 @@ impl Summary {
         summary.faults = faults(events, &history);
         summary.numbers = numbers(&summary, &history);
         summary.caveats = caveats(&summary);
+        summary.caveats.extend(durability::note(events, &summary));
         summary.failure = Failure::of(events, &summary);
         summary
     }
@@ -63,7 +65,9 @@ impl Summary {
             What::Artifact(artifact) => self.artifacts.push(artifact),
             What::Settings { settings } => self.settings = settings,
             What::Compared { comparison } => self.comparisons.push(comparison),
-            What::InvariantPlanned { invariant, line } => self.always.push(Always { invariant, line, violation: None }),
+            What::InvariantPlanned { invariant, line, .. } => {
+                self.always.push(Always { invariant, line, violation: None })
+            }
             What::Violation { invariant, message, since } => {
                 if let Some(always) = self.always.iter_mut().find(|always| always.invariant == invariant) {
                     let begun = since.map_or(at, rounded);
@@ -183,7 +187,7 @@ mod tests {
     fn an_invariant_has_its_own_first_violation() {
         let mut log = LogBuilder::new("always");
         for (invariant, line) in [("writes: none-lost", 3), ("api: outage-below 15s", 4)] {
-            log.add(0.0, What::InvariantPlanned { invariant: invariant.to_owned(), line });
+            log.add(0.0, What::InvariantPlanned { invariant: invariant.to_owned(), line, durability: false });
         }
         for at in [9.0, 12.0] {
             let (invariant, message) = ("api: outage-below 15s".to_owned(), format!("seen at {at}"));

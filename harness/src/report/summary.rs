@@ -47,7 +47,7 @@ pub struct Summary {
     /// The applications that the scenario watches, and the API as other clients use it.
     #[serde(default)]
     pub apps: Vec<App>,
-    /// Writes, their watch, and elections during the steps.
+    /// Writes to the API, their watch, and elections during the steps.
     pub observed: Observed,
     /// How often watches through the balancer were cut, in the whole run.
     pub watch_cuts: usize,
@@ -69,9 +69,12 @@ pub struct Failure {
     pub expected: String,
     /// What happened instead.
     pub instead: String,
-    /// The likely cause, if there is one.
+    /// The likely cause, if the events support one.
     pub cause: Option<String>,
-    /// The latest problems that Kubernetes reported about the objects that the check names.
+    /// Other containers that kept crashing, with their last errors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub crashes: Vec<String>,
+    /// The latest problems that Kubernetes reported about the objects that the check names, and about pods that had not started.
     #[serde(default)]
     pub warnings: Vec<String>,
     /// The machine whose logs are worth reading first.

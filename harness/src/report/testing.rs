@@ -37,7 +37,8 @@ pub(crate) fn work(phase: Phase, title: &str, from: f64, to: f64) -> Work<'_> {
     Work { phase, title, from, to, machine: None, step: None, verdict: Verdict::Passed, message: None }
 }
 
-fn wall(at: f64) -> Timestamp {
+/// The host's clock at a time of the run.
+pub(crate) fn wall(at: f64) -> Timestamp {
     let start: Timestamp = "2026-11-23T06:01:34Z".parse().expect("a time");
     start + SignedDuration::from_millis((at * 1e3).round() as i64)
 }
@@ -147,7 +148,7 @@ impl LogBuilder {
 
     pub(crate) fn warning(&mut self, at: f64, object: &str, reason: &str, message: &str) {
         let [object, reason, message] = [object, reason, message].map(str::to_owned);
-        self.add(at, What::Warning { object, reason, message, since: wall(at) });
+        self.add(at, What::Warning { object, reason, message, since: wall(at), pending: false });
     }
 
     pub(crate) fn end(&mut self, at: f64, verdict: Verdict, reason: &str) {

@@ -1,17 +1,12 @@
-//! Collects the journals of the machines and the logs of their pods before the machines are removed. If the cluster did not come up,
-//! also finds out which part of the control plane did not run.
+//! Collects the journals of the machines and the logs of their pods before the machines are removed.
 
 use std::time::Duration;
 
-use futures::future::{join, join_all, try_join};
-use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Event;
-use kube::Api;
-use kube::api::ListParams;
+use futures::future::{join_all, try_join};
 use tokio_util::sync::CancellationToken;
 
 use super::engine::Engine;
-use crate::event::{FileRole, Phase, Verdict, What};
+use crate::event::{FileRole, Phase, Verdict};
 use crate::machine::power::State;
 use crate::model::MachineName;
 use crate::problem::Error;
@@ -26,11 +21,6 @@ const BEFORE: f64 = 3600.0;
 /// Collects the logs of all machines into `machines/` of the run's folder. Missing logs are reported, but do not fail the run.
 pub(super) async fn collect(engine: &Engine) {
     let span = engine.recorder.span(Phase::CleanUp, "collect logs");
-    if engine.proven.get()
-        && let Err(error) = record_warnings(engine).await
-    {
-        engine.recorder.notice(format!("the events of Kubernetes are missing: {error}"));
-    }
     let each = engine.scenario.topology.machines.keys().map(|name| async move {
         let error = collect_from(engine, name).await.err()?;
         Some(format!("the logs of {name} are incomplete: {error}"))
@@ -40,25 +30,6 @@ pub(super) async fn collect(engine: &Engine) {
     for gap in gaps {
         engine.recorder.notice(gap);
     }
-}
-
-/// Records the problems that Kubernetes has reported since the run started.
-async fn record_warnings(engine: &Engine) -> Result<(), Error> {
-    let started = Timestamp::now() - Duration::from_secs_f64(engine.recorder.now());
-    let events: Api<Event> = Api::all(engine.access.through_balancer().await?);
-    let only = ListParams::default().fields("type=Warning");
-    let events = tokio::time::timeout(engine.fleet.timeout(DEADLINE), events.list(&only)).await??;
-    for Event { involved_object: object, reason, message, last_timestamp, event_time, series, .. } in events {
-        let repeated = series.and_then(|series| series.last_observed_time).map(|time| time.0);
-        let since = repeated.or(last_timestamp.map(|time| time.0)).or(event_time.map(|time| time.0));
-        let Some(since) = since else { continue };
-        if since >= started {
-            let object = format!("{} {}", object.kind.unwrap_or_default(), object.name.unwrap_or_default());
-            let (reason, message) = (reason.unwrap_or_default(), message.unwrap_or_default());
-            engine.recorder.record(What::Warning { object, reason, message, since });
-        }
-    }
-    Ok(())
 }
 
 async fn collect_from(engine: &Engine, name: &MachineName) -> Result<(), Error> {
@@ -93,20 +64,5 @@ async fn collect_from(engine: &Engine, name: &MachineName) -> Result<(), Error> 
     let age = (engine.recorder.now() + BEFORE).ceil().to_string();
     let journal = save(session.script(include_str!("journal.sh"), &[&age]), "journal.txt", FileRole::Journal);
     let pods = save(session.script(include_str!("pod-logs.sh"), &[&age]), "pod-logs.tar.gz", FileRole::PodLogs);
-    let crashed = async {
-        if engine.proven.get() || engine.cancel.is_cancelled() {
-            return Ok(());
-        }
-        let command = session.script(include_str!("crashed.sh"), &[]).label(format!("finding crashes on {name}"));
-        let found = command.deadline(deadline).run_async(&cancel).await?.stdout;
-        if let Some((since, message)) = found.trim().split_once(' ') {
-            let machine = name.to_string();
-            let since = since.parse()?;
-            let message = message.to_owned();
-            engine.recorder.record(What::Crash { machine, since, message });
-        }
-        Ok(())
-    };
-    let (logs, crashed) = join(try_join(journal, pods), crashed).await;
-    logs.and(crashed)
+    try_join(journal, pods).await.map(drop)
 }

@@ -8,6 +8,7 @@ mod build;
 mod choice;
 mod cluster;
 mod demand;
+mod diagnosis;
 mod engine;
 mod evidence;
 mod failure;

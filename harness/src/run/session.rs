@@ -11,6 +11,7 @@ use super::cluster::Cluster;
 use super::failure::{Failure, Result, broken, bug, end};
 use super::store::{EVENTS, Folder, StoreError};
 use super::{Ending, Options};
+use crate::check::Invariant;
 use crate::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, Verdict, What};
 use crate::paths;
 use crate::process::slowness;
@@ -135,7 +136,11 @@ impl Session {
             });
         }
         for always in &self.scenario.always {
-            self.recorder.record(What::InvariantPlanned { invariant: always.invariant.to_string(), line: always.line });
+            self.recorder.record(What::InvariantPlanned {
+                invariant: always.invariant.to_string(),
+                line: always.line,
+                durability: always.invariant == Invariant::WritesNoneLost,
+            });
         }
     }
 }

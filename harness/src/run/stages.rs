@@ -9,7 +9,7 @@ use super::failure::{Failure, Result, broken, end, stopped};
 use super::monitor::Monitor;
 use super::session::Session;
 use super::store::Folder;
-use super::{attach, build, evidence, gate, reuse, settings, watchdog};
+use super::{attach, build, diagnosis, evidence, gate, reuse, settings, watchdog};
 use crate::artifact::{self, NodeImage};
 use crate::cluster::Access;
 use crate::event::{self, FileRole, Phase, REMOVE_MACHINES, What};
@@ -185,6 +185,7 @@ impl Session {
             saved: Cell::default(),
         };
         let ended = on_cluster(&engine, get).await;
+        diagnosis::record(&engine, &ended).await;
         let reverted = engine.revert_faults().await;
         evidence::collect(&engine).await;
         let finished = engine.finish().await;

@@ -8,7 +8,7 @@ pub(super) static LOAD: Table = Table {
     fields: &[
         Field::optional(
             "writes: 200",
-            "Writes per second through the balancer, besides the four that Quorate checks. At most 100 on your own cluster",
+            "Writes to the API per second, through the balancer, besides the four that Quorate checks. At most 100 on your own cluster",
             || number_schema(1, 2000),
         ),
         Field::optional(

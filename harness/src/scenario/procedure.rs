@@ -83,7 +83,7 @@ pub(super) static PROCEDURE: Table = Table {
         ),
         Field::optional(
             "snapshot: restored",
-            "`saved`: the command saves a snapshot of etcd. `restored`: it restores the latest one, so writes from between the two must be gone",
+            "`saved`: the command saves a snapshot of etcd. `restored`: it restores the latest one, so writes to the API from between the two must be gone",
             || SNAPSHOTS.schema(),
         ),
         AT_ONCE,

@@ -97,7 +97,7 @@ pub(super) fn finally_schema() -> Json {
 
 impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let writes = self.writes.map(|writes| format!("{writes} writes per second"));
+        let writes = self.writes.map(|writes| format!("{writes} writes to the API per second"));
         let database = self.database.map(|size| format!("a database of {}", format_size(size)));
         f.write_str(&writes.into_iter().chain(database).collect::<Vec<_>>().join(", "))
     }
