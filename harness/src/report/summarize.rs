@@ -66,7 +66,7 @@ impl Summary {
             What::Settings { settings } => self.settings = settings,
             What::Compared { comparison } => self.comparisons.push(comparison),
             What::InvariantPlanned { invariant, line, .. } => {
-                self.always.push(Always { invariant, line, violation: None })
+                self.always.push(Always { invariant, line, violation: None });
             }
             What::Violation { invariant, message, since } => {
                 if let Some(always) = self.always.iter_mut().find(|always| always.invariant == invariant) {
