@@ -7,7 +7,7 @@ description: |
   did not notice the loss, or the master did not recover by itself. A power cut, a kernel panic or a hypervisor
   crash will then wake someone up at night.
 topology: stacked-3                 # the cluster: three masters with etcd, behind a load balancer
-always:                             # from the first successful `expect` to the end
+always:                             # from the first step to the end
   - api: { outage-below: 15s }      # clients never lose the API for 15 s or more
   - writes: { none-lost: true }     # no acknowledged write to the API is lost
 steps:

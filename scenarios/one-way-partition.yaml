@@ -21,9 +21,9 @@ steps:
   - hold: 20s
   - restore: chosen
   - expect: { etcd: healthy, within: 1m }
+  # This member can still open connections to the others, so it may stay healthy.
   - block: { on: not-etcd-leader, ports: [2379, 2380], direction: in }
-  - expect: { not: { etcd: healthy }, within: 30s }
-  - hold: 10s
+  - hold: 15s
   - restore: chosen
   - expect: { etcd: healthy, within: 1m }
   - expect: { nodes: ready, within: 2m }

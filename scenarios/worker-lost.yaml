@@ -12,7 +12,6 @@ always:
   - api: { outage-below: 5s }
   - writes: { none-lost: true }
 steps:
-  # The limits of `always` apply from here on, so the application must run.
   - expect: { deployment: web, pods: 4, on: [worker1, worker2], within: 5m }
   - expect: { not: { deployment: web, pods: 4, on: worker2 }, within: 10s }
   - kill: worker1

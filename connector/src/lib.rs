@@ -5,6 +5,7 @@
 //!
 //! This is a separate crate so that even development builds optimize it: a run spends most of its CPU time here.
 
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -42,7 +43,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(15);
 pub enum RequestError {
     /// The TCP connection was refused or failed.
     #[error("cannot connect: {0}")]
-    Connect(std::io::Error),
+    Connect(#[source] std::io::Error),
     /// The TCP connection took too long.
     #[error("no connection within {CONNECT_TIMEOUT:?}")]
     ConnectTimeout,
@@ -69,6 +70,30 @@ pub enum RequestError {
     Json(#[from] serde_json::Error),
 }
 
+impl RequestError {
+    /// Whether the server is to blame: it reports an error of its own, or its certificate has expired.
+    pub fn is_server_error(&self) -> bool {
+        matches!(self, Self::Status(500..)) || self.expired().is_some()
+    }
+
+    /// When the server's certificate has expired, if it was rejected for that.
+    fn expired(&self) -> Option<u64> {
+        let Self::Tls(error) = self else { return None };
+        expired(error.get_ref()?.downcast_ref()?)
+    }
+}
+
+/// A connection to a server, before TLS.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+/// A connection that is being opened.
+pub type Opening = Pin<Box<dyn Future<Output = std::io::Result<Box<dyn Stream>>> + Send>>;
+
+/// Opens a connection to a host and a port.
+type Tunnel = Arc<dyn Fn(&str, u16) -> Opening + Send + Sync>;
+
 /// An address without a valid host name.
 #[derive(Debug, thiserror::Error)]
 #[error("{0} is not the address of a server")]
@@ -81,6 +106,8 @@ pub struct Connector {
     port: u16,
     /// Absent for plain HTTP.
     tls: Option<Tls>,
+    /// Absent for TCP.
+    tunnel: Option<Tunnel>,
 }
 
 #[derive(Clone)]
@@ -122,12 +149,23 @@ impl Connector {
         let server_name = ServerName::try_from(server_name).map_err(|_| InvalidAddress(uri.to_string()))?;
         let port = uri.port_u16().unwrap_or(443);
         let tls = Tls { http1: tls("http/1.1"), http2: tls("h2"), server_name };
-        Ok(Self { host, port, tls: Some(tls) })
+        Ok(Self { host, port, tls: Some(tls), tunnel: None })
     }
 
     /// A connector for plain HTTP/1.1.
     pub fn plain(uri: &Uri) -> Self {
-        Self { host: uri.host().unwrap_or_default().to_owned(), port: uri.port_u16().unwrap_or(80), tls: None }
+        Self {
+            host: uri.host().unwrap_or_default().to_owned(),
+            port: uri.port_u16().unwrap_or(80),
+            tls: None,
+            tunnel: None,
+        }
+    }
+
+    /// The same connector, but its connections go through a tunnel, which gets the host and the port.
+    #[must_use]
+    pub fn through(&self, tunnel: impl Fn(&str, u16) -> Opening + Send + Sync + 'static) -> Self {
+        Self { tunnel: Some(Arc::new(tunnel)), ..self.clone() }
     }
 
     /// Opens a new HTTP/1.1 connection.
@@ -135,18 +173,14 @@ impl Connector {
     /// # Errors
     /// If there is no connection within three seconds, or the TLS handshake fails.
     pub async fn connect(&self) -> Result<Connection, RequestError> {
-        let Some(tls) = &self.tls else { return self.over(self.tcp().await?, Vec::new()).await };
+        let Some(tls) = &self.tls else { return self.over(self.stream().await?, Vec::new()).await };
         let stream = self.open(tls, &tls.http1).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let certificate = certificate.map(|certificate| certificate.to_vec()).unwrap_or_default();
         self.over(stream, certificate).await
     }
 
-    async fn over(
-        &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        certificate: Vec<u8>,
-    ) -> Result<Connection, RequestError> {
+    async fn over(&self, stream: impl Stream + 'static, certificate: Vec<u8>) -> Result<Connection, RequestError> {
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         // Errors are also returned to the caller that waits for a response.
         let task = tokio::spawn(async move { _ = connection.await });
@@ -165,11 +199,7 @@ impl Connector {
                 let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
                 certificate.and_then(|certificate| expiry(certificate)).ok_or(RequestError::NoCertificate)
             }
-            Err(RequestError::Tls(error)) => {
-                let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-                cause.and_then(expired).ok_or(RequestError::Tls(error))
-            }
-            Err(error) => Err(error),
+            Err(error) => error.expired().ok_or(error),
         }
     }
 
@@ -212,15 +242,18 @@ impl Connector {
         format!("{}:{}", self.host, self.port)
     }
 
-    async fn open(&self, tls: &Tls, connector: &TlsConnector) -> Result<TlsStream<TcpStream>, RequestError> {
-        connector.connect(tls.server_name.clone(), self.tcp().await?).await.map_err(RequestError::Tls)
+    async fn open(&self, tls: &Tls, connector: &TlsConnector) -> Result<TlsStream<Box<dyn Stream>>, RequestError> {
+        connector.connect(tls.server_name.clone(), self.stream().await?).await.map_err(RequestError::Tls)
     }
 
-    async fn tcp(&self) -> Result<TcpStream, RequestError> {
+    async fn stream(&self) -> Result<Box<dyn Stream>, RequestError> {
+        if let Some(tunnel) = &self.tunnel {
+            return tunnel(&self.host, self.port).await.map_err(RequestError::Connect);
+        }
         let tcp = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect((self.host.as_str(), self.port))).await;
         let tcp = tcp.map_err(|_| RequestError::ConnectTimeout)?.map_err(RequestError::Connect)?;
         tcp.set_nodelay(true).map_err(RequestError::Connect)?;
-        Ok(tcp)
+        Ok(Box::new(tcp))
     }
 }
 

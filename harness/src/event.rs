@@ -3,7 +3,7 @@
 //! Checks, reports and numbers are all computed from them. [`crate::record`] writes events, and [`crate::history`] turns them into the
 //! state of the cluster over time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use jiff::Timestamp;
@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::check::Judgement;
+use crate::check::{Doubt, Judgement};
 use crate::compare::Comparison;
 use crate::fault::Verb;
 use crate::model::named::named;
@@ -193,6 +193,18 @@ pub struct Pod {
     pub started: Option<Timestamp>,
 }
 
+impl Pod {
+    /// Whether its containers will never run again, for example after an eviction. Kubernetes keeps such pods for a long time.
+    pub(crate) fn has_ended(&self) -> bool {
+        ["Failed", "Succeeded"].contains(&self.phase.as_str())
+    }
+
+    /// Whether it counts as a replica of its workload.
+    pub(crate) fn is_live(&self) -> bool {
+        !self.terminating && !self.has_ended()
+    }
+}
+
 /// An etcd member, as it reports itself.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Etcd {
@@ -213,9 +225,21 @@ pub struct Etcd {
     #[serde(default)]
     pub alarms: Vec<String>,
     pub error: Option<String>,
-    /// Whether its machine refused the connection, which means that the member does not run.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub refused: bool,
+    /// What Quorate saw instead of an answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub silence: Option<Silence>,
+}
+
+/// What Quorate saw of a server that did not answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Silence {
+    /// Its machine refused the connection, so it does not run.
+    Down,
+    /// It accepted a connection from its own machine, but did not serve it.
+    Mute,
+    /// Quorate could not reach it. This says nothing about the server.
+    Unreached,
 }
 
 /// A comparison of all writes in the cluster with the acknowledged ones.
@@ -244,6 +268,9 @@ pub struct EtcdHash {
     pub revision: u64,
     /// The hashes by machine. Members that lag or are silent have none.
     pub hashes: BTreeMap<String, u32>,
+    /// The machines whose members said that they have not reached the revision.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub behind: BTreeSet<String>,
 }
 
 /// What an API server answered when it was asked directly whether it is ready.
@@ -477,7 +504,7 @@ pub enum What {
         /// How many pods are ready.
         ready: i32,
     },
-    /// A watch through the balancer broke or was restored.
+    /// A watch through the balancer broke, or is up to date.
     Watch {
         /// What is watched.
         of: String,
@@ -504,6 +531,19 @@ pub enum What {
         /// Milliseconds until it worked or failed.
         latency_ms: f64,
         error: Option<String>,
+    },
+    /// A client could not send a request. That says nothing about what it would have used.
+    Unsent {
+        /// What it would have used.
+        client: String,
+        doubt: Doubt,
+    },
+    /// Quorate did not run for a while, for example because its host was overloaded. What it measured meanwhile does not count.
+    Stall {
+        /// When that began, in seconds since the run started.
+        from: f64,
+        /// When it ended.
+        to: f64,
     },
     Readyz(Readyz),
     /// One write through the balancer.

@@ -10,6 +10,7 @@ mod check;
 mod cli;
 mod cluster;
 mod compare;
+mod engine;
 mod event;
 mod fault;
 mod haproxy;

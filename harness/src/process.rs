@@ -65,6 +65,8 @@ pub struct Output {
 enum Input {
     Bytes(Vec<u8>),
     File(PathBuf),
+    /// It is the standard output too.
+    Socket(Arc<OwnedFd>),
 }
 
 impl Command {
@@ -111,6 +113,12 @@ impl Command {
     /// Reads the standard input from a file.
     pub(crate) fn stdin_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.stdin = Some(Input::File(path.into()));
+        self
+    }
+
+    /// Connects its standard input and output to a socket.
+    pub(crate) fn talk_over(mut self, socket: OwnedFd) -> Self {
+        self.stdin = Some(Input::Socket(Arc::new(socket)));
         self
     }
 
@@ -234,9 +242,12 @@ impl Command {
         command.stdin(match &self.stdin {
             Some(Input::Bytes(bytes)) => in_memory(bytes)?.into(),
             Some(Input::File(path)) => File::open(path)?.into(),
+            Some(Input::Socket(socket)) => socket.try_clone()?.into(),
             None => Stdio::null(),
         });
-        if self.log.is_some() || self.on_line.is_some() {
+        if let Some(Input::Socket(socket)) = &self.stdin {
+            command.stdout(socket.try_clone()?).stderr(stderr.open()?);
+        } else if self.log.is_some() || self.on_line.is_some() {
             stdout.log = self.log.as_deref().map(append).transpose()?;
             stdout.on_line.clone_from(&self.on_line);
             let writer = stdout.open()?;

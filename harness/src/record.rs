@@ -5,10 +5,11 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use crate::event::{Event, FileRole, Phase, SpanId, Verdict, What, rounded};
 use crate::syntax::duration::format_duration;
@@ -18,6 +19,8 @@ use crate::syntax::duration::format_duration;
 pub struct Recorder {
     /// When the run started.
     epoch: Instant,
+    /// The same by the host's clock, if that must follow tokio's clock, which tests can pause.
+    simulated: Option<Timestamp>,
     log: Arc<Mutex<Log>>,
 }
 
@@ -27,8 +30,6 @@ struct Log {
     failure: Option<Arc<std::io::Error>>,
     followers: Vec<mpsc::UnboundedSender<Event>>,
     spans: u32,
-    /// The time of the latest event, in seconds since the run started.
-    latest: f64,
 }
 
 impl Recorder {
@@ -43,8 +44,14 @@ impl Recorder {
         Self::with(None)
     }
 
+    /// A recorder without a log, whose time passes only on tokio's clock.
+    #[cfg(test)]
+    pub(crate) fn simulated(start: Timestamp) -> Self {
+        Self { simulated: Some(start), ..Self::unwritten() }
+    }
+
     fn with(file: Option<File>) -> Self {
-        Self { epoch: Instant::now(), log: Arc::new(Mutex::new(Log { file, ..Log::default() })) }
+        Self { epoch: Instant::now(), simulated: None, log: Arc::new(Mutex::new(Log { file, ..Log::default() })) }
     }
 
     /// Receives all events from now on. The channel closes when the last clone of the recorder is dropped.
@@ -54,26 +61,25 @@ impl Recorder {
         receiver
     }
 
-    /// Seconds since the run started.
+    /// Seconds since the run started, as precise as the times of events.
     pub fn now(&self) -> f64 {
-        self.epoch.elapsed().as_secs_f64()
+        rounded(self.epoch.elapsed().as_secs_f64())
     }
 
-    /// The time of the latest event, in seconds since the run started.
-    pub(crate) fn latest(&self) -> f64 {
-        self.log().latest
+    /// The time by the host's clock.
+    pub(crate) fn wall(&self) -> Timestamp {
+        self.simulated.map_or_else(Timestamp::now, |start| start + self.epoch.elapsed())
     }
 
     /// When the run started.
-    pub fn clock(&self) -> Instant {
-        self.epoch
+    pub fn clock(&self) -> std::time::Instant {
+        self.epoch.into_std()
     }
 
     /// Records an event. Errors of the log are kept for [`Recorder::failure`].
     pub fn record(&self, what: What) {
         let mut log = self.log();
-        let event = Event { at: rounded(self.now()), wall: Timestamp::now(), what };
-        log.latest = event.at;
+        let event = Event { at: self.now(), wall: self.wall(), what };
         if let Some(Err(error)) = log.file.as_mut().map(|file| write(file, &event)) {
             log.failure.get_or_insert(Arc::new(error));
         }

@@ -34,8 +34,7 @@ fn with_a_stopped_balancer_the_api_does_not_answer() {
 
 #[test]
 fn an_unexpectedly_acknowledged_write_is_named() {
-    let run =
-        assert_fails("writes-not-stopped.yaml", &["step 2", "no write through the balancer acknowledged", "sent at"]);
+    let run = assert_fails("writes-not-stopped.yaml", &["step 2", "no write to the API acknowledged", "sent at"]);
     run.assert_reason(&["write ", " was acknowledged"]);
 }
 
@@ -63,12 +62,12 @@ fn the_longest_gap_of_a_watch_is_reported() {
 
 #[test]
 fn the_longest_pause_between_writes_is_reported() {
-    assert_fails("writes-paused.yaml", &["no write was acknowledged for ", "(limit 5s); last error: "]);
+    assert_fails("writes-paused.yaml", &["no write to the API was acknowledged for ", "(limit 5s); last error: "]);
 }
 
 #[test]
 fn the_last_error_of_a_write_is_reported() {
-    assert_fails("writes-without-etcd.yaml", &["step 3", "the last write through the balancer was not acknowledged: "]);
+    assert_fails("writes-without-etcd.yaml", &["step 3", "the last write to the API was not acknowledged: "]);
 }
 
 #[test]
@@ -318,7 +317,7 @@ mod full {
 
     #[test]
     fn the_latency_of_writes_is_reported() {
-        assert_fails("writes-too-slow.yaml", &["the p99 latency of writes was", "(limit 100ms)"]);
+        assert_fails("writes-too-slow.yaml", &["the p99 latency of writes to the API was", "(limit 100ms)"]);
     }
 
     #[test]

@@ -1,22 +1,19 @@
-//! Limits on the outages and errors of applications.
+//! How limits name an application, and during which faults its requests failed.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use http::Uri;
 
-use super::api::{long_outage, too_many_failures};
-use super::{Replicated, Share, Violation};
+use super::Replicated;
 use crate::event::Pod;
 use crate::fault;
-use crate::history::History;
+use crate::history::{History, Request};
 use crate::model::{App, MachineName};
-use crate::syntax::duration::{self, format_duration};
 use crate::syntax::problem::{Problems, listed, quoted};
 use crate::syntax::table::{Field, Fields, Table, text, text_schema};
 use crate::syntax::target::{self, Scope};
-use crate::syntax::{name, share};
+use crate::syntax::{duration, name, share};
 
 const BELOW: Field =
     Field::optional("outage-below: 10s", "Every outage of the application is shorter than this", duration::schema);
@@ -90,31 +87,24 @@ pub(super) fn decode(table: &Table, fields: &Fields<'_>, scope: &Scope, problems
     })
 }
 
-/// An outage of an application that is too long, if there is one.
-pub(super) fn outage(app: &App, bound: Duration, history: &History, since: f64) -> Option<Violation> {
-    let (outage, error) = long_outage(history.apps.get(&app.to_string())?, bound, history, since)?;
-    let (seconds, limit) = (outage.seconds(), format_duration(bound));
-    let message = format!("{app} did not work for {seconds:.1} s (limit {limit}); last error: {error}");
-    Some(Violation { message, began: Some(outage.start) })
-}
-
-/// Describes the share of failed attempts if it is too large, and during which faults they failed.
-pub(super) fn error_share(app: &App, bound: Share, history: &History, since: f64) -> Option<Violation> {
-    let all = history.apps.get(&app.to_string())?;
-    let tried = || all.iter().filter(|request| request.sent >= since);
-    let mut violation = too_many_failures(&format!("the attempts to use {app}"), tried(), bound)?;
-    let error = tried().rfind(|request| !request.ok).and_then(|it| it.error.as_deref());
-    violation.message += &format!("; last error: {}", error.unwrap_or("none"));
+/// The last error of these attempts, and how many failed during each fault.
+pub(super) fn failures<'a>(
+    tried: &(impl DoubleEndedIterator<Item = &'a Request> + Clone),
+    history: &History,
+) -> String {
+    let error = tried.clone().rfind(|request| !request.ok).map_or("none", Request::why);
+    let mut text = format!("last error: {error}");
     for fault in &history.faults {
         let until = fault.over.unwrap_or(history.now);
-        let during = tried().filter(|request| request.done >= fault.begun && request.sent <= until);
-        let (failed, all) = (during.clone().filter(|request| !request.ok).count(), during.count());
+        let during = tried.clone().filter(|request| request.done >= fault.begun && request.sent <= until);
+        let failed = during.clone().filter(|request| !request.ok).count();
         if failed > 0 {
-            let (name, pods) = (fault::describe(&fault.verb, &fault.machine), pods_on(&fault.machine, history));
-            violation.message += &format!("; during `{name}`, {failed} of {all}{pods}");
+            let name = fault::describe(&fault.verb, &fault.machine);
+            let pods = pods_on(&fault.machine, history);
+            text += &format!("; during `{name}`, {failed} of {}{pods}", during.count());
         }
     }
-    Some(violation)
+    text
 }
 
 /// The share of each workload's pods that a machine runs.
@@ -122,7 +112,7 @@ fn pods_on(machine: &str, history: &History) -> String {
     let mut workloads: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     // Every machine has its own pod of a DaemonSet.
     let is_replica = |pod: &&Pod| Replicated::WORDS.iter().any(|(_, kind)| pod.owner.starts_with(&kind.owner("")));
-    for pod in history.pods.values().filter(|pod| !pod.terminating).filter(is_replica) {
+    for pod in history.pods.values().filter(|pod| pod.is_live()).filter(is_replica) {
         let (here, all) = workloads.entry(&pod.owner).or_default();
         *here += usize::from(pod.node.as_deref() == Some(machine));
         *all += 1;

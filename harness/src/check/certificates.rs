@@ -2,22 +2,17 @@
 //!
 //! Only a new connection shows which certificate a server uses. The files on its machine may be newer.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
-use super::{Check, Definition, Facts, Judgement, Key, TestContext, Tested, decided};
+use super::{Check, Definition, Doubt, Facts, Judgement, Key, Obstacle, TestContext, Tested};
+use crate::event::Silence;
 use crate::model::{Machine, Service};
-use crate::probe::{chain, within};
-use crate::process::slowness;
+use crate::probe::{Route, chain};
 use crate::syntax::duration;
 use crate::syntax::table::{Field, Words};
-
-/// The time limit for a server to show its certificate.
-const TIMEOUT: Duration = Duration::from_secs(2);
 
 static VALID: Words<()> = Words { what: "`valid`", words: &[("valid", ())] };
 
@@ -51,10 +46,14 @@ pub struct CertificatesValid {
 impl Definition for CertificatesValid {
     fn facts(&self) -> Facts<'_> {
         let time = if self.days == 0 { String::new() } else { format!(" for {}d", self.days) };
-        Facts { needs: Some(Service::KubeApiserver), ..Facts::new(format!("all certificates valid{time}")) }
+        Facts {
+            needs: Some(Service::KubeApiserver),
+            is_tested: true,
+            ..Facts::new(format!("all certificates valid{time}"))
+        }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Option<Tested> {
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
         let api_servers = context.topology.masters().map(|machine| (Service::KubeApiserver, "API server", machine));
         let members = context.topology.members().map(|machine| (Service::Etcd, "etcd member", machine));
         let servers = api_servers.chain(members).map(|(service, server, machine)| async move {
@@ -62,36 +61,41 @@ impl Definition for CertificatesValid {
         });
         let (now, servers) = (Timestamp::now(), join_all(servers).await);
         let found = servers.iter().map(|(server, expiry)| (server.clone(), json!(expiry.as_ref().ok())));
-        Some((valid(self.days, now, &servers), found.collect()))
+        (valid(self.days, now, &servers), found.collect())
     }
 }
 
 /// Whether these servers' certificates stay valid for this many days.
-fn valid(days: u32, now: Timestamp, servers: &[(String, Result<Timestamp, String>)]) -> Judgement {
+fn valid(days: u32, now: Timestamp, servers: &[(String, Result<Timestamp, Doubt>)]) -> Judgement {
     let needed = SignedDuration::from_hours(24 * i64::from(days));
-    let (mut missing, mut unknown) = (Vec::new(), Vec::new());
-    for (server, expiry) in servers {
-        match expiry {
-            Ok(expires) if expires.duration_since(now) < needed => {
-                let verb = if *expires < now { "expired" } else { "expires" };
-                let date = expires.strftime("%Y-%m-%d %H:%M UTC");
-                missing.push(format!("the {server} serves a certificate that {verb} on {date}"));
-            }
-            Ok(_) => {}
-            Err(error) => unknown.push(format!("the certificate of the {server} is unknown: {error}")),
+    Judgement::all(servers.iter().map(|(server, expiry)| match expiry {
+        Ok(expires) if expires.duration_since(now) < needed => {
+            let verb = if *expires < now { "expired" } else { "expires" };
+            let date = expires.strftime("%Y-%m-%d %H:%M UTC");
+            Judgement::False(format!("the {server} serves a certificate that {verb} on {date}"))
         }
-    }
-    decided(missing, unknown)
+        Ok(_) => Judgement::True,
+        Err(Doubt { obstacle, reason, .. }) => {
+            Judgement::unknown(*obstacle, format!("the certificate of the {server} is unknown: {reason}"))
+        }
+    }))
 }
 
 /// When the certificate that a server uses for new connections expires.
-async fn expiry(service: Service, machine: &Machine, context: &TestContext<'_>) -> Result<Timestamp, String> {
+async fn expiry(service: Service, machine: &Machine, context: &TestContext<'_>) -> Result<Timestamp, Doubt> {
+    if let Some(state) = context.history.halted(machine.name.as_str()) {
+        return Err(Doubt::new(Obstacle::Cluster, format!("its machine is {state}")));
+    }
     let connector = match service {
         Service::Etcd => context.access.etcd_connector(machine.ip).await,
         _ => context.access.api_server_connector(machine.ip).await,
     };
-    let connector = connector.map_err(|error| chain(&error))?;
-    within(TIMEOUT * slowness(), "answer", connector.certificate_expiry()).await.map(timestamp)
+    let connector = connector.map_err(|error| Doubt::new(Obstacle::Quorate, chain(&error)))?;
+    let route = Route::new(connector, &machine.name, context.fleet);
+    let expiry = route.ask(|connector| async move { connector.certificate_expiry().await }).await;
+    expiry.map(timestamp).map_err(|(silence, reason)| {
+        Doubt::new(if silence == Silence::Unreached { Obstacle::Quorate } else { Obstacle::Cluster }, reason)
+    })
 }
 
 /// Some certificates never expire: they end in the last second of the year 9999, which is later than any [`Timestamp`].
@@ -113,18 +117,18 @@ mod tests {
         let in_days = |days| now + SignedDuration::from_hours(24 * days);
         // Another server has a certificate for a year.
         let judged = |days, master2: Result<i64, &str>| {
-            let master2 = master2.map(in_days).map_err(str::to_owned);
+            let master2 = master2.map(in_days).map_err(|error| Doubt::new(Obstacle::Cluster, error));
             let servers = [("API server on master2", master2), ("etcd member on master2", Ok(in_days(365)))];
             valid(days, now, &servers.map(|(server, expiry)| (server.to_owned(), expiry)))
         };
-        assert_eq!(judged(300, Ok(365)), Judgement::Holds);
-        assert_eq!(judged(0, Ok(299)), Judgement::Holds);
+        assert_eq!(judged(300, Ok(365)), Judgement::True);
+        assert_eq!(judged(0, Ok(299)), Judgement::True);
         let old = "the API server on master2 serves a certificate that expires on 2027-09-18 06:00 UTC";
-        assert_eq!(judged(300, Ok(299)), Judgement::NotYet(old.to_owned()));
+        assert_eq!(judged(300, Ok(299)), Judgement::False(old.to_owned()));
         let expired = "the API server on master2 serves a certificate that expired on 2026-11-22 06:00 UTC";
-        assert_eq!(judged(0, Ok(-1)), Judgement::NotYet(expired.to_owned()));
+        assert_eq!(judged(0, Ok(-1)), Judgement::False(expired.to_owned()));
         let unreached = "the certificate of the API server on master2 is unknown: connection refused";
-        assert_eq!(judged(0, Err("connection refused")), Judgement::Unknown(unreached.to_owned()));
+        assert_eq!(judged(0, Err("connection refused")), Judgement::unknown(Obstacle::Cluster, unreached));
     }
 
     /// Made with `openssl ca -enddate 20290304050607Z`.

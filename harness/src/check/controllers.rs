@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 use super::{Check, Definition, Facts, Judgement, Key, TestContext, Tested};
 use crate::history::History;
 use crate::model::{Machine, Service};
-use crate::probe::{NAMESPACE, within};
+use crate::probe::{NAMESPACE, NoAnswer, within};
 use crate::process::slowness;
 use crate::syntax::table::{Field, Words};
 
@@ -41,24 +41,24 @@ pub(super) struct Working;
 #[async_trait(?Send)]
 impl Definition for Working {
     fn facts(&self) -> Facts<'_> {
-        Facts { needs: Some(Service::Haproxy), ..Facts::new("controllers working") }
+        Facts { needs: Some(Service::Haproxy), is_tested: true, ..Facts::new("controllers working") }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Option<Tested> {
-        Some(match react(context).await {
-            Ok(None) => (Judgement::Holds, Json::Null),
-            Ok(Some(stale)) => (Judgement::NotYet(ignored(&context.history, &stale)), json!({ "stale": stale })),
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        match react(context).await {
+            Ok(None) => (Judgement::True, Json::Null),
+            Ok(Some(stale)) => (Judgement::False(ignored(&context.history, &stale)), json!({ "stale": stale })),
             Err(error) => {
                 let what = "the API could not be asked whether controllers react to a new Service";
-                (Judgement::Unknown(format!("{what}: {error}")), Json::Null)
+                (Judgement::unknown(error.obstacle(), format!("{what}: {error}")), Json::Null)
             }
-        })
+        }
     }
 }
 
 /// Creates a Service and waits until it has Endpoints. If it gets none, returns the masters whose API server does not have it in its watch
 /// cache: controllers there cannot see it.
-async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, String> {
+async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswer> {
     let balancer = context.observers.balancer();
     let services: Api<KubeService> = Api::namespaced(balancer.clone(), NAMESPACE);
     let endpoints: Api<Endpoints> = Api::namespaced(balancer.clone(), NAMESPACE);
@@ -66,7 +66,7 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, String>
         "metadata": { "generateName": "controllers-" },
         "spec": { "clusterIP": "None", "selector": { "app": "none" }, "ports": [{ "port": 80 }] },
     });
-    let service = serde_json::from_value(service).map_err(|error| error.to_string())?;
+    let service = serde_json::from_value(service).map_err(|error| NoAnswer::own(&error))?;
     let started = Instant::now();
     let name = loop {
         match within(TIMEOUT, "answer", services.create(&PostParams::default(), &service)).await {

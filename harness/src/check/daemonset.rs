@@ -1,7 +1,7 @@
 //! Whether a DaemonSet has one Running and Ready pod on each machine where it should, and none elsewhere.
 
-use super::names::{DAEMON_SETS, PODS};
-use super::{Check, Definition, Facts, Judgement, Key, key, pods};
+use super::names::{DAEMON_SETS, LEASES, NODES, PODS};
+use super::{Check, Definition, Doubt, Facts, Judgement, Key, key, pods};
 use crate::event::Pod;
 use crate::history::History;
 use crate::model::named::named;
@@ -57,16 +57,17 @@ impl Definition for DaemonSet {
         };
         let (workload, needs) = (Some(("DaemonSet", self.name.as_str())), Some(Service::Kubelet));
         let words = format!("one pod of {} on every {kind}", self.name);
-        Facts { roles, needs, workload, watches: &[DAEMON_SETS, PODS], ..Facts::new(words) }
+        Facts { roles, needs, workload, watches: &[DAEMON_SETS, PODS, NODES, LEASES], ..Facts::new(words) }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Judgement {
+    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
         let Self { name, pods } = self;
         if !history.daemon_sets.contains(name) {
-            return Judgement::NotYet(format!("there is no DaemonSet `{name}`"));
+            return Ok(Judgement::False(format!("there is no DaemonSet `{name}`")));
         }
         let machines: Vec<&str> = topology.placed(*pods).map(|machine| machine.name.as_str()).collect();
-        let mine: Vec<(&String, &Pod)> = history.pods.iter().filter(|(_, pod)| pod.owner == *name).collect();
+        let mine: Vec<(&String, &Pod)> =
+            history.pods.iter().filter(|(_, pod)| pod.owner == *name && !pod.has_ended()).collect();
         let on = |machine: &str| mine.iter().filter(|(_, pod)| pod.node.as_deref() == Some(machine)).count();
         let wrong = |machine: &&str| match on(machine) {
             0 => Some(format!("{machine} has no such pod")),
@@ -74,6 +75,6 @@ impl Definition for DaemonSet {
             several => Some(format!("{machine} has {several} such pods")),
         };
         let missing = machines.iter().filter_map(wrong).collect();
-        pods::run_on(&machines, &mine, missing, topology, history)
+        Ok(pods::run_on(&machines, &mine, missing, topology, history))
     }
 }

@@ -1,14 +1,16 @@
 //! What the module of a check says about it.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use serde_json::Value as Json;
 use tokio_util::sync::CancellationToken;
 
-use super::Judgement;
+use super::{Doubt, Judgement, Obstacle, evidence};
 use crate::cluster::Access;
 use crate::history::History;
 use crate::machine::Fleet;
-use crate::model::{MachineName, Role, Service, State, Target, Topology};
+use crate::model::{Role, Service, Target, Topology};
 use crate::probe::Observers;
 
 /// All that is particular to a check.
@@ -19,23 +21,26 @@ pub(super) trait Definition {
 
     /// Judges the check by what the observers have seen. Only what was seen since `since`, in seconds of the run, counts as current.
     /// Without this, the latest test decides. It is called only when the `watches` of its facts are current, and `on` selects a machine.
-    fn judge(&self, _: &Topology, history: &History, since: f64) -> Judgement {
+    ///
+    /// Get all observations through [`evidence`]. It fails with a doubt if they do not count.
+    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
         latest_test(&self.facts().words, history, since)
     }
 
-    /// Tests the cluster, if the observers do not see what the check needs. This is repeated as long as a step or an invariant needs it.
-    async fn test(&self, _: &TestContext<'_>) -> Option<Tested> {
-        None
+    /// Tests the cluster, if its facts say `is_tested`. This is repeated as long as a step or an invariant needs it. An error of the
+    /// test itself is never [`Judgement::False`].
+    async fn test(&self, _: &TestContext<'_>) -> Tested {
+        (Judgement::unknown(Obstacle::Quorate, "this check has no test"), Json::Null)
     }
 
     /// Details for the message of a failed check. They change all the time, so they are not a part of the [`Judgement`].
-    fn particulars(&self, _: &Topology, _: &History, _: f64) -> Option<String> {
+    fn details(&self, _: &Topology, _: &History, _: f64) -> Option<String> {
         None
     }
 }
 
 /// The result of a test, and what it found, for the event log.
-pub(super) type Tested = (Judgement, Json);
+pub(crate) type Tested = (Judgement, Json);
 
 /// What is known about a check without a cluster.
 #[derive(Default)]
@@ -56,8 +61,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) watches: &'static [&'static str],
     /// What to write instead in `always`, if it makes sense only in a step.
     pub(crate) instead_of_always: Option<&'static str>,
-    /// Whether its test works without the API. Then it always has a result, unless Quorate or its host has a problem.
-    pub(crate) always_tested: bool,
+    /// Whether it needs a test of its own, because the observers do not see enough.
+    pub(crate) is_tested: bool,
 }
 
 impl Facts<'_> {
@@ -71,7 +76,7 @@ impl Facts<'_> {
 pub(crate) struct TestContext<'a> {
     pub(crate) topology: &'a Topology,
     /// The machines.
-    pub(crate) fleet: &'a Fleet,
+    pub(crate) fleet: &'a Arc<Fleet>,
     /// The credentials of the cluster.
     pub(crate) access: &'a Access,
     pub(crate) observers: &'a Observers,
@@ -80,15 +85,8 @@ pub(crate) struct TestContext<'a> {
     pub(crate) cancel: &'a CancellationToken,
 }
 
-impl TestContext<'_> {
-    /// Whether a machine is on, as far as this is known.
-    pub(super) fn runs(&self, machine: &MachineName) -> bool {
-        self.history.machines.get(machine.as_str()).is_none_or(|state| *state == State::Running)
-    }
-}
-
 /// The result of the latest test of a check, if the test began after `since`.
-pub(super) fn latest_test(check: &str, history: &History, since: f64) -> Judgement {
-    let test = history.tests.get(check).filter(|test| test.at >= since);
-    test.map_or_else(|| Judgement::Unknown("no test has ended since the step began".into()), |test| (**test).clone())
+pub(super) fn latest_test(check: &str, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    let test = history.tests.get(check).filter(|test| test.began >= since);
+    evidence::latest(&format!("`{check}`"), test, evidence::SURVEY, history, since).map(|test| test.judgement.clone())
 }

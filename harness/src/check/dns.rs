@@ -6,9 +6,9 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use serde_json::json;
 
-use super::{Check, Definition, Facts, Judgement, Key, TestContext, Tested, unless};
+use super::{Check, Definition, Facts, Judgement, Key, Obstacle, TestContext, Tested};
 use crate::model::{MachineName, Workload};
-use crate::probe::pod::{NO_POD, SCRIPT, attempt};
+use crate::probe::pod::{SCRIPT, attempt, doubt};
 use crate::syntax::table::{Field, Words};
 
 /// A Service that every cluster has.
@@ -32,52 +32,58 @@ pub(super) struct Resolves;
 #[async_trait(?Send)]
 impl Definition for Resolves {
     fn facts(&self) -> Facts<'_> {
-        Facts { always_tested: true, ..Facts::new("DNS working on all running nodes") }
+        Facts { is_tested: true, ..Facts::new("DNS working on all running nodes") }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Option<Tested> {
-        let nodes = context.topology.nodes().map(|machine| &machine.name).filter(|machine| context.runs(machine));
-        let tested = join_all(nodes.map(|machine| look_up(machine, context))).await;
-        let (machines, errors): (Vec<_>, Vec<_>) = tested.into_iter().flatten().unzip();
-        let failed: Vec<String> = errors.into_iter().flatten().collect();
-        Some((resolves(machines.len(), &failed), json!({ "machines": machines })))
-    }
-}
-
-/// Whether the lookups on this many machines succeeded.
-fn resolves(machines: usize, failed: &[String]) -> Judgement {
-    match machines {
-        0 => Judgement::Unknown("no running node has a pod that uses the cluster's DNS".into()),
-        _ => unless(failed),
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        let nodes = context.topology.nodes().map(|machine| &machine.name);
+        let running: Vec<_> = nodes.filter(|machine| context.history.halted(machine.as_str()).is_none()).collect();
+        if running.is_empty() {
+            return (Judgement::unknown(Obstacle::Cluster, "no node is running"), json!({ "machines": [] }));
+        }
+        let tested =
+            join_all(running.into_iter().map(async |it| Some((it.as_str(), look_up(it, context).await?)))).await;
+        let (machines, lookups): (Vec<_>, Vec<_>) = tested.into_iter().flatten().unzip();
+        (resolves(lookups), json!({ "machines": machines }))
     }
 }
 
-/// Looks up a Service in a pod on this machine, and returns why that failed, if it did. `None` if there is no such pod.
-async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Option<(String, Option<String>)> {
-    // This workload has a pod on every node.
-    let on_all = context.topology.recipe().is_some_and(|recipe| matches!(recipe.workload, Workload::ShCgi));
-    let output = async {
-        let session = context.fleet.ssh(machine).map_err(|error| Some(error.to_string()))?;
-        let script = session.script(SCRIPT, &[SERVICE, &LOOKUPS.to_string()]);
-        let ran = script.label("from-pod.sh").deadline(TIMEOUT).run_async(context.cancel).await;
-        ran.map_err(|error| match error.tail().last() {
-            Some(reason) if reason.starts_with(NO_POD) => on_all.then(|| reason.clone()),
-            _ => error.to_string().lines().next().map(str::to_owned),
-        })
+/// Whether the lookups on all machines succeeded.
+fn resolves(lookups: Vec<Judgement>) -> Judgement {
+    if lookups.is_empty() {
+        return Judgement::unknown(Obstacle::TooEarly, "no running node has a pod that uses the cluster's DNS");
+    }
+    Judgement::all(lookups)
+}
+
+/// Looks up a Service in a pod on this machine. `None` if the machine has no such pod, and needs none.
+async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Option<Judgement> {
+    let session = match context.fleet.ssh(machine) {
+        Ok(session) => session,
+        Err(error) => return Some(Judgement::unknown(Obstacle::Quorate, error.to_string())),
     };
-    let error = match output.await {
-        Ok(output) => failure(&output.stdout),
-        Err(None) => return None,
-        Err(error) => error,
-    };
-    Some((machine.to_string(), error.map(|error| format!("a pod on {machine} cannot look up {SERVICE}: {error}"))))
+    let script = session.script(SCRIPT, &[SERVICE, &LOOKUPS.to_string()]).label("from-pod.sh");
+    match script.deadline(context.fleet.timeout(TIMEOUT)).run_async(context.cancel).await {
+        Ok(output) => Some(judge_lookups(machine, &output.stdout)),
+        Err(error) => {
+            let doubt = doubt(machine, &error);
+            // This workload has a pod on every node.
+            let on_all = context.topology.recipe().is_some_and(|recipe| matches!(recipe.workload, Workload::ShCgi));
+            (on_all || doubt.obstacle == Obstacle::Quorate).then(|| doubt.into())
+        }
+    }
 }
 
-/// Why not all lookups succeeded, from the output of the script.
-fn failure(output: &str) -> Option<String> {
+/// Whether all lookups succeeded, from the output of the script.
+fn judge_lookups(machine: &MachineName, output: &str) -> Judgement {
     let attempts: Vec<_> = output.lines().filter_map(attempt).collect();
-    let failed = attempts.iter().find(|(_, error)| !error.is_empty()).map(|(_, error)| (*error).to_owned());
-    failed.or_else(|| (attempts.len() < LOOKUPS).then(|| "the pod ended".to_owned()))
+    match attempts.iter().find(|(_, error)| !error.is_empty()) {
+        Some((_, error)) => Judgement::False(format!("a pod on {machine} cannot look up {SERVICE}: {error}")),
+        None if attempts.len() < LOOKUPS => {
+            Judgement::unknown(Obstacle::Cluster, format!("the pod on {machine} ended during its lookups"))
+        }
+        None => Judgement::True,
+    }
 }
 
 #[cfg(test)]
@@ -86,17 +92,20 @@ mod tests {
 
     #[test]
     fn the_dns_works_when_lookups_on_all_nodes_succeed() {
-        assert!(matches!(resolves(0, &[]), Judgement::Unknown(_)));
-        assert_eq!(resolves(1, &[]), Judgement::Holds);
-        assert_eq!(resolves(1, &["no answer".to_owned()]), Judgement::NotYet("no answer".to_owned()));
+        assert!(matches!(resolves(Vec::new()), Judgement::Unknown(_)));
+        assert_eq!(resolves(vec![Judgement::True]), Judgement::True);
+        let failed = Judgement::False("no answer".to_owned());
+        assert_eq!(resolves(vec![Judgement::True, failed.clone()]), failed);
     }
 
     #[test]
     fn every_lookup_must_succeed() {
-        let lookups = |good, last: &str| failure(&("\n3 \n".repeat(good) + last));
-        assert_eq!(lookups(LOOKUPS, ""), None);
-        assert_eq!(lookups(LOOKUPS - 1, "4001 no answer within 4 s\n").unwrap(), "no answer within 4 s");
-        assert_eq!(lookups(LOOKUPS - 1, "").unwrap(), "the pod ended");
-        assert!(lookups(0, "").is_some());
+        let lookups = |good, last: &str| judge_lookups(&MachineName("m1".into()), &("\n3 \n".repeat(good) + last));
+        assert_eq!(lookups(LOOKUPS, ""), Judgement::True);
+        let failed = "a pod on m1 cannot look up kubernetes.default.svc: no answer within 4 s";
+        assert_eq!(lookups(LOOKUPS - 1, "4001 no answer within 4 s\n"), Judgement::False(failed.to_owned()));
+        for good in [0, LOOKUPS - 1] {
+            assert!(matches!(lookups(good, ""), Judgement::Unknown(_)), "lookups that nobody tried have not failed");
+        }
     }
 }

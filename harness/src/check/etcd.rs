@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, Definition, Facts, Given, Judgement, Key, decided, unless};
-use crate::event::Etcd;
-use crate::history::{History, Seen};
+use super::{Check, Definition, Doubt, Facts, Given, Judgement, Key, Obstacle, evidence};
+use crate::event::{Etcd, Silence};
+use crate::history::History;
 use crate::member::named;
 use crate::model::{Service, Topology};
 use crate::syntax::problem::Problems;
@@ -82,127 +82,161 @@ impl Definition for EtcdIs {
         }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Judgement {
+    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+        let names = topology.members().map(|machine| machine.name.as_str());
+        let all: Vec<_> = names.map(|name| (name, member(name, history, since))).collect();
         match self {
-            Self::Healthy { members } => healthy(*members, topology, history, since),
-            Self::Leaderless => leaderless(topology, history, since),
-            Self::Alarmed => alarmed(topology, history, since),
+            Self::Healthy { members } => healthy(*members, &all, history, since),
+            Self::Leaderless => Ok(Judgement::all(all.iter().map(|(name, it)| leaderless(name, it, history)))),
+            Self::Alarmed => alarmed(&all),
+        }
+    }
+}
+
+/// What is known about the member on a machine.
+enum Member<'a> {
+    /// It reported this status.
+    Answers(&'a Etcd),
+    /// It runs, but does not answer, for this reason. Nobody knows what it thinks.
+    Mute(&'a str),
+    /// Its process or its machine does not run, which this shows.
+    Down(String),
+    Unknown(Doubt),
+}
+
+fn member<'a>(name: &str, history: &'a History, since: f64) -> Member<'a> {
+    let what = format!("the etcd member on {name}");
+    let status: &Etcd = match evidence::latest(&what, history.etcd.get(name), evidence::ANSWER, history, since) {
+        Ok(status) => status,
+        Err(doubt) => return Member::Unknown(doubt),
+    };
+    let error = status.error.as_deref().unwrap_or("no reason given");
+    match (status.silence, history.halted(name)) {
+        (None, _) => Member::Answers(status),
+        (Some(_), Some(state)) => Member::Down(format!("its machine is {state}")),
+        (Some(Silence::Down), None) => Member::Down(error.to_owned()),
+        (Some(Silence::Mute), None) => Member::Mute(error),
+        (Some(Silence::Unreached), None) => {
+            Member::Unknown(Doubt::new(Obstacle::Quorate, format!("cannot reach {what}: {error}")))
         }
     }
 }
 
 /// Whether etcd has this many members, and all of them are healthy. Machines whose member was removed do not matter.
-fn healthy(members: usize, topology: &Topology, history: &History, since: f64) -> Judgement {
-    let mut missing = Vec::new();
-    let mut unhealthy = Vec::new();
-    let mut unseen = Vec::new();
-    let mut leaders = Vec::new();
-    let mut found = 0;
-    for (name, member) in seen(topology, history, since) {
+fn healthy(members: usize, all: &[(&str, Member<'_>)], history: &History, since: f64) -> Result<Judgement, Doubt> {
+    let mut serving = Vec::new();
+    let mut leaders = BTreeSet::new();
+    // What is wrong with the other machines, and what is wrong in any case.
+    let mut others = Vec::new();
+    let mut wrong = Vec::new();
+    for (name, member) in all {
+        let unhealthy = |error: &str| Judgement::False(format!("the etcd member on {name} is unhealthy: {error}"));
         match member {
-            Err(reason) => unseen.push(reason),
-            Ok(member) if !member.healthy => {
-                let error =
-                    named(member.error.as_deref().unwrap_or("it has no leader"), |id| history.members.get(id).cloned());
-                unhealthy.push(format!("the etcd member on {name} is unhealthy: {error}"));
+            Member::Unknown(doubt) => others.push(doubt.clone().into()),
+            Member::Mute(error) => others.push(unhealthy(error)),
+            Member::Down(proof) => others.push(unhealthy(proof)),
+            Member::Answers(status) if !status.healthy => {
+                let error = status.error.as_deref().unwrap_or("it has no leader");
+                others.push(unhealthy(&named(error, |id| history.members.get(id).cloned())));
             }
-            Ok(member) if member.members != Some(members) => {
-                let knows = member.members.map_or("no".to_owned(), |count| count.to_string());
-                missing.push(format!("the etcd member on {name} knows {knows} members, not {members}"));
+            Member::Answers(status) if status.members != Some(members) => {
+                let knows = status.members.unwrap_or_default();
+                wrong.push(Judgement::False(format!("the etcd member on {name} knows {knows} members, not {members}")));
             }
-            Ok(member) => {
-                found += 1;
-                leaders.extend(member.leader.as_deref().map(|leader| called(history, leader)));
+            Member::Answers(status) => {
+                serving.push(*name);
+                leaders.extend(status.leader.as_deref().map(|leader| called(history, leader)));
             }
         }
     }
-    if found == members {
-        unhealthy.clear();
-        unseen.clear();
+    if serving.len() == members {
+        others.clear();
+    } else if let Some(doubt) = undecided(members - serving.len().min(members), &others) {
+        others = vec![doubt.into()];
     }
-    missing.splice(0..0, unhealthy);
-    leaders.sort();
-    leaders.dedup();
     if leaders.len() > 1 {
-        missing.push(format!("the etcd members follow {} leaders: {}", leaders.len(), leaders.join(", ")));
+        let leaders = Vec::from_iter(leaders);
+        wrong.push(Judgement::False(format!(
+            "the etcd members follow {} leaders: {}",
+            leaders.len(),
+            leaders.join(", ")
+        )));
     }
-    match decided(missing, unseen) {
-        Judgement::Holds => agreed(members, topology, history, since),
-        other => other,
+    match Judgement::all(others.into_iter().chain(wrong)) {
+        Judgement::True => agreed(&serving, history, since),
+        other => Ok(other),
     }
 }
 
-/// Whether all members have the same data.
-fn agreed(members: usize, topology: &Topology, history: &History, since: f64) -> Judgement {
-    let Some(hash) = history.hash.as_ref().filter(|hash| hash.at >= since) else {
-        return Judgement::Unknown("the data of the etcd members has not been compared since the step began".into());
-    };
+/// The doubts about the other machines, if they could be all the members that are `missing`.
+fn undecided(missing: usize, others: &[Judgement]) -> Option<Doubt> {
+    let doubts =
+        others.iter().filter_map(|other| if let Judgement::Unknown(doubt) = other { Some(doubt) } else { None });
+    let doubts: Vec<Doubt> = doubts.cloned().collect();
+    let is_possible = doubts.len() >= missing;
+    doubts.into_iter().reduce(Doubt::and).filter(|_| is_possible)
+}
+
+/// Whether these members have the same data.
+fn agreed(names: &[&str], history: &History, since: f64) -> Result<Judgement, Doubt> {
+    let hash =
+        evidence::latest("the data of the etcd members", history.hash.as_ref(), evidence::SURVEY, history, since)?;
     let revision = hash.revision;
-    let lags = |name| {
-        format!("the etcd member on {name} has no hash for revision {revision}: it lags behind or does not answer")
-    };
-    let names = topology.members().map(|machine| machine.name.as_str());
-    let behind: Vec<_> = names.filter(|name| !hash.hashes.contains_key(*name)).map(lags).collect();
-    if hash.hashes.len() < members && !behind.is_empty() {
-        return unless(&behind);
-    }
     if hash.hashes.values().collect::<BTreeSet<_>>().len() > 1 {
         let each: Vec<_> = hash.hashes.iter().map(|(name, hash)| format!("{name} {hash:08x}")).collect();
         let each = each.join(", ");
-        return Judgement::NotYet(format!(
+        return Ok(Judgement::False(format!(
             "the data of the etcd members differs at revision {revision}: hashes {each}"
-        ));
+        )));
     }
-    Judgement::Holds
+    let without_hash = names.iter().filter(|name| !hash.hashes.contains_key(**name));
+    Ok(Judgement::all(without_hash.map(|name| {
+        if hash.behind.contains(*name) {
+            Judgement::False(format!("the etcd member on {name} lags behind: it has not reached revision {revision}"))
+        } else {
+            let reason = format!("the etcd member on {name} has not sent its hash for revision {revision}");
+            Judgement::unknown(Obstacle::TooEarly, reason)
+        }
+    })))
 }
 
 fn called(history: &History, id: &str) -> String {
     history.members.get(id).map_or_else(|| format!("the unknown member {id}"), |name| format!("the one on {name}"))
 }
 
-/// Whether no member follows a leader. A member that does not answer counts as following none.
-fn leaderless(topology: &Topology, history: &History, since: f64) -> Judgement {
-    let mut missing = Vec::new();
-    for (name, member) in seen(topology, history, since) {
-        let member = match member {
-            Ok(member) => member,
-            Err(reason) => return Judgement::Unknown(reason),
-        };
-        missing.extend(member.leader.as_ref().map(|leader| match member.member.as_ref() == Some(leader) {
-            true => format!("the etcd member on {name} leads"),
-            false => format!("the etcd member on {name} follows {}", called(history, leader)),
-        }));
+/// Whether a member follows no leader.
+fn leaderless(name: &str, member: &Member<'_>, history: &History) -> Judgement {
+    match member {
+        Member::Answers(Etcd { leader: None, .. }) | Member::Down(_) => Judgement::True,
+        Member::Answers(Etcd { leader, member, .. }) if leader == member => {
+            Judgement::False(format!("the etcd member on {name} leads"))
+        }
+        Member::Answers(Etcd { leader: Some(leader), .. }) => {
+            Judgement::False(format!("the etcd member on {name} follows {}", called(history, leader)))
+        }
+        Member::Mute(error) => {
+            let reason = format!("the etcd member on {name} does not say whether it has a leader: {error}");
+            Judgement::unknown(Obstacle::Cluster, reason)
+        }
+        Member::Unknown(doubt) => doubt.clone().into(),
     }
-    unless(&missing)
 }
 
-/// Whether a member has raised an alarm.
-fn alarmed(topology: &Topology, history: &History, since: f64) -> Judgement {
-    let (mut unseen, mut answers) = (None, false);
-    for (_, member) in seen(topology, history, since) {
+/// Whether a member has raised an alarm. Each member that has a leader knows the alarms of all.
+fn alarmed(all: &[(&str, Member<'_>)]) -> Result<Judgement, Doubt> {
+    let mut is_known = false;
+    let mut doubts = Vec::new();
+    for (_, member) in all {
         match member {
-            Ok(member) if !member.alarms.is_empty() => return Judgement::Holds,
-            // Each member knows the alarms of all.
-            Ok(member) => answers |= member.member.is_some() || member.members.is_some(),
-            Err(reason) => unseen = Some(reason),
+            Member::Answers(status) if !status.alarms.is_empty() => return Ok(Judgement::True),
+            Member::Answers(status) => is_known |= status.leader.is_some(),
+            Member::Unknown(doubt) => doubts.push(doubt.clone()),
+            Member::Mute(_) | Member::Down(_) => {}
         }
     }
-    match unseen {
-        Some(unseen) => Judgement::Unknown(unseen),
-        None if !answers => Judgement::Unknown("no etcd member answers, so the alarms are unknown".into()),
-        None => Judgement::NotYet("no etcd member has raised an alarm".into()),
+    if is_known {
+        return Ok(Judgement::False("no etcd member has raised an alarm".into()));
     }
-}
-
-/// Each machine with an etcd member, and its state if that was checked since the step began.
-fn seen<'a>(
-    topology: &'a Topology,
-    history: &'a History,
-    since: f64,
-) -> impl Iterator<Item = (&'a str, Result<&'a Seen<Etcd>, String>)> {
-    topology.members().map(move |machine| {
-        let name = machine.name.as_str();
-        let member = history.etcd.get(name).filter(|member| member.at >= since);
-        (name, member.ok_or_else(|| format!("the etcd member on {name} has not been checked since the step began")))
-    })
+    let silent = || Doubt::new(Obstacle::Cluster, "no etcd member with a leader answers, so the alarms are unknown");
+    Err(doubts.into_iter().reduce(Doubt::and).unwrap_or_else(silent))
 }

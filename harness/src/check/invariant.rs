@@ -1,13 +1,14 @@
-//! Invariants: checks and limits that must hold for the whole scenario.
+//! Invariants: checks and limits that must hold for the whole scenario, and how they are written. `limit` judges them.
 
 use std::fmt;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use super::{Check, Judgement, api, app, judge, key, stream, writes};
-use crate::history::{History, Request, between};
-use crate::model::{App, Topology};
+use super::{Check, api, app, key, names, writes};
+use crate::history::SHORTEST_OUTAGE;
+use crate::model::App;
+use crate::probe::ANSWER_TIMEOUT;
 use crate::syntax::duration::{self, format_duration};
 use crate::syntax::problem::{Problems, listed};
 use crate::syntax::table::{Field, Fields, Table, Words, list};
@@ -102,7 +103,7 @@ static WRITES: Table = Table {
         Field::optional("none-lost: true", "All acknowledged writes can be read back, in order", true_schema),
         Field::optional(
             "pause-below: 10s",
-            "The time between two acknowledged writes is always shorter than this",
+            "Every time in which no write is acknowledged is shorter than this",
             duration::schema,
         ),
         Field::optional(
@@ -128,9 +129,7 @@ static WATCH: Table = Table {
 /// The keys whose values are limits. `api` and `writes` can also be checks.
 static LIMITS: [Field; 6] = [
     Field::required("api: { outage-below: 15s }", "Limits on requests to the API", || limits_schema(&API)),
-    Field::required("writes: { none-lost: true }", "Guarantees for writes through the balancer", || {
-        limits_schema(&WRITES)
-    }),
+    Field::required("writes: { none-lost: true }", "Guarantees for writes to the API", || limits_schema(&WRITES)),
     Field::required("watch: { none-missed: true }", "Guarantees for a long-lived watch through the balancer", || {
         limits_schema(&WATCH)
     }),
@@ -148,6 +147,34 @@ static LIMITS: [Field; 6] = [
         limits_schema(&app::LOOKUP)
     }),
 ];
+
+/// The limits that one of these keys can have.
+fn table(key: &Field) -> &'static Table {
+    match key.name {
+        "api" => &API,
+        "writes" => &WRITES,
+        "watch" => &WATCH,
+        "http" => &app::HTTP,
+        "tcp" => &app::TCP,
+        _ => &app::LOOKUP,
+    }
+}
+
+/// An invariant for each limit, as scenarios write it: alone, and with each key that changes the client.
+#[cfg(test)]
+pub(crate) fn examples() -> Vec<String> {
+    let mut examples = Vec::new();
+    for key in &LIMITS {
+        let fields = || table(key).fields.iter();
+        let required: String = fields().filter(|it| it.required).map(|it| format!("{}, ", it.example)).collect();
+        let clients = fields().filter(|it| !it.required && limits(table(key)).all(|limit| limit.name != it.name));
+        for client in [String::new()].into_iter().chain(clients.map(|it| format!("{}, ", it.example))) {
+            examples
+                .extend(limits(table(key)).map(|it| format!("{}: {{ {required}{client}{} }}", key.name, it.example)));
+        }
+    }
+    examples
+}
 
 /// The mapping with one of these keys.
 fn mapping(key: &'static Field) -> Table {
@@ -186,14 +213,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         return Some(vec![always(Invariant::Stays(check), node)]);
     };
     let value = mapping(key).open(node, problems)?.get(key.name)?;
-    let table = match key.name {
-        "api" => &API,
-        "writes" => &WRITES,
-        "watch" => &WATCH,
-        "http" => &app::HTTP,
-        "tcp" => &app::TCP,
-        _ => &app::LOOKUP,
-    };
+    let table = table(key);
     let fields = table.open(value, problems)?;
     let on = match key.name {
         "writes" => Traffic::Writes,
@@ -226,9 +246,27 @@ fn client(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Option
 
 fn decode_limit(on: Traffic, name: &str, node: &Node, problems: &mut Problems) -> Option<Invariant> {
     Some(match name {
-        "outage-below" | "pause-below" | "gap-below" => Invariant::OutageBelow(on, duration::decode(node, problems)?),
+        "outage-below" | "pause-below" | "gap-below" => {
+            let bound = duration::decode(node, problems)?;
+            let least = on.shortest_outage();
+            if bound < least {
+                let least = format_duration(least);
+                let problem = format!("Quorate cannot see outages of {on} that are shorter than {least}");
+                problems.error(&node.place, problem).fix(format!("write `{name}: {least}` or more"));
+            }
+            Invariant::OutageBelow(on, bound)
+        }
         "error-share-below" => Invariant::ErrorShareBelow(on, share::decode(node, problems)?),
-        "latency-p99-below" => Invariant::LatencyBelow(on, duration::decode(node, problems)?),
+        "latency-p99-below" => {
+            let bound = duration::decode(node, problems)?;
+            if bound >= ANSWER_TIMEOUT {
+                let timeout = format_duration(ANSWER_TIMEOUT);
+                let problem =
+                    format!("this limit always holds: a request that takes {timeout} counts as failed, not as slow");
+                problems.warning(&node.place, problem).fix("write a lower limit, such as `latency-p99-below: 2s`");
+            }
+            Invariant::LatencyBelow(on, bound)
+        }
         "none-lost" => TRUE.decode(node, problems).map(|()| Invariant::WritesNoneLost)?,
         "none-missed" => TRUE.decode(node, problems).map(|()| Invariant::WatchNoneMissed)?,
         _ => TRUE.decode(node, problems).map(|()| Invariant::WatchNoneRepeated)?,
@@ -247,27 +285,42 @@ impl Invariant {
         if let Self::Stays(check) = self { Some(check) } else { None }
     }
 
+    /// The client that it is about, unless it is a check.
+    pub(crate) fn traffic(&self) -> Option<&Traffic> {
+        match self {
+            Self::OutageBelow(on, _) | Self::ErrorShareBelow(on, _) | Self::LatencyBelow(on, _) => Some(on),
+            Self::WritesNoneLost => Some(&Traffic::Writes),
+            Self::WatchNoneMissed | Self::WatchNoneRepeated => Some(&Traffic::Watch),
+            Self::Stays(_) => None,
+        }
+    }
+
     /// The application that it limits, if it is about one.
     pub(crate) fn app(&self) -> Option<&App> {
-        match self {
-            Self::OutageBelow(Traffic::App(app), _)
-            | Self::ErrorShareBelow(Traffic::App(app), _)
-            | Self::LatencyBelow(Traffic::App(app), _) => Some(app),
-            _ => None,
-        }
+        if let Traffic::App(app) = self.traffic()? { Some(app) } else { None }
     }
 }
 
 impl Traffic {
-    /// The requests that were sent after `since`.
-    fn sent_since<'a>(&self, history: &'a History, since: f64) -> impl Iterator<Item = &'a Request> + Clone {
-        let requests = match self {
-            Self::Api => &history.requests[..],
-            Self::Writes => &history.writes,
-            Self::Watch => &[],
-            Self::App(app) => history.apps.get(&app.to_string()).map_or(&[][..], Vec::as_slice),
-        };
-        between(requests, since, f64::INFINITY)
+    /// The shortest outage that cannot go unnoticed. The reused connection carries one request a second, and the watch counts as late
+    /// after a second.
+    fn shortest_outage(&self) -> Duration {
+        match self {
+            Self::App(App::ReusedConnection) => Duration::from_secs(2),
+            Self::Watch => Duration::from_secs(1),
+            _ => SHORTEST_OUTAGE,
+        }
+    }
+}
+
+impl fmt::Display for Traffic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Api => f.write_str(names::API),
+            Self::Writes => f.write_str(names::WRITES),
+            Self::Watch => f.write_str("the watch"),
+            Self::App(app) => app.fmt(f),
+        }
     }
 }
 
@@ -283,7 +336,7 @@ impl fmt::Display for Invariant {
             Self::OutageBelow(on, bound) => {
                 let outages = match on {
                     Traffic::Api => "API outages".to_owned(),
-                    Traffic::Writes => "pauses between writes".to_owned(),
+                    Traffic::Writes => "pauses between writes to the API".to_owned(),
                     Traffic::Watch => "gaps in a watch".to_owned(),
                     Traffic::App(app) => format!("outages of {app}"),
                 };
@@ -294,98 +347,12 @@ impl fmt::Display for Invariant {
             }
             Self::ErrorShareBelow(_, bound) => write!(f, "less than {bound} of all API requests fail"),
             Self::LatencyBelow(on, bound) => {
-                write!(f, "the p99 latency of {} stays below {}", called(on), format_duration(*bound))
+                write!(f, "the p99 latency of {on} stays below {}", format_duration(*bound))
             }
-            Self::WritesNoneLost => write!(f, "no acknowledged write is lost or out of order"),
-            Self::WatchNoneMissed => write!(f, "a watch misses no acknowledged write"),
-            Self::WatchNoneRepeated => write!(f, "a watch repeats no write"),
+            Self::WritesNoneLost => write!(f, "no acknowledged write to the API is lost or out of order"),
+            Self::WatchNoneMissed => write!(f, "a watch misses no acknowledged write to the API"),
+            Self::WatchNoneRepeated => write!(f, "a watch repeats no write to the API"),
             Self::Stays(check) => write!(f, "{check}"),
         }
     }
-}
-
-/// What a latency is about.
-fn called(on: &Traffic) -> String {
-    match on {
-        Traffic::Writes => "writes".to_owned(),
-        Traffic::App(app) => app.to_string(),
-        _ => "the API".to_owned(),
-    }
-}
-
-/// How an invariant is violated.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Violation {
-    /// What is wrong.
-    pub message: String,
-    /// When this began, in seconds of the run, if that is known: the time of the first bad request, or the start of the gap.
-    pub began: Option<f64>,
-}
-
-impl From<String> for Violation {
-    fn from(message: String) -> Self {
-        Self { message, began: None }
-    }
-}
-
-/// Describes how an invariant is violated now, if it is. It applies from `since` on, in seconds of the run.
-/// Limits on error share and latency apply to the whole run, and writes may be missing for a while: see [`final_violation`].
-pub(crate) fn violation(
-    invariant: &Invariant,
-    topology: &Topology,
-    history: &History,
-    since: f64,
-) -> Option<Violation> {
-    match invariant {
-        Invariant::ErrorShareBelow(..) | Invariant::LatencyBelow(..) | Invariant::WritesNoneLost => None,
-        _ => final_violation(invariant, topology, history, since),
-    }
-}
-
-/// Describes how an invariant was violated between `since` and the end of the run, if it was.
-pub(crate) fn final_violation(
-    invariant: &Invariant,
-    topology: &Topology,
-    history: &History,
-    since: f64,
-) -> Option<Violation> {
-    match invariant {
-        Invariant::OutageBelow(Traffic::Api, bound) => api::outage(*bound, history, since),
-        Invariant::OutageBelow(Traffic::Writes, bound) => writes::pause(*bound, history, since),
-        Invariant::OutageBelow(Traffic::Watch, bound) => stream::gap(*bound, history, since),
-        Invariant::OutageBelow(Traffic::App(app), bound) => app::outage(app, *bound, history, since),
-        Invariant::ErrorShareBelow(Traffic::App(app), bound) => app::error_share(app, *bound, history, since),
-        Invariant::ErrorShareBelow(_, bound) => api::error_share(*bound, history, since),
-        Invariant::LatencyBelow(on, bound) => api::too_slow(&called(on), on.sent_since(history, since), *bound, since),
-        Invariant::WritesNoneLost => writes::lost(history).map(Violation::from),
-        Invariant::WatchNoneMissed => stream::missed(history).map(Violation::from),
-        Invariant::WatchNoneRepeated => stream::repeated(history).map(Violation::from),
-        Invariant::Stays(check) => match judge(check, topology, history, since) {
-            Judgement::NotYet(reason) => Some(format!("expected {check} at all times, but {reason}").into()),
-            Judgement::Holds | Judgement::Unknown(_) => None,
-        },
-    }
-}
-
-/// Whether there is enough data after `since` to judge an invariant.
-pub(crate) fn is_judged(invariant: &Invariant, topology: &Topology, history: &History, since: f64) -> bool {
-    /// A share or a percentile needs this many requests.
-    const ENOUGH: usize = 40;
-    match invariant {
-        Invariant::OutageBelow(Traffic::Watch, _) | Invariant::WatchNoneMissed | Invariant::WatchNoneRepeated => {
-            history.stream.begun
-        }
-        Invariant::OutageBelow(Traffic::Writes, _) => history.writes.iter().any(|write| write.ok),
-        Invariant::OutageBelow(on, _) => on.sent_since(history, since).next().is_some(),
-        Invariant::ErrorShareBelow(on, _) => on.sent_since(history, since).nth(ENOUGH - 1).is_some(),
-        Invariant::LatencyBelow(on, _) => on.sent_since(history, since).filter(|it| it.ok).nth(ENOUGH - 1).is_some(),
-        Invariant::WritesNoneLost => writes::is_audited(history),
-        Invariant::Stays(check) => !matches!(judge(check, topology, history, since), Judgement::Unknown(_)),
-    }
-}
-
-/// The first of these periods that is too long. Only the time after `since` counts.
-pub(super) fn too_long(periods: impl Iterator<Item = (f64, f64)>, bound: Duration, since: f64) -> Option<(f64, f64)> {
-    let mut periods = periods.map(|(from, to)| (from.max(since), to));
-    periods.find(|(from, to)| to - from >= bound.as_secs_f64())
 }

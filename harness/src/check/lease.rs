@@ -1,7 +1,7 @@
 //! Whether another machine has taken over a component of the control plane.
 
 use super::names::COMPONENT_LEASES;
-use super::{Check, Definition, Facts, IN_A_STEP, Judgement, Key};
+use super::{Check, Definition, Doubt, Facts, IN_A_STEP, Judgement, Key, Obstacle};
 use crate::history::History;
 use crate::model::{Service, Topology};
 use crate::syntax::table::{Field, Words};
@@ -40,21 +40,23 @@ impl Definition for LeaseMoved {
         Facts { instead_of_always: Some(IN_A_STEP), watches: &[COMPONENT_LEASES], ..Facts::new(words) }
     }
 
-    fn judge(&self, _: &Topology, history: &History, _: f64) -> Judgement {
+    fn judge(&self, _: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
         let name = self.component.as_str();
         let Some(fault) = &history.last_fault else {
-            return Judgement::Unknown(format!(
-                "no fault has been injected yet, so the lease of {name} had no reason to move"
-            ));
+            let reason = format!("no fault has been injected yet, so the lease of {name} had no reason to move");
+            return Err(Doubt::new(Obstacle::Quorate, reason));
         };
         let verb = fault.verb.as_str();
-        match (fault.leaders.get(name), history.leaders.get(name)) {
-            (None, _) => Judgement::Unknown(format!("the holder of the lease of {name} before `{verb}` is unknown")),
-            (_, None) => Judgement::NotYet(format!("nobody holds the lease of {name}")),
-            (Some(before), Some(now)) if before == now => {
-                Judgement::NotYet(format!("{now} still holds the lease of {name}, as before `{verb}`"))
+        let Some(before) = fault.leaders.get(name) else {
+            let reason = format!("the holder of the lease of {name} before `{verb}` is unknown");
+            return Err(Doubt::new(Obstacle::Quorate, reason));
+        };
+        Ok(match history.leaders.get(name) {
+            None => Judgement::False(format!("nobody holds the lease of {name}")),
+            Some(now) if now == before => {
+                Judgement::False(format!("{now} still holds the lease of {name}, as before `{verb}`"))
             }
-            _ => Judgement::Holds,
-        }
+            Some(_) => Judgement::True,
+        })
     }
 }

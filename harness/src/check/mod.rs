@@ -12,10 +12,13 @@ mod daemonset;
 mod definition;
 mod dns;
 mod etcd;
+mod evidence;
 pub(crate) mod invariant;
+mod judgement;
 pub(crate) mod key;
 mod kubelet;
 mod lease;
+mod limit;
 mod nodes;
 mod pods;
 mod reach;
@@ -23,36 +26,38 @@ mod replicas;
 mod stream;
 mod virtual_address;
 mod writes;
-/// The names of the watches in events.
+/// The names of watches and clients in events.
 pub(crate) mod names {
     pub(crate) const NODES: &str = "nodes";
     pub(crate) const LEASES: &str = "node leases";
     pub(crate) const COMPONENT_LEASES: &str = "component leases";
     pub(crate) const DAEMON_SETS: &str = "daemonsets";
     pub(crate) const PODS: &str = "pods";
+    pub(crate) const API: &str = "the API";
+    pub(crate) const WRITES: &str = "writes to the API";
 }
 
 use std::fmt;
-
-use serde::{Deserialize, Serialize};
 
 use crate::history::History;
 use crate::model::{MachineName, Target, Topology};
 pub(crate) use api::ApiIs;
 pub(crate) use certificates::CertificatesValid;
 pub(crate) use daemonset::{DaemonSet, Placement};
-use definition::{Definition, Tested};
-pub(crate) use definition::{Facts, TestContext};
+use definition::Definition;
+pub(crate) use definition::{Facts, TestContext, Tested};
 pub use etcd::EtcdIs;
-pub(crate) use invariant::{Always, Invariant, Share, Violation, final_violation, is_judged, violation};
+pub(crate) use invariant::{Always, Invariant, Share, Traffic};
+pub(crate) use judgement::{Doubt, Judgement, Obstacle};
 use key::{Given, Key};
 pub(crate) use lease::LeaseMoved;
+pub(crate) use limit::{TOLERANCE, Violation};
 pub(crate) use nodes::Node;
 pub(crate) use reach::PodsConnected;
 pub(crate) use replicas::{Replicas, Replicated};
 pub(crate) use writes::WritesAre;
 
-/// A statement about the cluster that is true or false.
+/// A statement about the cluster. It is true or false, or nobody could look: see [`Judgement`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum Check {
     /// Nodes are in a state. To be Ready, they must have renewed their leases since the last fault on their machine.
@@ -131,9 +136,14 @@ impl Check {
         self.definition().facts()
     }
 
-    /// Tests the cluster for this check, with or without `not`. `None` if the observers see all that it needs.
-    pub(crate) async fn test(&self, context: &TestContext<'_>) -> Option<Tested> {
+    /// Tests the cluster for this check, without `not`. Only for checks whose facts say `is_tested`.
+    pub(crate) async fn test(&self, context: &TestContext<'_>) -> Tested {
         self.definition().test(context).await
+    }
+
+    /// Whether it is about machines that no step has chosen yet.
+    pub(crate) fn awaits_choice(&self, topology: &Topology, history: &History) -> bool {
+        targeted(self.facts().on, topology, history).is_empty()
     }
 
     /// Whether it is about an object outside the `default` namespace.
@@ -152,47 +162,22 @@ impl fmt::Display for Check {
     }
 }
 
-/// The result of a check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "result", content = "reason", rename_all = "kebab-case")]
-pub enum Judgement {
-    /// The check is true.
-    Holds,
-    /// It is false, for this reason.
-    NotYet(String),
-    /// There is not enough data to decide, for this reason.
-    Unknown(String),
-}
-
 /// Judges a check. Only what was seen since `since`, in seconds of the run, counts as current.
 pub(crate) fn judge(check: &Check, topology: &Topology, history: &History, since: f64) -> Judgement {
-    let Facts { watches, on, .. } = check.facts();
-    if let Some(reason) = watches.iter().find_map(|of| unlisted(of, history, since)) {
-        return Judgement::Unknown(reason);
+    let facts = check.facts();
+    if let Err(doubt) = facts.watches.iter().try_for_each(|of| evidence::watched(of, history, since)) {
+        return doubt.into();
     }
-    if targeted(on, topology, history).is_empty() {
-        return Judgement::Unknown("no machine has been chosen".into());
+    if check.awaits_choice(topology, history) {
+        return Judgement::unknown(Obstacle::Quorate, "no machine has been chosen");
     }
-    match (check.definition().judge(topology, history, since), check) {
-        (Judgement::Holds, Check::Not(check)) => Judgement::NotYet(format!("{check}")),
-        (Judgement::NotYet(_), Check::Not(_)) => Judgement::Holds,
-        (judgement, _) => judgement,
-    }
+    let judged = check.definition().judge(topology, history, since).unwrap_or_else(Judgement::Unknown);
+    if let Check::Not(check) = check { judged.negated(|| check.to_string()) } else { judged }
 }
 
 /// Details for the message of a failed check. They change with every request, so they are not a part of the [`Judgement`].
-pub(crate) fn particulars(check: &Check, topology: &Topology, history: &History, since: f64) -> Option<String> {
-    check.definition().particulars(topology, history, since)
-}
-
-/// Why the watch of `of` has not listed all objects since `since`, unless it has.
-fn unlisted(of: &str, history: &History, since: f64) -> Option<String> {
-    let listing = history.listed.get(of);
-    if listing.and_then(|listing| listing.at).is_some_and(|at| at >= since) {
-        return None;
-    }
-    let why = listing.and_then(|listing| listing.error.as_deref()).unwrap_or("no answer yet");
-    Some(format!("the API has not listed {of} since the step began: {why}"))
+pub(crate) fn details(check: &Check, topology: &Topology, history: &History, since: f64) -> Option<String> {
+    check.definition().details(topology, history, since)
 }
 
 /// What to do with an invariant that makes sense only after something has happened.
@@ -206,19 +191,6 @@ fn targeted<'a>(target: Option<&'a Target>, topology: &'a Topology, history: &'a
         Some(Target::Part { .. }) => history.chosen(None).iter().map(String::as_str).collect(),
         Some(Target::Chosen(name)) => history.chosen(name.as_deref()).iter().map(String::as_str).collect(),
     }
-}
-
-/// Holds if nothing is missing. Otherwise joins the reasons.
-fn unless(missing: &[String]) -> Judgement {
-    if missing.is_empty() { Judgement::Holds } else { Judgement::NotYet(missing.join("; ")) }
-}
-
-/// The same, if something is unknown too. What is missing decides alone.
-fn decided(missing: Vec<String>, unknown: Vec<String>) -> Judgement {
-    if missing.is_empty() && !unknown.is_empty() {
-        return Judgement::Unknown(unknown.join("; "));
-    }
-    unless(&[missing, unknown].concat())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Whether nodes are Ready, as far as their kubelets can have confirmed it.
 
 use super::names::{LEASES, NODES};
-use super::{Check, Definition, Facts, Judgement, Key, decided, key, kubelet, targeted};
+use super::{Check, Definition, Doubt, Facts, Judgement, Key, key, kubelet, targeted};
 use crate::event::Ready;
 use crate::history::History;
 use crate::model::named::named;
@@ -73,25 +73,26 @@ impl Definition for Node {
         Facts { on: self.node.as_ref(), roles: key::NODES, needs, watches: &[NODES, LEASES], ..Facts::new(words) }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Judgement {
-        let (mut missing, mut unknown) = (Vec::new(), Vec::new());
-        for name in targeted(self.node.as_ref(), topology, history) {
-            let Some(node) = history.nodes.get(name).filter(|node| node.ready != Ready::Absent) else {
-                missing.push(format!("{name} is not a node of the cluster"));
-                continue;
-            };
-            if node.ready != Ready::True {
-                let since = node.turns.last().map_or(0.0, |(since, _)| *since);
-                let reason = || format!("{name} has been NotReady since {since:.1} s ({})", node.reason);
-                missing.extend((self.is == NodeState::Ready).then(reason));
-            } else if let Some(since) = kubelet::node_silent_since(name, topology, history) {
-                unknown.push(format!(
-                    "nobody has heard from {name} since {since:.1} s, but the API still reports it as Ready"
-                ));
-            } else if self.is == NodeState::NotReady {
-                missing.push(format!("{name} is still Ready"));
-            }
-        }
-        decided(missing, unknown)
+    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+        let names = targeted(self.node.as_ref(), topology, history);
+        Ok(Judgement::all(names.into_iter().map(|name| has_state(name, self.is, topology, history))))
+    }
+}
+
+fn has_state(name: &str, state: NodeState, topology: &Topology, history: &History) -> Judgement {
+    let Some(node) = history.nodes.get(name).filter(|node| node.ready != Ready::Absent) else {
+        return Judgement::False(format!("{name} is not a node of the cluster"));
+    };
+    if node.ready != Ready::True {
+        let since = node.turns.last().map_or(0.0, |(since, _)| *since);
+        let reason = || format!("{name} has been NotReady since {since:.1} s ({})", node.reason);
+        return Judgement::unless((state == NodeState::Ready).then(reason));
+    }
+    match kubelet::confirms_node(name, topology, history) {
+        Ok(()) => Judgement::unless((state == NodeState::NotReady).then(|| format!("{name} is still Ready"))),
+        Err(unconfirmed) => unconfirmed.judgement(format!(
+            "nobody has heard from {name} since {:.1} s, but the API still reports it as Ready",
+            unconfirmed.since
+        )),
     }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Judgement, decided, kubelet};
+use super::kubelet::Unconfirmed;
+use super::{Judgement, kubelet};
 use crate::event::Pod;
 use crate::history::History;
 use crate::model::Topology;
@@ -15,7 +16,7 @@ pub(super) fn run_on(
     topology: &Topology,
     history: &History,
 ) -> Judgement {
-    let mut silent: BTreeMap<&str, (f64, Vec<&str>)> = BTreeMap::new();
+    let mut silent: BTreeMap<&str, (Unconfirmed, Vec<&str>)> = BTreeMap::new();
     for (name, pod) in pods {
         let Some(machine) = pod.node.as_deref() else {
             missing.push(format!("{name} is not scheduled to a node"));
@@ -25,17 +26,19 @@ pub(super) fn run_on(
             missing.push(format!("{name} is on {machine}, where it should not be"));
         } else if let Some(reason) = unwell(name, pod, machine, history) {
             missing.push(reason);
-        } else if let Some(since) = kubelet::pod_silent_since(pod, machine, topology, history) {
-            silent.entry(machine).or_insert((since, Vec::new())).1.push(name);
+        } else if let Err(unconfirmed) = kubelet::confirms_pod(pod, machine, topology, history) {
+            silent.entry(machine).or_insert((unconfirmed, Vec::new())).1.push(name);
         }
     }
-    let silent = silent.into_iter().map(|(machine, (since, pods))| {
-        let (them, pods) = (if pods.len() == 1 { "it" } else { "them" }, pods.join(", "));
-        format!(
+    let silent = silent.into_iter().map(|(machine, (unconfirmed, pods))| {
+        let them = if pods.len() == 1 { "it" } else { "them" };
+        let pods = pods.join(", ");
+        let since = unconfirmed.since;
+        unconfirmed.judgement(format!(
             "nobody has heard from {pods} on {machine} since {since:.1} s, but the API still reports {them} as running"
-        )
+        ))
     });
-    decided(missing, silent.collect())
+    Judgement::all(missing.into_iter().map(Judgement::False).chain(silent))
 }
 
 /// Why a pod is certain not to run on its machine.

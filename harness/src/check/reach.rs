@@ -5,11 +5,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::join_all;
 use serde_json::json;
-use tokio_util::sync::CancellationToken;
 
-use super::{Check, Definition, Facts, Judgement, Key, TestContext, Tested, unless};
-use crate::machine::Fleet;
-use crate::model::MachineName;
+use super::names::PODS;
+use super::{Check, Definition, Facts, Judgement, Key, Obstacle, TestContext, Tested};
+use crate::history::History;
+use crate::model::{MachineName, Topology};
+use crate::probe::pod::doubt;
 use crate::syntax::name;
 use crate::syntax::table::{Field, Words, number, number_schema};
 
@@ -46,7 +47,7 @@ pub struct PodsConnected {
     pub port: u16,
 }
 
-/// A pod and the machine that it runs on. Its address is empty while it restarts.
+/// A pod and the machine that it runs on.
 #[derive(Debug, Clone)]
 struct PodAddress {
     machine: MachineName,
@@ -58,129 +59,118 @@ impl Definition for PodsConnected {
     fn facts(&self) -> Facts<'_> {
         let port = if self.port == PORT { String::new() } else { format!(" on port {}", self.port) };
         let words = format!("the pods of {} connected{port}", self.of);
-        Facts { workload: Some(("DaemonSet", self.of.as_str())), always_tested: true, ..Facts::new(words) }
+        Facts { workload: Some(("DaemonSet", self.of.as_str())), is_tested: true, ..Facts::new(words) }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Option<Tested> {
-        let running = context.history.pods.values().filter(|pod| pod.owner == self.of && pod.phase == "Running");
-        let pods = running.filter(|pod| !pod.terminating).filter_map(|pod| {
-            let machine = MachineName(pod.node.clone()?);
-            let is_known = context.topology.machines.contains_key(&machine);
-            is_known.then(|| PodAddress { machine, address: pod.address.clone().unwrap_or_default() })
-        });
-        let pods: Vec<PodAddress> = pods.collect();
-        let failed = failed(context.fleet, self.port, &pods, context.cancel).await;
-        let mut machines: Vec<_> = pods.iter().map(|pod| pod.machine.as_str()).collect();
-        machines.sort_unstable();
-        machines.dedup();
-        Some((connected(&self.of, machines.len(), &failed), json!({ "machines": machines })))
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        let pods = match self.pods(context.topology, &context.history) {
+            Ok(pods) => pods,
+            Err(judgement) => return (judgement, json!({ "machines": [] })),
+        };
+        let each = join_all(pods.iter().map(|pod| reach_from(pod, &pods, self.port, context))).await;
+        let machines: Vec<_> = pods.iter().map(|pod| pod.machine.as_str()).collect();
+        (Judgement::all(each), json!({ "machines": machines }))
     }
 }
 
-/// Whether all pods on this many machines reached each other.
-fn connected(of: &str, machines: usize, failed: &[String]) -> Judgement {
-    if machines < 2 {
-        return Judgement::NotYet(format!(
-            "{of} needs running pods with an address on two machines, but has them on {machines}"
-        ));
+impl PodsConnected {
+    /// The pods that should reach each other, as the API last reported them. Fails with the answer if there is nothing to test.
+    fn pods(&self, topology: &Topology, history: &History) -> Result<Vec<PodAddress>, Judgement> {
+        if history.listed.get(PODS).is_none_or(|listing| listing.at.is_none()) {
+            return Err(Judgement::unknown(Obstacle::TooEarly, "the API has not listed the pods yet"));
+        }
+        let running = history.pods.values().filter(|pod| pod.owner == self.of && pod.phase == "Running");
+        let mut pods = Vec::new();
+        for pod in running.filter(|pod| !pod.terminating) {
+            let machine = MachineName(pod.node.clone().unwrap_or_default());
+            if !topology.machines.contains_key(&machine) {
+                continue;
+            }
+            if let Some(state) = history.halted(machine.as_str()) {
+                return Err(Judgement::False(format!("the pod on {machine} does not run: its machine is {state}")));
+            }
+            let Some(address) = pod.address.clone() else {
+                return Err(Judgement::False(format!("the pod on {machine} has no address yet")));
+            };
+            pods.push(PodAddress { machine, address });
+        }
+        if pods.iter().all(|pod| pod.machine == pods[0].machine) {
+            return Err(Judgement::False(format!("{} does not have running pods on two machines", self.of)));
+        }
+        Ok(pods)
     }
-    unless(failed)
 }
 
-/// Sends a request from each pod to all pods on other machines. Returns a message for each that failed.
-async fn failed(fleet: &Fleet, port: u16, pods: &[PodAddress], cancel: &CancellationToken) -> Vec<String> {
-    let (tested, restarting): (Vec<_>, Vec<_>) = pods.iter().cloned().partition(|pod| !pod.address.is_empty());
-    let mut failed = join_all(tested.iter().map(|pod| reach_from(fleet, port, pod, &tested, cancel))).await.concat();
-    failed.extend(restarting.iter().map(|pod| format!("the pod on {} has no address yet", pod.machine)));
-    failed
-}
-
-async fn reach_from(
-    fleet: &Fleet,
-    port: u16,
-    from: &PodAddress,
-    pods: &[PodAddress],
-    cancel: &CancellationToken,
-) -> Vec<String> {
+/// Whether a pod reaches all pods on other machines.
+async fn reach_from(from: &PodAddress, pods: &[PodAddress], port: u16, context: &TestContext<'_>) -> Judgement {
     let others: Vec<_> = pods.iter().filter(|pod| pod.machine != from.machine).collect();
     let port = port.to_string();
     let mut args = vec![from.address.as_str(), &port];
     args.extend(others.iter().map(|pod| pod.address.as_str()));
-    let output = async {
-        let session = fleet.ssh(&from.machine).map_err(|error| error.to_string())?;
-        let script = session.script(include_str!("reach.sh"), &args).label("reach.sh").deadline(TIMEOUT);
-        script.run_async(cancel).await.map_err(|error| error.to_string())
+    let session = match context.fleet.ssh(&from.machine) {
+        Ok(session) => session,
+        Err(error) => return Judgement::unknown(Obstacle::Quorate, error.to_string()),
     };
-    match output.await {
-        Ok(output) => failures(&from.machine, &others, &output.stdout),
-        Err(error) => {
-            let error = error.lines().next().unwrap_or_default();
-            vec![format!("the pod on {} could not send requests: {error}", from.machine)]
-        }
+    let script = session.script(include_str!("reach.sh"), &args).label("reach.sh");
+    match script.deadline(context.fleet.timeout(TIMEOUT)).run_async(context.cancel).await {
+        Ok(output) => Judgement::all(others.iter().map(|to| reached(&from.machine, to, &output.stdout))),
+        Err(error) => doubt(&from.machine, &error).into(),
     }
 }
 
-/// The failures in the output of the script, which has one line for each address with an error or nothing.
-fn failures(from: &MachineName, others: &[&PodAddress], output: &str) -> Vec<String> {
-    let error = |pod: &PodAddress| {
-        let mut lines = output.lines().map(|line| line.split_once(' ').unwrap_or((line, "")));
-        lines.find(|(address, _)| *address == pod.address).map_or("no result", |(_, error)| error.trim())
-    };
-    let failed = others.iter().map(|pod| (pod, error(pod))).filter(|(_, error)| !error.is_empty());
-    let message = |(pod, error): (&&PodAddress, &str)| {
-        format!("the pod on {from} does not reach the pod on {} ({}): {error}", pod.machine, pod.address)
-    };
-    failed.map(message).collect()
+/// Whether a pod was reached. The output of the script has one line for each address, with an error or nothing.
+fn reached(from: &MachineName, to: &PodAddress, output: &str) -> Judgement {
+    let mut lines = output.lines().map(|line| line.split_once(' ').unwrap_or((line, "")));
+    let PodAddress { machine, address } = to;
+    match lines.find(|(other, _)| other == address).map(|(_, error)| error.trim()) {
+        Some("") => Judgement::True,
+        Some(error) => {
+            Judgement::False(format!("the pod on {from} does not reach the pod on {machine} ({address}): {error}"))
+        }
+        None => Judgement::unknown(Obstacle::Quorate, format!("the pod on {from} sent no request to {address}")),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::{providers, site};
-    use crate::record::Recorder;
-    use crate::scenario::{LoadOptions, load_topology};
+    use crate::check::tests::story::{Story, topology};
+    use crate::model::State;
 
-    #[tokio::test]
-    async fn a_pod_without_an_address_is_not_left_out() {
-        let topology = load_topology(None, &LoadOptions::default()).unwrap();
-        let site = site::Site {
-            run: "20260102-030405-abcd".into(),
-            folder: "/the-run".into(),
-            log: "/the-run/logs/vagrant.log".into(),
-            network: topology.network,
-            vm_box: site::VmBox::default(),
+    #[test]
+    fn only_running_pods_with_an_address_on_two_machines_are_tested() {
+        let pods = |story: Story| PodsConnected { of: "sh-cgi".into(), port: PORT }.pods(&topology(), &story.0);
+        let wrong = |story| match pods(story) {
+            Err(Judgement::False(reason)) => reason,
+            other => panic!("{other:?}"),
         };
-        let docker = providers::by_name("docker").unwrap();
-        let fleet = Fleet::built(docker, site, &topology, "/the-sockets".into(), Recorder::unwritten());
-        let pods = [PodAddress { machine: MachineName("master2".into()), address: String::new() }];
-        let failed = failed(&fleet, 8080, &pods, &CancellationToken::new()).await;
-        assert_eq!(failed, ["the pod on master2 has no address yet"]);
+        let addressed = |mut story: Story| {
+            story.0.pods.values_mut().for_each(|pod| pod.address = Some("10.244.0.5".into()));
+            story
+        };
+        assert!(matches!(pods(Story::default()), Err(Judgement::Unknown(_))));
+        assert_eq!(wrong(Story::healthy()), "the pod on master1 has no address yet");
+        assert_eq!(pods(addressed(Story::healthy())).unwrap().len(), 3);
+        let others = Story::healthy()
+            .owned_pod("other", 11.0, "other-a", Some("master1"), 8.0)
+            .deleted_pod("sh-cgi", 11.0, "sh-cgi-old", "master1")
+            .pod_as(11.0, "sh-cgi-new", Some("master1"), 8.0, "Pending", false, false)
+            .pod(11.0, "sh-cgi-elsewhere", Some("not-in-the-cluster-file"), 8.0);
+        assert_eq!(pods(addressed(others)).unwrap().len(), 3);
+        let off = addressed(Story::healthy()).machine(11.0, "master2", State::Stopped);
+        assert_eq!(wrong(off), "the pod on master2 does not run: its machine is stopped");
+        let alone = addressed(Story::default().listed(10.0).pod(10.0, "sh-cgi-a", Some("master1"), 8.0));
+        assert_eq!(wrong(alone), "sh-cgi does not have running pods on two machines");
     }
 
     #[test]
-    fn pods_are_connected_when_all_pairs_across_machines_are() {
-        assert_eq!(connected("sh-cgi", 2, &[]), Judgement::Holds);
-        assert_eq!(connected("sh-cgi", 2, &["timed out".to_owned()]), Judgement::NotYet("timed out".to_owned()));
-        for machines in [0, 1] {
-            assert!(matches!(connected("sh-cgi", machines, &[]), Judgement::NotYet(_)));
-        }
-    }
-
-    #[test]
-    fn pods_that_do_not_reach_each_other_are_named() {
-        let pod = |machine: &str, address: &str| PodAddress {
-            machine: MachineName(machine.to_owned()),
-            address: address.to_owned(),
-        };
-        let (two, three) = (pod("master2", "10.244.1.5"), pod("master3", "10.244.2.5"));
-        let failures = |output| failures(&MachineName("master1".into()), &[&two, &three], output);
-        assert_eq!(failures("10.244.2.5 \n10.244.1.5 \n"), Vec::<String>::new());
-        assert_eq!(
-            failures("10.244.2.5 curl: (28) Connection timed out\n"),
-            [
-                "the pod on master1 does not reach the pod on master2 (10.244.1.5): no result",
-                "the pod on master1 does not reach the pod on master3 (10.244.2.5): curl: (28) Connection timed out",
-            ]
-        );
+    fn only_a_request_that_was_sent_can_have_failed() {
+        let to = PodAddress { machine: MachineName("master2".into()), address: "10.244.1.5".into() };
+        let reached = |output| reached(&MachineName("master1".into()), &to, output);
+        assert_eq!(reached("10.244.2.5 curl: (7) refused\n10.244.1.5 \n"), Judgement::True);
+        let failed =
+            "the pod on master1 does not reach the pod on master2 (10.244.1.5): curl: (28) Connection timed out";
+        assert_eq!(reached("10.244.1.5 curl: (28) Connection timed out\n"), Judgement::False(failed.to_owned()));
+        assert!(matches!(reached("10.244.2.5 \n"), Judgement::Unknown(_)));
     }
 }

@@ -1,7 +1,7 @@
 //! Whether a Deployment or a StatefulSet has all its pods, Running and Ready, on the given machines and nowhere else.
 
-use super::names::PODS;
-use super::{Check, Definition, Facts, Given, Judgement, Key, key, pods, targeted};
+use super::names::{LEASES, NODES, PODS};
+use super::{Check, Definition, Doubt, Facts, Given, Judgement, Key, key, pods, targeted};
 use crate::event::{Pod, Ready};
 use crate::history::History;
 use crate::model::named::named;
@@ -76,22 +76,22 @@ impl Definition for Replicas {
         let place = on.as_ref().map_or(String::new(), |on| format!(" on {on}"));
         let words = format!("{pods} {} of {name}{place}", if *pods == 1 { "pod" } else { "pods" });
         let workload = Some((kind.as_str(), name.as_str()));
-        Facts { on: on.as_ref(), roles: key::NODES, workload, watches: &[PODS], ..Facts::new(words) }
+        Facts { on: on.as_ref(), roles: key::NODES, workload, watches: &[PODS, NODES, LEASES], ..Facts::new(words) }
     }
 
-    /// Terminating pods do not count: a machine that is off cannot confirm that they are gone.
-    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Judgement {
+    /// Terminating pods do not count: a machine that is off cannot confirm that they are gone. Nor do pods that have ended.
+    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
         let Self { kind, name, pods, on } = self;
         let machines = targeted(on.as_ref(), topology, history);
         let owner = kind.owner(name);
         let mine: Vec<(&String, &Pod)> =
-            history.pods.iter().filter(|(_, pod)| pod.owner == owner && !pod.terminating).collect();
+            history.pods.iter().filter(|(_, pod)| pod.owner == owner && pod.is_live()).collect();
         let count = (mine.len() != *pods).then(|| format!("the {kind} `{name}` has {} pods, not {pods}", mine.len()));
-        pods::run_on(&machines, &mine, count.into_iter().collect(), topology, history)
+        Ok(pods::run_on(&machines, &mine, count.into_iter().collect(), topology, history))
     }
 
     /// Why Kubernetes does not replace pods on dead nodes, or not yet, although it works as intended.
-    fn particulars(&self, topology: &Topology, history: &History, _: f64) -> Option<String> {
+    fn details(&self, topology: &Topology, history: &History, _: f64) -> Option<String> {
         let is_dead = |machine: &&Machine| {
             history
                 .nodes

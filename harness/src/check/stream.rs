@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::Violation;
-use super::invariant::too_long;
 use crate::history::History;
 use crate::syntax::duration::format_duration;
 
 /// How many writes the watch missed, if any.
 pub(super) fn missed(history: &History) -> Option<String> {
     let missed = history.stream.missed;
-    (missed > 0).then(|| format!("the watch through the balancer did not deliver {missed} acknowledged writes"))
+    (missed > 0)
+        .then(|| format!("the watch through the balancer did not deliver {missed} acknowledged writes to the API"))
 }
 
 /// How many changes the watch repeated, if any.
@@ -23,7 +23,8 @@ pub(super) fn repeated(history: &History) -> Option<String> {
 pub(super) fn gap(bound: Duration, history: &History, since: f64) -> Option<Violation> {
     let stream = &history.stream;
     let open = stream.gap_since.filter(|_| stream.begun).map(|from| (from, history.now));
-    let (from, to) = too_long(stream.gaps.iter().copied().chain(open), bound, since)?;
+    let mut gaps = stream.gaps.iter().copied().chain(open).map(|(from, to)| (from.max(since), to));
+    let (from, to) = gaps.find(|(from, to)| to - from >= bound.as_secs_f64())?;
     let (seconds, limit) = (to - from, format_duration(bound));
     let error = stream.error.as_deref().unwrap_or("it was connected, but delivered nothing");
     let message = format!(

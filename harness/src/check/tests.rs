@@ -1,20 +1,22 @@
 //! Checks of histories written by hand.
 
+use std::path::Path;
 use std::time::Duration;
 
 use jiff::SignedDuration;
 
 use super::invariant::Traffic;
 use super::nodes::NodeState;
-use super::{ApiIs, EtcdIs, Judgement, LeaseMoved, Node, Replicas, WritesAre, is_judged, judge, names, particulars};
+use super::{ApiIs, EtcdIs, Judgement, LeaseMoved, Node, Obstacle, Replicas, WritesAre, details, judge, names};
 use crate::check::{Check, Invariant, Replicated};
 use crate::event::{Pod, Ready, What};
 use crate::fault::{Direction, Peers, Verb};
-use crate::model::{MachineName, Part, Service, Target};
+use crate::model::{MachineName, Part, Service, State, Target};
 use crate::report::testing::recorded;
+use crate::scenario::{LoadOptions, load_topology};
 
 mod observed;
-mod story;
+pub(super) mod story;
 
 use story::{MASTERS, PODS, Story, began, final_violation, name, topology, violation};
 
@@ -89,7 +91,7 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
         judge(&ALL_READY, &topology(), &blocked.0, 20.5)
     });
     assert_eq!(violation(&blocked.clone().lease(25.0, "master1", 24.0)), None);
-    let lost = violation(&blocked.node(60.0, "master1", Ready::Unknown));
+    let lost = violation(&blocked.node(60.0, "master1", Ready::Unknown).listed(60.0));
     assert!(lost.is_some_and(|reason| reason.contains("master1 has been NotReady")));
 }
 
@@ -216,16 +218,16 @@ fn if_one_api_server_hangs_the_details_name_it_and_the_servers_that_answered() {
         story = story.served(sent, 0.02, server, true);
     }
     let story = story.served(105.81, 4.0, "master3", false).served(106.05, 4.0, "master3", false);
-    let told = particulars(&Check::Api(ApiIs::Reachable), &topology(), &story.0, 105.8).unwrap();
+    let told = details(&Check::Api(ApiIs::Reachable), &topology(), &story.0, 105.8).unwrap();
     assert_eq!(
         told,
         "2 of 5 requests since 105.8 s failed (2 at master3); master1, master2 answered the others; the API server on \
         master3 has not been ready since 107.9 s: no answer within 2s"
     );
     let silent = Story::default().sample(10.0, 10.1, false);
-    let told = particulars(&Check::Api(ApiIs::Reachable), &topology(), &silent.0, 10.0).unwrap();
+    let told = details(&Check::Api(ApiIs::Reachable), &topology(), &silent.0, 10.0).unwrap();
     assert_eq!(told, "1 of 1 requests since 10.0 s failed (1 reached no server)");
-    assert_eq!(particulars(&Check::Api(ApiIs::Reachable), &topology(), &silent.0, 10.2), None);
+    assert_eq!(details(&Check::Api(ApiIs::Reachable), &topology(), &silent.0, 10.2), None);
 }
 
 #[test]
@@ -250,7 +252,7 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
     assert_eq!(violated(5.0, &down), None);
     let message = violated(4.5, &down).unwrap();
     assert!(message.contains("for 4.8 s (limit 4s500ms)") && message.contains("connection refused"), "{message}");
-    let over = down.sample(16.0, 16.1, true).sample(90.0, 90.1, true);
+    let over = down.sample(16.0, 16.1, true);
     assert!(violated(5.5, &over).is_some(), "an outage still counts after it has ended");
     assert_eq!(violated(6.0, &over), None);
 }
@@ -260,26 +262,11 @@ fn the_negation_of_an_unknown_check_is_unknown() {
     let contrary = |check| Check::Not(Box::new(check));
     let story = Story::healthy();
     let judged = |check, since| judge(&contrary(check), &topology(), &story.0, since);
-    assert!(matches!(judged(ALL_READY, 10.0), Judgement::NotYet(reason) if reason.contains("all nodes Ready")));
+    assert!(matches!(judged(ALL_READY, 10.0), Judgement::False(reason) if reason.contains("all nodes Ready")));
     assert!(matches!(judged(ALL_READY, 10.5), Judgement::Unknown(_)));
     assert!(matches!(judged(Check::Etcd(EtcdIs::Healthy { members: 3 }), 10.5), Judgement::Unknown(_)));
     assert!(matches!(judged(Check::Api(ApiIs::Reachable), 0.0), Judgement::Unknown(_)));
-    assert_eq!(judged(Check::Etcd(EtcdIs::Healthy { members: 2 }), 10.0), Judgement::Holds);
-}
-
-#[test]
-fn an_invariant_is_violated_only_if_its_check_is_known_to_be_false() {
-    let stays = Invariant::Stays(ALL_READY);
-    let violated = |story: &Story, since| violation(&stays, &topology(), &story.0, since);
-    let story = Story::healthy();
-    assert_eq!(violated(&story, 10.0), None);
-    assert!(is_judged(&stays, &topology(), &story.0, 10.0));
-    let down = story.node(60.0, "master2", Ready::Unknown);
-    assert!(
-        violated(&down, 10.0).unwrap().contains("expected all nodes Ready at all times, but master2 has been NotReady")
-    );
-    assert_eq!(violated(&down, 60.5), None);
-    assert!(!is_judged(&stays, &topology(), &down.0, 60.5));
+    assert_eq!(judged(Check::Etcd(EtcdIs::Healthy { members: 2 }), 10.0), Judgement::True);
 }
 
 #[test]
@@ -339,7 +326,7 @@ fn a_failed_check_says_when_kubernetes_replaces_pods_of_dead_nodes() {
         pods: 1,
         on: Some(Target::Machines(vec![name("master2")])),
     });
-    let told = |check: &Check, story: &Story| particulars(check, &topology(), &story.0, 10.0).unwrap_or_default();
+    let told = |check: &Check, story: &Story| details(check, &topology(), &story.0, 10.0).unwrap_or_default();
     assert_eq!(told(&deployment, &story), "");
     let one = story.node(60.0, "master1", Ready::Unknown);
     assert!(told(&deployment, &one).contains("after their `tolerationSeconds`"), "{}", told(&deployment, &one));
@@ -350,17 +337,22 @@ fn a_failed_check_says_when_kubernetes_replaces_pods_of_dead_nodes() {
 
 #[test]
 fn exactly_one_running_machine_must_have_the_virtual_address() {
-    let said = |story: Story, at, one, two| {
-        let story = story.add(at, What::VirtualAddress { machine: "lb1".into(), held: one });
-        story.add(at, What::VirtualAddress { machine: "lb2".into(), held: two })
-    };
-    let check = Check::VirtualAddressHeld;
-    let story = said(Story::healthy(), 12.0, true, false);
-    story.holds(&check, 12.0);
-    story.unknown(&check, 12.5, "lb1 has not said since the step began");
-    let both = ["lb1 and lb2 have the virtual address at the same time"];
-    said(story.clone(), 13.0, true, true).misses(&check, 13.0, &both);
-    said(story, 14.0, false, false).misses(&check, 14.0, &["no machine has the virtual address"]);
+    let topology =
+        load_topology(Some(Path::new("../scenarios/topologies/stacked-3-vip.yaml")), &LoadOptions::default()).unwrap();
+    let judged = |story: Story| judge(&Check::VirtualAddressHeld, &topology, &story.0, 12.0);
+    let said =
+        |story: Story, machine: &str, held| story.add(12.0, What::VirtualAddress { machine: machine.into(), held });
+    let one = |held| said(Story::default(), "balancer1", held);
+    assert_eq!(judged(said(one(true), "balancer2", false)), Judgement::True);
+    assert_eq!(judged(one(true).machine(12.0, "balancer2", State::Stopped)), Judgement::True);
+    let silent = "the virtual address on balancer2 has not been checked since the step began";
+    assert_eq!(judged(one(true)), Judgement::unknown(Obstacle::TooEarly, silent));
+    let both = "balancer1 and balancer2 have the virtual address at the same time";
+    assert_eq!(judged(said(one(true), "balancer2", true)), Judgement::False(both.into()));
+    assert_eq!(
+        judged(said(one(false), "balancer2", false)),
+        Judgement::False("no machine has the virtual address".into())
+    );
 }
 
 #[test]
@@ -376,7 +368,7 @@ fn terminating_pods_on_a_lost_machine_do_not_count() {
     for pod in ["web-a", "web-b"] {
         moved = moved.deleted_pod("deployment/web", 80.0, pod, "master1");
     }
-    let moved = moved.leases(81.0);
+    let moved = moved.leases(81.0).listed(81.0);
     moved.misses(&on_master2, 20.5, &["the Deployment `web` has 2 pods, not 4"]);
     moved
         .owned_pod("deployment/web", 82.0, "web-e", Some("master2"), 81.0)
@@ -411,7 +403,15 @@ fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
             assert_eq!(violation(&Invariant::Stays(check), &topology(), &story.0, 10.0), None);
         }
         // Kubernetes notices after 40 s.
-        let noticed = story.leases(50.0).pod_as(51.0, "sh-cgi-master2", Some("master2"), 8.0, "Running", false, false);
+        let noticed = story.leases(50.0).listed(50.0).pod_as(
+            51.0,
+            "sh-cgi-master2",
+            Some("master2"),
+            8.0,
+            "Running",
+            false,
+            false,
+        );
         noticed.holds(&Check::Not(Box::new(PODS())), 11.0);
     }
 }
@@ -488,8 +488,10 @@ fn in_a_recorded_run_pods_count_only_while_all_kubelets_report() {
     let topology = topology();
     let mut turns = Vec::new();
     for event in recorded("power") {
+        // When this was recorded, watches did not say that they were up to date.
+        story = if story.0.listed.is_empty() { story } else { story.listed(event.at) };
         story.0.apply(&event);
-        let holds = judge(&PODS(), &topology, &story.0, 0.0) == Judgement::Holds;
+        let holds = judge(&PODS(), &topology, &story.0, 0.0) == Judgement::True;
         // At first, they do not count.
         if holds == (turns.len() % 2 == 0) {
             turns.push(event.at.round());

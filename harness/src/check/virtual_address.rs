@@ -1,7 +1,7 @@
 //! Whether exactly one machine has the virtual address of the API.
 
-use super::{Check, Definition, Facts, Judgement, Key};
-use crate::history::{History, Seen};
+use super::{Check, Definition, Doubt, Facts, Judgement, Key, evidence};
+use crate::history::History;
 use crate::model::Topology;
 use crate::syntax::table::{Field, Words};
 
@@ -24,21 +24,27 @@ impl Definition for Held {
         Facts { instead_of_always: Some(instead), ..Facts::new("the virtual address on exactly one machine") }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: f64) -> Judgement {
-        let reports: Vec<(&str, &Seen<bool>)> = history.addressed().collect();
-        if reports.is_empty() {
-            return Judgement::Unknown("no machine has said yet whether it has the virtual address".to_owned());
+    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+        let mut holders = Vec::new();
+        let mut doubts = Vec::new();
+        let names = topology.address_candidates().map(|machine| machine.name.as_str());
+        for name in names.filter(|name| history.halted(name).is_none()) {
+            let what = format!("the virtual address on {name}");
+            match evidence::latest(&what, history.addressed.get(name), evidence::ANSWER, history, since) {
+                Ok(held) if **held => holders.push(name),
+                Ok(_) => {}
+                Err(doubt) => doubts.push(doubt),
+            }
         }
-        if let Some((machine, _)) = reports.iter().find(|(_, held)| held.at < since) {
-            return Judgement::Unknown(format!(
-                "{machine} has not said since the step began whether it has the virtual address"
-            ));
+        if holders.len() > 1 {
+            return Ok(Judgement::False(format!(
+                "{} have the virtual address at the same time",
+                holders.join(" and ")
+            )));
         }
-        let holders: Vec<&str> = reports.into_iter().filter(|(_, held)| ***held).map(|(machine, _)| machine).collect();
-        match holders[..] {
-            [_] => Judgement::Holds,
-            [] => Judgement::NotYet("no machine has the virtual address".to_owned()),
-            _ => Judgement::NotYet(format!("{} have the virtual address at the same time", holders.join(" and "))),
+        match doubts.into_iter().reduce(Doubt::and) {
+            Some(doubt) => Err(doubt),
+            None => Ok(Judgement::unless(holders.is_empty().then(|| "no machine has the virtual address".to_owned()))),
         }
     }
 }

@@ -1,21 +1,19 @@
 //! Whether writes through the balancer are acknowledged, and whether acknowledged writes are still there.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use serde_json::Value as Json;
 
 use super::definition::latest_test;
-use super::invariant::too_long;
-use super::{Check, Definition, Facts, IN_A_STEP, Judgement, Key, TestContext, Tested, Violation};
+use super::{Check, Definition, Doubt, Facts, IN_A_STEP, Judgement, Key, Obstacle, TestContext, Tested, evidence};
 use crate::event::WritesAudit;
-use crate::history::{History, Request, between};
+use crate::history::History;
 use crate::model::{Service, Topology};
-use crate::syntax::duration::format_duration;
 use crate::syntax::table::{Field, Words};
 
 /// After this many seconds without an acknowledgement, writes count as stopped.
 const STOPPED: f64 = 2.0;
+
+const WRITE: &str = "write to the API";
 
 pub(super) static STATES: Words<WritesAre> = Words {
     what: "a write state",
@@ -29,7 +27,7 @@ pub(super) static STATES: Words<WritesAre> = Words {
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
         "writes: acknowledged",
-        "`acknowledged`: the latest write through the balancer succeeded. `stopped`: no write has succeeded \
+        "`acknowledged`: the latest write to the API succeeded. `stopped`: no write has succeeded \
              since the step began. `present`: all acknowledged writes can be read back",
         || STATES.schema(),
     )],
@@ -52,21 +50,21 @@ impl Definition for WritesAre {
     fn facts(&self) -> Facts<'_> {
         match self {
             Self::Acknowledged => {
-                Facts { needs: Some(Service::Haproxy), ..Facts::new("writes through the balancer acknowledged") }
+                Facts { needs: Some(Service::Haproxy), ..Facts::new("writes to the API acknowledged") }
             }
             Self::Stopped => Facts {
-                negated: Some("some write through the balancer acknowledged"),
+                negated: Some("some write to the API acknowledged"),
                 instead_of_always: Some(IN_A_STEP),
-                ..Facts::new("no write through the balancer acknowledged")
+                ..Facts::new("no write to the API acknowledged")
             },
             Self::Present => {
                 let instead_of_always = Some("write `writes: { none-lost: true }`");
-                Facts { instead_of_always, ..Facts::new("all acknowledged writes present") }
+                Facts { instead_of_always, is_tested: true, ..Facts::new("all acknowledged writes to the API present") }
             }
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: f64) -> Judgement {
+    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
         match self {
             Self::Acknowledged => acknowledged(history, since),
             Self::Stopped => stopped(history, since),
@@ -74,68 +72,42 @@ impl Definition for WritesAre {
         }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Option<Tested> {
-        if *self != Self::Present {
-            return None;
-        }
-        let audit = context.observers.audit(drop).await;
-        let judgement = match wrong(&audit) {
-            _ if audit.acknowledged == 0 => Judgement::Unknown("no write has been acknowledged yet".into()),
-            None => Judgement::Holds,
-            Some(wrong) => Judgement::NotYet(wrong),
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        let judgement = match context.observers.audit().await {
+            Ok(audit) if audit.acknowledged == 0 => {
+                Judgement::unknown(Obstacle::TooEarly, "no write to the API has been acknowledged yet")
+            }
+            Ok(audit) => Judgement::unless(wrong(&audit)),
+            Err(doubt) => doubt.into(),
         };
-        Some((judgement, Json::Null))
+        (judgement, Json::Null)
     }
 }
 
 /// Whether the latest write was acknowledged.
-fn acknowledged(history: &History, since: f64) -> Judgement {
-    match sent_since(history, since).next_back() {
-        Some(write) if write.ok => Judgement::Holds,
-        Some(write) => {
-            let error = write.error.as_deref().unwrap_or("no reason given");
-            Judgement::NotYet(format!("the last write through the balancer was not acknowledged: {error}"))
-        }
-        None => Judgement::Unknown("no write has finished since the step began".into()),
-    }
+fn acknowledged(history: &History, since: f64) -> Result<Judgement, Doubt> {
+    let (last, _) = evidence::requests(WRITE, &history.writes, history, since)?;
+    Ok(Judgement::unless((!last.ok).then(|| format!("the last {WRITE} was not acknowledged: {}", last.why()))))
 }
 
 /// Whether writes were tried since the step began and none was acknowledged.
-fn stopped(history: &History, since: f64) -> Judgement {
-    let mut writes = sent_since(history, since);
+fn stopped(history: &History, since: f64) -> Result<Judgement, Doubt> {
+    let (last, mut writes) = evidence::requests(WRITE, &history.writes, history, since)?;
     if let Some(write) = writes.clone().rfind(|write| write.ok) {
-        return Judgement::NotYet(format!("a write that was sent at {:.1} s was acknowledged", write.sent));
+        return Ok(Judgement::False(format!("a {WRITE} that was sent at {:.1} s was acknowledged", write.sent)));
     }
-    let first = writes.next();
-    let tried = first.map_or(0.0, |first| writes.next_back().unwrap_or(first).done - first.sent);
+    let tried = last.done - writes.next().unwrap_or(last).sent;
     if tried >= STOPPED {
-        return Judgement::Holds;
+        return Ok(Judgement::True);
     }
-    Judgement::Unknown(format!(
-        "writes have been tried for only {tried:.1} s since the step began; it takes {STOPPED} s to tell"
-    ))
+    let reason =
+        format!("writes have been tried for only {tried:.1} s since the step began; it takes {STOPPED} s to tell");
+    Err(Doubt::new(Obstacle::TooEarly, reason))
 }
 
 /// What is wrong with the acknowledged writes, if anything.
 pub(super) fn lost(history: &History) -> Option<String> {
     history.audit.as_ref().and_then(|audit| wrong(audit))
-}
-
-/// A pause between writes that is too long, if there is one. The current one counts if the latest write failed.
-pub(super) fn pause(bound: Duration, history: &History, since: f64) -> Option<Violation> {
-    let acknowledged = history.writes.iter().filter(|write| write.ok).map(|write| write.done);
-    let current = history.writes.last().filter(|write| !write.ok).map(|_| history.now);
-    let ends = acknowledged.clone().skip(1).chain(current);
-    let (from, to) = too_long(acknowledged.zip(ends), bound, since)?;
-    let errors = sent_since(history, from).rev().filter(|write| write.sent <= to);
-    let error = errors.filter_map(|write| write.error.as_deref()).next().unwrap_or("no reason given");
-    let (seconds, bound) = (to - from, format_duration(bound));
-    let message = format!("no write was acknowledged for {seconds:.1} s (limit {bound}); last error: {error}");
-    Some(Violation { message, began: Some(from) })
-}
-
-fn sent_since(history: &History, since: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
-    between(&history.writes, since, f64::INFINITY)
 }
 
 /// Whether all acknowledged writes have been read back.
@@ -152,7 +124,7 @@ fn wrong(audit: &WritesAudit) -> Option<String> {
         (0, disordered) => Some(format!("{disordered} out of order")),
         (lost, disordered) => Some(format!("{lost} lost, {disordered} out of order")),
     };
-    let what = what.map(|what| format!("{what} of {acknowledged} acknowledged writes"));
+    let what = what.map(|what| format!("{what} of {acknowledged} acknowledged writes to the API"));
     let writes = if *leftover == 1 { "write from after the snapshot is" } else { "writes from after the snapshot are" };
     let leftover = (*leftover > 0).then(|| format!("{leftover} {writes} still there"));
     let wrong: Vec<String> = what.into_iter().chain(leftover).collect();

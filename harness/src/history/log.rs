@@ -69,6 +69,7 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
         What::StepPlanned { step, .. } | What::Choice { step, .. } => (None, Some(*step)),
         What::SpanStarted { step, .. } | What::Fault { step, .. } => (None, *step),
         What::Violation { since, .. } => (*since, None),
+        What::Stall { from, to } => (Some(from.abs().max(to.abs())), None),
         What::SpanEnded { took: time, .. }
         | What::ApiSample { latency_ms: time, .. }
         | What::AppSample { latency_ms: time, .. }

@@ -11,12 +11,11 @@ use std::ops::Deref;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::check::Judgement;
-use crate::event::{Etcd, EtcdHash, Event, Pod, Ready, Readyz, StreamState, What, WritesAudit};
+use crate::check::Doubt;
+use crate::event::{Etcd, EtcdHash, Event, Pod, Ready, Readyz, StreamState, Test, What, WritesAudit};
 use crate::fault::Verb;
-use crate::model::State;
-pub(crate) use api::{Outage, Request};
-pub(crate) use api::{between, percentile};
+use crate::model::{App, State};
+pub(crate) use api::{BlindSpot, Outage, Request, SHORTEST_OUTAGE, between, percentile};
 pub(crate) use faults::ActiveFault;
 pub(crate) use log::Log;
 
@@ -58,8 +57,8 @@ pub struct History {
     pub audit: Option<Seen<WritesAudit>>,
     /// The long watch of these writes.
     pub stream: Stream,
-    /// The latest test for each check that needs one, and when it began.
-    pub tests: BTreeMap<String, Seen<Judgement>>,
+    /// The latest test for each check that needs one.
+    pub tests: BTreeMap<String, Seen<Test>>,
     /// The last step that acted on each machine, by the machine's name.
     pub disturbed: BTreeMap<String, Disturbance>,
     /// The machine that holds the lease of each control plane component, by component.
@@ -67,7 +66,7 @@ pub struct History {
     /// Earlier and current values of `leaders`, each with the host's time from which it was valid, oldest first.
     leaders_since: Vec<(Timestamp, BTreeMap<String, String>)>,
     /// Whether each machine has the virtual address of the API.
-    addressed: BTreeMap<String, Seen<bool>>,
+    pub addressed: BTreeMap<String, Seen<bool>>,
     /// Each time that a machine got this address: when, in seconds since the run started, and the machine.
     pub moves: Vec<(f64, String)>,
     /// The latest fault.
@@ -82,6 +81,10 @@ pub struct History {
     pub watch_cuts: usize,
     /// The requests to each application, in the order in which they ended.
     pub apps: BTreeMap<String, Vec<Request>>,
+    /// Why each client could not send requests, oldest first.
+    pub unsent: BTreeMap<String, Vec<Seen<Doubt>>>,
+    /// The times in which Quorate did not run, as (start, end) in seconds since the run started.
+    stalls: Vec<(f64, f64)>,
 }
 
 /// The latest observation of something.
@@ -89,12 +92,22 @@ pub struct History {
 pub struct Seen<T> {
     /// When it was made, in seconds since the run started.
     pub at: f64,
+    /// Since when all observations have been the same.
+    pub first: f64,
     what: T,
 }
 
-impl<T: Clone> Seen<T> {
+impl<T: Clone + PartialEq> Seen<T> {
     fn new(at: f64, what: &T) -> Self {
-        Self { at, what: what.clone() }
+        Self { at, first: at, what: what.clone() }
+    }
+
+    /// Makes this the latest observation of its subject.
+    fn replace(mut self, subject: &str, latest: &mut BTreeMap<String, Self>) {
+        if let Some(before) = latest.get(subject).filter(|before| before.what == self.what) {
+            self.first = before.first;
+        }
+        latest.insert(subject.to_owned(), self);
     }
 }
 
@@ -134,6 +147,8 @@ pub struct Election {
 pub struct Stream {
     /// Whether it has ever been up to date.
     pub begun: bool,
+    /// When it last reported its state, in seconds since the run started.
+    pub reported: f64,
     /// When it last stopped delivering, in seconds since the run started. `None` while it is up to date.
     pub gap_since: Option<f64>,
     /// Earlier gaps in delivery, as (start, end) in seconds since the run started.
@@ -172,12 +187,12 @@ pub struct Disturbance {
 /// The state of a watch.
 #[derive(Debug, Clone, Default)]
 pub struct Listing {
-    /// When it last listed all objects, in seconds since the run started.
+    /// When it last reported that it is up to date, in seconds since the run started.
     pub at: Option<f64>,
-    /// The latest error that disconnected it.
-    pub error: Option<String>,
-    /// Whether it is disconnected now.
-    pub is_cut: bool,
+    /// Since when it has been disconnected, if it is.
+    pub cut: Option<f64>,
+    /// The latest error since then.
+    pub error: Option<Seen<String>>,
 }
 
 impl History {
@@ -196,10 +211,19 @@ impl History {
         }
     }
 
-    /// The running machines that can have the virtual address of the API, and whether they have it.
-    pub(crate) fn addressed(&self) -> impl Iterator<Item = (&str, &Seen<bool>)> {
-        let runs = |machine: &String| self.machines.get(machine).is_none_or(|state| *state == State::Running);
-        self.addressed.iter().filter(move |(machine, _)| runs(machine)).map(|(machine, held)| (machine.as_str(), held))
+    /// The state of a machine, if it was seen to be off or paused.
+    pub(crate) fn halted(&self, machine: &str) -> Option<State> {
+        self.machines.get(machine).copied().filter(|state| *state != State::Running)
+    }
+
+    /// The requests to an application, in the order in which they ended.
+    pub(crate) fn app(&self, app: &App) -> &[Request] {
+        self.apps.get(&app.to_string()).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether Quorate did not run for a part of this time.
+    pub(crate) fn has_stalled(&self, from: f64, to: f64) -> bool {
+        self.stalls.iter().any(|(start, end)| from < *end && to > *start)
     }
 
     /// The faults on a machine that are not over.
@@ -242,20 +266,28 @@ impl History {
                     *listing = Listing { at: Some(event.at), ..Listing::default() };
                 } else {
                     // Every attempt to reconnect reports an error again.
-                    self.watch_cuts += usize::from(!listing.is_cut);
-                    listing.is_cut = true;
-                    listing.error.clone_from(error);
+                    self.watch_cuts += usize::from(listing.cut.is_none());
+                    listing.cut.get_or_insert(event.at);
+                    listing.error = error.as_ref().map(|error| Seen::new(event.at, error));
                 }
             }
-            What::ApiSample { .. } => self.requests.extend(Request::of(event)),
-            What::AppSample { app, .. } => self.apps.entry(app.clone()).or_default().extend(Request::of(event)),
+            What::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
+            What::AppSample { app, .. } => {
+                self.apps.entry(app.clone()).or_default().extend(Request::of(event, &self.stalls))
+            }
+            What::Unsent { client, doubt } => {
+                self.unsent.entry(client.clone()).or_default().push(Seen::new(event.at, doubt))
+            }
+            What::Stall { from, to } => self.stall(*from, *to),
             What::Etcd(etcd) => self.etcd(event.at, etcd),
             What::EtcdHash(hash) => self.hash = Some(Seen::new(event.at, hash)),
-            What::Readyz(server) => _ = self.servers.insert(server.machine.clone(), Seen::new(event.at, server)),
-            What::Write { .. } => self.writes.extend(Request::of(event)),
+            What::Readyz(server) => Seen::new(event.at, server).replace(&server.machine, &mut self.servers),
+            What::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
             What::WritesAudit(audit) => self.audit = Some(Seen::new(event.at, audit)),
             What::Stream { .. } => self.stream(event.at, &event.what),
-            What::Test(test) => _ = self.tests.insert(test.check.clone(), Seen::new(test.began, &test.judgement)),
+            What::Test(test) if !self.has_stalled(test.began, event.at) => {
+                Seen::new(event.at, test).replace(&test.check, &mut self.tests);
+            }
             What::Machine { machine, state, .. } => {
                 self.machines.insert(machine.clone(), *state);
                 faults::machine_is(&mut self.faults, machine, *state, event.began());
@@ -270,6 +302,14 @@ impl History {
                 self.disturb(event);
             }
             _ => {}
+        }
+    }
+
+    /// Forgets what clients measured while Quorate did not run.
+    pub(crate) fn stall(&mut self, from: f64, to: f64) {
+        self.stalls.push((from, to));
+        for requests in [&mut self.requests, &mut self.writes].into_iter().chain(self.apps.values_mut()) {
+            requests.retain_mut(|request| request.survives(from, to));
         }
     }
 
@@ -332,6 +372,7 @@ impl History {
     fn stream(&mut self, at: f64, what: &What) {
         let What::Stream { state, gap, missed, repeated, relisted, error, .. } = what else { return };
         let stream = &mut self.stream;
+        stream.reported = at;
         (stream.missed, stream.repeated, stream.relisted) = (*missed, *repeated, *relisted);
         stream.cuts.extend((*state == StreamState::Cut).then_some(at));
         if error.is_some() {

@@ -132,6 +132,17 @@ impl Topology {
         self.machines.values().filter(|machine| matches!(machine.role, Role::Master | Role::Worker))
     }
 
+    /// The machines that can have the virtual address. In other people's clusters, masters may have it although there are balancers.
+    pub(crate) fn address_candidates(&self) -> impl Iterator<Item = &Machine> {
+        let can_have = |role| role == self.roles().balancer || role == Role::Master && self.attachment().is_some();
+        self.machines.values().filter(move |machine| can_have(machine.role))
+    }
+
+    /// Whether the workload has an object of this kind and name.
+    pub(crate) fn has_object(&self, kind: &str, name: &str) -> bool {
+        self.recipe().is_some_and(|recipe| recipe.workload.names(kind).contains(&name))
+    }
+
     /// The machines that run the pods of a DaemonSet.
     pub(crate) fn placed(&self, pods: Placement) -> impl Iterator<Item = &Machine> {
         self.nodes().filter(move |machine| pods == Placement::OnePerNode || machine.role == Role::Master)

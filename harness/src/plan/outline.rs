@@ -29,7 +29,7 @@ pub(crate) struct Outline {
     /// What keeps the cluster busy meanwhile.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub load: String,
-    /// The invariants, which must hold from the first successful `expect` on.
+    /// The invariants, which must hold from the first step to the end.
     pub always: Vec<LineOutline>,
     /// The steps, in order.
     pub steps: Vec<StepOutline>,
@@ -191,7 +191,7 @@ impl fmt::Display for Outline {
         if !self.load.is_empty() {
             writeln!(f, "load: {}", self.load)?;
         }
-        write_lines(f, "always, from the first successful expect", &self.always)?;
+        write_lines(f, "always", &self.always)?;
         writeln!(f, "\nsteps")?;
         for (number, StepOutline { title, line, deadline, reverted_by, changes }) in (1..).zip(&self.steps) {
             let deadline = format_duration(Duration::from_secs_f64(*deadline));

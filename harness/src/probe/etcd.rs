@@ -1,7 +1,8 @@
-//! Polls the status of each etcd member directly, through its JSON gateway.
+//! Polls the status of each etcd member, through its JSON gateway.
 //!
 //! The gateway's paths and fields: <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>. It writes 64-bit numbers as strings.
 
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -10,8 +11,11 @@ use quorate_connector::{Connection, Connector, RequestError};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::poll::{NoAnswer, Server};
-use crate::event::{Etcd, What};
+use super::answer::{Cause, within};
+use super::poll::Server;
+use super::route::{Route, TIMEOUT};
+use crate::event::{Etcd, Silence, What};
+use crate::process::slowness;
 
 pub(super) const INTERVAL: Duration = Duration::from_millis(250);
 /// How long the number of members is cached, which saves requests.
@@ -40,48 +44,39 @@ struct Members {
     members: Vec<serde_json::Value>,
 }
 
+/// An etcd member.
 #[derive(Clone)]
 pub(super) struct Member {
     pub(super) machine: String,
-    pub(super) connector: Connector,
-    /// How many members it knows, and when it reported that.
-    members: Option<(Instant, usize)>,
-    /// Its latest revision.
-    revision: Option<u64>,
+    route: Route,
+    /// The way on which it last answered.
+    connector: Arc<Mutex<Connector>>,
 }
 
 impl Member {
-    pub(super) fn new(machine: String, connector: Connector) -> Self {
-        Self { machine, connector, members: None, revision: None }
+    pub(super) fn new(machine: String, route: Route) -> Self {
+        Self { machine, connector: Arc::new(Mutex::new(route.direct.clone())), route }
+    }
+
+    /// Connects on the way on which the member last answered.
+    pub(super) fn connector(&self) -> Connector {
+        self.connector.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// The member's latest revision.
     pub(super) async fn revision(&self) -> Result<u64, RequestError> {
-        let response: Response = post(&mut self.connector.connect().await?, "/v3/maintenance/status").await?;
+        let response: Response = post(&mut self.connector().connect().await?, "/v3/maintenance/status").await?;
         Ok(response.header.revision.parse().unwrap_or_default())
     }
-}
 
-#[async_trait]
-impl Server for Member {
-    /// Without the revision: only changes are recorded, and every write changes it.
-    type Answer = Etcd;
-
-    async fn ask(&mut self, connection: &mut Option<Connection>) -> Result<Etcd, RequestError> {
-        let connection = match connection.take() {
-            Some(open) if !open.is_closed() => connection.insert(open),
-            _ => connection.insert(self.connector.connect().await?),
-        };
+    /// Asks for its status. Also asks how many members it knows, unless that is given.
+    async fn status(&self, connection: &mut Connection, members: Option<usize>) -> Result<Etcd, RequestError> {
         let Response { header, leader, errors } = post(connection, "/v3/maintenance/status").await?;
-        let members = match self.members.filter(|(since, _)| since.elapsed() < MEMBERS_AGE) {
-            Some((_, members)) => members,
-            None => {
-                let list: Members = post(connection, "/v3/cluster/member/list").await?;
-                self.members.insert((Instant::now(), list.members.len())).1
-            }
+        let members = match members {
+            Some(members) => members,
+            None => post::<Members>(connection, "/v3/cluster/member/list").await?.members.len(),
         };
-        self.revision = header.revision.parse().ok();
-        let (leader, error) = (hexadecimal(&leader), errors.join("; ").trim().to_owned());
+        let leader = hexadecimal(&leader);
         Ok(Etcd {
             machine: self.machine.clone(),
             healthy: errors.is_empty() && leader.is_some(),
@@ -89,26 +84,93 @@ impl Server for Member {
             leader,
             members: Some(members),
             term: header.raft_term.parse().ok(),
+            revision: header.revision.parse().ok(),
             alarms: alarms(&errors),
-            error: (!errors.is_empty()).then_some(error),
-            ..Etcd::default()
+            error: (!errors.is_empty()).then(|| errors.join("; ").trim().to_owned()),
+            silence: None,
         })
     }
 
-    fn event(&self, answer: Result<&Etcd, &NoAnswer>) -> What {
-        What::Etcd(match answer {
-            Ok(status) => Etcd { revision: self.revision, ..status.clone() },
-            Err(NoAnswer { reason, refused }) => Etcd {
-                machine: self.machine.clone(),
-                error: Some(reason.clone()),
-                refused: *refused,
-                ..Etcd::default()
-            },
-        })
+    /// Asks for its status over a new connection.
+    async fn connect(&self) -> Result<(Connection, Etcd), (Silence, String)> {
+        let asked = self.route.ask(|connector| async move {
+            let mut connection = connector.connect().await?;
+            let status = self.status(&mut connection, None).await?;
+            Ok((connector, connection, status))
+        });
+        let (connector, connection, status) = asked.await?;
+        *self.connector.lock().unwrap_or_else(PoisonError::into_inner) = connector;
+        Ok((connection, status))
+    }
+}
+
+/// Polls a member.
+pub(super) struct Poller {
+    member: Member,
+    connection: Option<Connection>,
+    /// How many members it knows, and when it reported that.
+    members: Option<(Instant, usize)>,
+    /// Whether its machine has confirmed that it does not run.
+    is_down: bool,
+}
+
+impl Poller {
+    pub(super) fn new(member: Member) -> Self {
+        Self { member, connection: None, members: None, is_down: false }
+    }
+
+    async fn status(&mut self) -> Result<Etcd, (Silence, String)> {
+        let timeout = TIMEOUT * slowness();
+        // A failure on an old connection proves nothing.
+        if let Some(mut connection) = self.connection.take() {
+            self.members.take_if(|(since, _)| since.elapsed() >= MEMBERS_AGE);
+            let members = self.members.map(|(_, members)| members);
+            if let Ok(status) = within(timeout, "answer", self.member.status(&mut connection, members)).await {
+                self.connection = Some(connection);
+                self.members = self.members.or(status.members.map(|members| (Instant::now(), members)));
+                return Ok(status);
+            }
+        }
+        // Otherwise each poll of a stopped member would start ssh.
+        if self.is_down
+            && let Err(error) = within(timeout, "answer", self.member.route.direct.connect()).await
+            && error.cause == Cause::Refused
+        {
+            return Err((Silence::Down, error.reason));
+        }
+        let connected = self.member.connect().await;
+        self.is_down = matches!(connected, Err((Silence::Down, _)));
+        let (connection, status) = connected?;
+        self.connection = Some(connection);
+        Ok(status)
+    }
+}
+
+#[async_trait]
+impl Server for Poller {
+    async fn ask(&mut self) -> Option<What> {
+        Some(What::Etcd(self.status().await.unwrap_or_else(|(silence, reason)| Etcd {
+            machine: self.member.machine.clone(),
+            error: Some(reason),
+            silence: Some(silence),
+            ..Etcd::default()
+        })))
+    }
+
+    fn is_same(earlier: &What, later: &What) -> bool {
+        match (earlier, later) {
+            (What::Etcd(earlier), What::Etcd(later)) if later.silence.is_some() => earlier.silence == later.silence,
+            // Every write changes the revision.
+            (What::Etcd(earlier), What::Etcd(later)) => {
+                *earlier == Etcd { revision: earlier.revision, ..later.clone() }
+            }
+            _ => false,
+        }
     }
 
     fn forget(&mut self) {
         self.members = None;
+        self.is_down = false;
     }
 }
 

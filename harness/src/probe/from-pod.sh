@@ -1,7 +1,13 @@
 #!/usr/bin/env bash
 # Uses an application four times a second, as a pod on this machine would: from-pod.sh URL|HOST:PORT|NAME|kubernetes:ADDRESS [ATTEMPTS]
-# Prints a line for each attempt: how many milliseconds it took, and the error if there was one.
+# Prints a line for each attempt: how many milliseconds it took, and the error if there was one. Fails if it cannot try.
 set -euo pipefail
+case $1 in
+http://* | https://* | kubernetes:*) programs=(curl) ;;
+*:*) programs=(timeout) ;;
+*) programs=(timeout getent) ;;
+esac
+for program in grep sort nsenter unshare "${programs[@]}"; do "$program" --version > /dev/null; done
 # lsns would not do: it names one process for each network, which may be another copy of this script.
 while IFS=/ read -r _ _ pid _; do
   if [ -e "/proc/$pid/ns/net" ] && [ ! "/proc/$pid/ns/net" -ef /proc/1/ns/net ]; then
@@ -25,9 +31,7 @@ exec nsenter --target "$pod" --net unshare --mount bash -s -- "$pod" "$1" "${2:-
 # Names are looked up as in the pod. Its file is a copy, because mounts cannot be taken from another mount namespace.
 files=/proc/$1/root
 if [ -e "$files/etc/resolv.conf" ]; then
-  mount -t tmpfs tmpfs /mnt
-  cp "$files/etc/resolv.conf" /mnt/
-  mount --bind /mnt/resolv.conf /etc/resolv.conf
+  mount -t tmpfs tmpfs /mnt && cp "$files/etc/resolv.conf" /mnt/ && mount --bind /mnt/resolv.conf /etc/resolv.conf || exit
 fi
 # Some API servers tell only known clients whether they are ready, so use the certificate of this machine's kubelet.
 credentials=()
@@ -40,7 +44,7 @@ try() {
   http://* | https://*) get "$1" ;;
   kubernetes:*) get --insecure "${credentials[@]}" "https://${1#*:}/readyz" ;;
   *:*) timeout 4 bash -c ': > "/dev/tcp/$1/$2"' bash "${1%:*}" "${1##*:}" ;;
-  *) timeout 4 getent --service dns ahosts "$1" > /dev/null || { [ $? = 124 ] || echo "no address found"; false; } ;;
+  *) timeout 4 getent --service dns ahosts "$1" > /dev/null || { status=$?; [ $status != 2 ] || echo "no address found"; return $status; } ;;
   esac
 }
 left=$3
@@ -48,7 +52,10 @@ left=$3
 while [ -e "$files" ] && [ "$left" != 0 ] && echo; do
   {
     started=${EPOCHREALTIME/./}
-    error=$(try "$2" 2>&1) || error=${error:-no answer}
+    status=0
+    error=$(try "$2" 2>&1) || status=$? error=${error:-no answer}
+    # With such a status, the program did not start, or was killed.
+    [ "$status" -lt 125 ] || exit
     echo "$(((${EPOCHREALTIME/./} - started) / 1000)) $error"
   } &
   left=${left:+$((left - 1))}

@@ -27,6 +27,11 @@ pub(super) async fn hash(connector: &Connector, revision: u64) -> Result<KeysHas
     body.get(5..).and_then(decode).ok_or_else(|| RequestError::Grpc("invalid response".into()))
 }
 
+/// Whether a member has answered that it has not reached the revision yet.
+pub(super) fn is_future_revision(error: &RequestError) -> bool {
+    matches!(error, RequestError::Grpc(message) if message.contains("future revision"))
+}
+
 /// A message after its header: one byte for "not compressed" and four for the length.
 fn frame(message: &[u8]) -> Bytes {
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();

@@ -1,5 +1,6 @@
 //! The observers: they watch the cluster in the background and record its changes as events.
 
+mod answer;
 mod audit;
 mod certificates;
 mod etcd;
@@ -11,6 +12,7 @@ mod poll;
 mod readyz;
 mod requests;
 mod restarts;
+mod route;
 mod stream;
 mod virtual_address;
 mod watch;
@@ -19,6 +21,7 @@ mod writer;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use kube::Client;
 use quorate_connector::ReusedConnection;
 use tokio::sync::Mutex;
@@ -27,18 +30,20 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::check::Doubt;
 use crate::cluster::{Access, AccessError};
 use crate::event::{What, WritesAudit};
 use crate::machine::Fleet;
 use crate::model::{App, MachineName, Role, Topology};
-use crate::process::slowness;
+use crate::process::{ProcessError, slowness};
 use crate::record::Recorder;
 use crate::scenario::Scenario;
+pub(crate) use answer::{NoAnswer, chain, within};
 use certificates::ServerCertificates;
-use etcd::Member;
-pub(crate) use poll::{chain, within};
+use etcd::{Member, Poller};
 use readyz::ApiServer;
 use requests::Endpoint;
+pub(crate) use route::Route;
 use stream::Stream;
 pub(crate) use watch::{machine, workload};
 pub(crate) use writer::NAMESPACE;
@@ -46,8 +51,13 @@ use writer::{Writer, Writes};
 
 /// The time limit for one API server to list all writes.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause before the next attempt if no API server answered.
-const AUDIT_PAUSE: Duration = Duration::from_millis(500);
+/// How long it is asked alone, before the next one is asked too.
+const AUDIT_HEAD_START: Duration = Duration::from_secs(1);
+
+/// How long clients wait for an answer. It is shorter than the balancer's default `timeout server`.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+/// How often observers report a state that stays the same. Otherwise nobody could tell it from an observer that has stopped.
+const REPEAT: Duration = Duration::from_secs(5);
 
 /// The pause before a failed request is repeated, or a script on a machine starts again. It ends with its machine.
 const RESTART: Duration = Duration::from_secs(1);
@@ -69,7 +79,13 @@ impl Context {
         ticks
     }
 
-    /// Keeps a script running on a machine until cancelled, but not while the machine is off. `on_line` gets all that it prints.
+    /// A number that changes whenever it is time to report the same state again.
+    fn period(&self) -> u64 {
+        (self.recorder.now() / REPEAT.as_secs_f64()) as u64
+    }
+
+    /// Keeps a script running on a machine until cancelled, but not while the machine is off. `on_line` gets all that it prints, and
+    /// `on_error` why it failed.
     async fn keep_running(
         &self,
         script: &str,
@@ -77,12 +93,16 @@ impl Context {
         machine: &MachineName,
         fleet: &Fleet,
         on_line: impl Fn(&str) + Clone + Send + Sync + 'static,
+        on_error: impl Fn(ProcessError),
     ) {
         while !self.cancel.is_cancelled() {
             if let Ok(session) = fleet.ssh(machine) {
                 let script = session.script(script, args).deadline(Duration::MAX).on_line(on_line.clone());
-                if let Err(error) = script.run_async(&self.cancel).await {
+                if let Err(error) = script.run_async(&self.cancel).await
+                    && !error.is_cancelled()
+                {
                     tracing::debug!(%error, "a script of an observer ended");
+                    on_error(error);
                 }
             }
             self.cancel.run_until_cancelled(tokio::time::sleep(RESTART)).await;
@@ -100,7 +120,7 @@ pub(crate) struct Observers {
     load: Option<AbortOnDropHandle<u64>>,
     /// A client that goes through the balancer.
     balancer: Client,
-    /// Each master with a client of its API server.
+    /// All ways to the API: each master with a client of its API server, and then the balancer.
     servers: Vec<(String, Client)>,
     refresh: tokio::sync::watch::Sender<u64>,
     context: Context,
@@ -151,10 +171,7 @@ impl Observers {
             tasks.spawn(requests::sample(Some(name), endpoint, context));
         }
         if let Some(address) = topology.virtual_address() {
-            // In other people's clusters, masters may have the address although there are balancers.
-            let can_have =
-                |role| role == topology.roles().balancer || role == Role::Master && topology.attachment().is_some();
-            for machine in topology.machines.values().filter(|machine| can_have(machine.role)) {
+            for machine in topology.address_candidates() {
                 let watch = virtual_address::watch(address, machine.name.clone(), Arc::clone(fleet), context.clone());
                 tasks.spawn(watch);
             }
@@ -168,13 +185,15 @@ impl Observers {
         for master in topology.masters() {
             let (machine, connector) = (master.name.to_string(), access.api_server_connector(master.ip).await?);
             servers.push((machine.clone(), access.directly(master.ip).await?));
-            let server = ApiServer { machine, connector, certificates: certificates.clone() };
+            let server = ApiServer { machine, connector, certificates: certificates.clone(), connection: None };
             tasks.spawn(poll::poll(server, readyz::INTERVAL, context.clone()));
         }
+        servers.push(("the balancer".to_owned(), balancer.clone()));
         let mut members = Vec::new();
         for machine in topology.members() {
-            let member = Member::new(machine.name.to_string(), access.etcd_connector(machine.ip).await?);
-            tasks.spawn(poll::poll(member.clone(), etcd::INTERVAL, context.clone()));
+            let route = Route::new(access.etcd_connector(machine.ip).await?, &machine.name, fleet);
+            let member = Member::new(machine.name.to_string(), route);
+            tasks.spawn(poll::poll(Poller::new(member.clone()), etcd::INTERVAL, context.clone()));
             members.push(member);
         }
         tasks.spawn(hash::compare(members, context.clone()));
@@ -210,21 +229,21 @@ impl Observers {
         self.writes.restored(saved, restored)
     }
 
-    /// Lists all writes at the first API server that answers. Reports why the others did not.
-    pub(crate) async fn audit(&self, mut report: impl FnMut(String)) -> WritesAudit {
-        loop {
-            for (name, client) in &self.servers {
+    /// Lists all writes at the first API server that answers.
+    pub(crate) async fn audit(&self) -> Result<WritesAudit, Doubt> {
+        let each = (0..).zip(&self.servers).map(|(index, (name, client))| {
+            async move {
+                tokio::time::sleep(AUDIT_HEAD_START * index).await;
                 let writes = self.writes.lock().clone();
-                match within(AUDIT_TIMEOUT, "answer", audit::read(client.clone(), name, writes)).await {
-                    Ok(audit) => {
-                        self.context.recorder.record(What::WritesAudit(audit.clone()));
-                        return audit;
-                    }
-                    Err(error) => report(format!("{name}: {error}")),
-                }
+                within(AUDIT_TIMEOUT * slowness(), "answer", audit::read(client.clone(), name, writes)).await
             }
-            tokio::time::sleep(AUDIT_PAUSE).await;
-        }
+            .boxed()
+        });
+        let (audit, _) = futures::future::select_ok(each)
+            .await
+            .map_err(|error| Doubt::new(error.obstacle(), format!("no API server lists the writes: {error}")))?;
+        self.context.recorder.record(What::WritesAudit(audit.clone()));
+        Ok(audit)
     }
 
     /// A client that goes through the balancer.
@@ -232,17 +251,17 @@ impl Observers {
         &self.balancer
     }
 
-    /// Stops all observers and waits until they have ended. Fails if one could not do its job.
-    pub(crate) async fn stop(mut self) -> Result<(), String> {
+    /// Stops all observers and waits until they have ended. Fails if one has panicked. Returns how many writes of the background
+    /// load succeeded, if there was one.
+    pub(crate) async fn stop(mut self) -> Result<Option<u64>, JoinError> {
         self.context.cancel.cancel();
-        let failed = |panic: JoinError| format!("an observer failed: {panic}");
         while let Some(ended) = self.tasks.join_next().await {
-            ended.map_err(failed)?;
+            ended?;
         }
-        let Some(load) = self.load else { return Ok(()) };
-        match load.await.map_err(failed)? {
-            0 => Err("no write of the background load succeeded".to_owned()),
-            _ => Ok(()),
+        self.settle().await?;
+        match self.load {
+            Some(load) => load.await.map(Some),
+            None => Ok(None),
         }
     }
 }

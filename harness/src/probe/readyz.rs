@@ -9,9 +9,12 @@ use async_trait::async_trait;
 use http::StatusCode;
 use quorate_connector::{Connection, Connector, RequestError};
 
+use super::answer::{Cause, within};
 use super::certificates::ServerCertificates;
-use super::poll::{NoAnswer, Server};
+use super::poll::Server;
+use super::route::TIMEOUT;
 use crate::event::{Readyz, What};
+use crate::process::slowness;
 
 pub(super) const INTERVAL: Duration = Duration::from_millis(500);
 
@@ -20,31 +23,41 @@ pub(super) struct ApiServer {
     pub(super) machine: String,
     pub(super) connector: Connector,
     pub(super) certificates: ServerCertificates,
+    pub(super) connection: Option<Connection>,
+}
+
+impl ApiServer {
+    /// The status of its answer, and what is wrong.
+    async fn readiness(&mut self) -> Result<(StatusCode, Option<String>), RequestError> {
+        // The server may have restarted since the last request, so a failure on the old connection proves nothing.
+        if let Some(mut open) = self.connection.take()
+            && let Ok((status, body)) = open.get("/readyz").await
+        {
+            self.connection = Some(open);
+            return Ok((status, problem(status, &body)));
+        }
+        let mut new = self.connector.connect().await?;
+        self.certificates.learn(&self.machine, new.certificate());
+        let (status, body) = new.get("/readyz").await?;
+        self.connection = Some(new);
+        Ok((status, problem(status, &body)))
+    }
 }
 
 #[async_trait]
 impl Server for ApiServer {
-    type Answer = (StatusCode, Option<String>);
-
-    async fn ask(&mut self, connection: &mut Option<Connection>) -> Result<Self::Answer, RequestError> {
-        if let Some(open) = connection.as_mut() {
-            // The server may have restarted since the last request, so a failure on the old connection proves nothing.
-            if let Ok((status, body)) = open.get("/readyz").await {
-                return Ok((status, problem(status, &body)));
-            }
-        }
-        let new = connection.insert(self.connector.connect().await?);
-        self.certificates.learn(&self.machine, new.certificate());
-        let (status, body) = new.get("/readyz").await?;
-        Ok((status, problem(status, &body)))
+    async fn ask(&mut self) -> Option<What> {
+        let (status, error) = match within(TIMEOUT * slowness(), "answer", self.readiness()).await {
+            Ok((status, problem)) => (Some(status.as_u16()), problem),
+            Err(error) if error.cause == Cause::Host => return None,
+            Err(error) => (None, Some(error.reason)),
+        };
+        Some(What::Readyz(Readyz { machine: self.machine.clone(), ready: error.is_none(), status, error }))
     }
 
-    fn event(&self, answer: Result<&Self::Answer, &NoAnswer>) -> What {
-        let (status, error) = match answer {
-            Ok((status, problem)) => (Some(status.as_u16()), problem.clone()),
-            Err(error) => (None, Some(error.reason.clone())),
-        };
-        What::Readyz(Readyz { machine: self.machine.clone(), ready: error.is_none(), status, error })
+    fn is_same(earlier: &What, later: &What) -> bool {
+        let is_unanswered = |what: &What| matches!(what, What::Readyz(Readyz { status: None, .. }));
+        earlier == later || is_unanswered(earlier) && is_unanswered(later)
     }
 }
 

@@ -9,9 +9,10 @@ use quorate_connector::{Connector, RequestError, ReusedConnection};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
-use super::Context;
+use super::answer::{Cause, within};
 use super::certificates::ServerCertificates;
-use super::poll::within;
+use super::{ANSWER_TIMEOUT, Context};
+use crate::check::names;
 use crate::cluster::{self, AccessError};
 use crate::event::What;
 use crate::process::slowness;
@@ -19,8 +20,6 @@ use crate::process::slowness;
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The interval for the reused connection. It hangs for many seconds or not at all, so fewer requests are enough.
 const REUSED_INTERVAL: Duration = Duration::from_secs(1);
-/// The time limit for an answer. It is shorter than the balancer's default `timeout server`.
-const TIMEOUT: Duration = Duration::from_secs(4);
 /// When the observers stop, a request that has waited this long counts as failed. Younger ones are ignored.
 const OVERDUE: Duration = Duration::from_secs(1);
 /// An object that always exists, and that the API server must read from etcd with a quorum.
@@ -78,7 +77,7 @@ impl Sampler {
         let started = Instant::now();
         let mut server = None;
         let answer = tokio::select! {
-            answer = within(TIMEOUT * slowness(), "answer", self.attempt(&mut server)) => Some(answer),
+            answer = within(ANSWER_TIMEOUT * slowness(), "answer", self.attempt(&mut server)) => Some(answer),
             () = cancel.cancelled() => None,
         };
         // Applications may redirect.
@@ -87,7 +86,11 @@ impl Sampler {
         let (status, error) = match answer {
             Some(Ok(status)) if status < first_error => (Some(status), None),
             Some(Ok(status)) => (Some(status), Some(format!("HTTP status {status}"))),
-            Some(Err(error)) => (None, Some(error)),
+            Some(Err(error)) if error.cause == Cause::Host => {
+                let client = self.app.as_deref().unwrap_or(names::API).to_owned();
+                return recorder.record(What::Unsent { client, doubt: error.doubt() });
+            }
+            Some(Err(error)) => (None, Some(error.reason)),
             None if started.elapsed() < OVERDUE * slowness() => return,
             None => (None, Some("no answer before the observers stopped".to_owned())),
         };

@@ -30,7 +30,7 @@ pub(super) async fn watch(layout: &Layout, machine: MachineName, fleet: Arc<Flee
         }
     };
     let files: Vec<&str> = files.iter().map(String::as_str).collect();
-    context.keep_running(include_str!("restarts.sh"), &files, &machine, &fleet, report).await;
+    context.keep_running(include_str!("restarts.sh"), &files, &machine, &fleet, report, drop).await;
 }
 
 /// How long ago a file changed. The clock of its machine may differ from the host's.

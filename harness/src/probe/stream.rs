@@ -12,7 +12,7 @@ use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
 use super::Context;
-use super::poll::{chain, within};
+use super::answer::{chain, within};
 use super::writer::{NAMESPACE, Write, Writes, revision};
 use crate::event::{StreamState, What};
 use crate::process::slowness;
@@ -138,7 +138,8 @@ impl Stream {
     async fn watch(&mut self, complete: &CancellationToken) -> Result<(), String> {
         let timeout = TIMEOUT * slowness();
         if self.delivery.listed == 0 {
-            let list = within(timeout, "list", self.objects.list_metadata(&ListParams::default().limit(1))).await?;
+            let list = within(timeout, "list", self.objects.list_metadata(&ListParams::default().limit(1))).await;
+            let list = list.map_err(|error| error.reason)?;
             let revision = list.metadata.resource_version.and_then(|revision| revision.parse().ok());
             self.delivery.list(revision.unwrap_or_default(), &self.writes.lock());
         }

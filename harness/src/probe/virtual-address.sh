@@ -3,5 +3,6 @@
 # Ends when nobody reads the output any more.
 set -e
 while sleep 0.2; do
-  if ip -o -4 address show to "$1" | grep -q .; then echo yes; else echo no; fi
+  found=$(ip -o -4 address show to "$1")
+  if [ -n "$found" ]; then echo yes; else echo no; fi
 done

@@ -12,16 +12,20 @@ use kube::runtime::watcher;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
-use super::Context;
-use super::poll::chain;
+use super::answer::chain;
+use super::{Context, REPEAT};
 use crate::check::Replicated;
 use crate::check::names::{COMPONENT_LEASES, DAEMON_SETS, LEASES, NODES, PODS};
 use crate::event::{self, Ready, What};
+use crate::process::slowness;
 use crate::record::Recorder;
 
 /// The pause before a disconnected watch starts again.
 const PAUSE: Duration = Duration::from_millis(200);
+/// A watch that has delivered nothing for this long may be dead, so it starts again.
+const IDLE: Duration = Duration::from_secs(10);
 
 /// Starts a watch for each kind of object. DaemonSets and pods are only watched in the `default` namespace, unless checks need all.
 pub(super) fn start(tasks: &mut JoinSet<()>, client: &Client, all_namespaces: bool, context: &Context) {
@@ -47,7 +51,7 @@ struct Objects<K> {
     recorder: Recorder,
 }
 
-/// Watches until cancelled. Lists all objects again after each refresh and each disconnect.
+/// Watches until cancelled. Lists all objects again after each refresh and each disconnect, and reports now and then that it is up to date.
 async fn watch<K>(of: &'static str, api: Api<K>, to_event: ToEvent<K>, mut context: Context)
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
@@ -59,23 +63,25 @@ where
     loop {
         let mut stream = watcher(api.clone(), watcher::Config::default()).boxed();
         let mut listed = BTreeSet::new();
+        // When it last reported that it is up to date. Not before the list is complete.
+        let mut reported: Option<Instant> = None;
         loop {
+            let idle = reported.unwrap_or_else(Instant::now) + IDLE * slowness();
             let event = tokio::select! {
+                biased;
                 () = context.cancel.cancelled() => return,
                 _ = context.refresh.changed() => break,
                 Some(event) = stream.next() => event,
-                else => break,
+                () = tokio::time::sleep_until(idle), if reported.is_some() => break,
             };
+            let is_listed = matches!(event, Ok(watcher::Event::InitDone));
             match event {
                 Ok(watcher::Event::Init) => listed.clear(),
                 Ok(watcher::Event::InitApply(object)) => {
                     listed.insert(key(&object));
                     objects.apply(object);
                 }
-                Ok(watcher::Event::InitDone) => {
-                    objects.retain(&listed);
-                    connected(None);
-                }
+                Ok(watcher::Event::InitDone) => objects.retain(&listed),
                 Ok(watcher::Event::Apply(object)) => objects.apply(object),
                 Ok(watcher::Event::Delete(object)) => objects.delete(&key(&object)),
                 Err(error) => {
@@ -87,6 +93,10 @@ where
                     // A resumed watch is silent until something changes. Only a new list shows that it works again.
                     break;
                 }
+            }
+            if is_listed || reported.is_some_and(|at| at.elapsed() >= REPEAT) {
+                connected(None);
+                reported = Some(Instant::now());
             }
         }
     }

@@ -13,14 +13,13 @@ use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
-use super::Context;
-use super::poll::within;
+use super::answer::{Cause, NoAnswer, within};
+use super::{ANSWER_TIMEOUT, Context};
+use crate::check::names;
 use crate::event::What;
 use crate::process::slowness;
 
 const INTERVAL: Duration = Duration::from_millis(250);
-/// The time limit for an acknowledgement. It is shorter than the balancer's default `timeout server`.
-const TIMEOUT: Duration = Duration::from_secs(4);
 /// The namespace of all objects that observers create.
 pub(crate) const NAMESPACE: &str = "quorate-writes";
 /// The object that every second write changes. All other writes create an object.
@@ -84,7 +83,7 @@ impl Writer {
 
     /// Writes until stopped. Each write waits for the one before it, so their order is known.
     pub(super) async fn run(mut self, stop: &CancellationToken) {
-        let timeout = TIMEOUT * slowness();
+        let timeout = ANSWER_TIMEOUT * slowness();
         let mut ticks = self.context.ticks(INTERVAL);
         let (mut prepared, mut seq) = (false, 1);
         loop {
@@ -93,10 +92,14 @@ impl Writer {
                 _ = ticks.tick() => {}
             }
             if prepared {
-                self.write(seq, timeout).await;
+                let cancel = self.context.cancel.clone();
+                cancel.run_until_cancelled(self.write(seq, timeout)).await;
                 seq += 1;
             } else {
-                prepared = matches!(tokio::time::timeout(timeout, self.prepare()).await, Ok(Ok(())));
+                match within(timeout, "answer", self.prepare()).await {
+                    Ok(()) => prepared = true,
+                    Err(error) => self.unsent(error),
+                }
             }
         }
     }
@@ -105,13 +108,30 @@ impl Writer {
         let started = Instant::now();
         let result = within(timeout, "acknowledgement", self.send(seq)).await;
         let latency_ms = (started.elapsed().as_secs_f64() * 1e4).round() / 10.0;
-        let (revision, error) = (result.as_ref().ok().copied(), result.err());
-        match revision {
-            Some(revision) => self.writes.lock().push(Write { seq, revision, at: Instant::now(), kept: Some(true) }),
-            None => self.register = None,
-        }
-        let (acknowledged, object) = (revision.is_some(), object(seq));
-        self.context.recorder.record(What::Write { seq, object, acknowledged, revision, latency_ms, error });
+        let (revision, error) = match result {
+            Ok(revision) => {
+                self.writes.lock().push(Write { seq, revision, at: Instant::now(), kept: Some(true) });
+                (Some(revision), None)
+            }
+            Err(error) if error.cause == Cause::Host => return self.unsent(error),
+            Err(error) => {
+                self.register = None;
+                (None, Some(error.reason))
+            }
+        };
+        let acknowledged = revision.is_some();
+        self.context.recorder.record(What::Write {
+            seq,
+            object: object(seq),
+            acknowledged,
+            revision,
+            latency_ms,
+            error,
+        });
+    }
+
+    fn unsent(&self, error: NoAnswer) {
+        self.context.recorder.record(What::Unsent { client: names::WRITES.to_owned(), doubt: error.doubt() });
     }
 
     /// Sends a write, and returns its revision.

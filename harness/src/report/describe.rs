@@ -9,7 +9,7 @@ use super::span::{Outcome, title};
 use super::summary::Summary;
 use super::words::{label, time};
 use crate::check::Judgement;
-use crate::event::{Etcd, EtcdHash, Event, Provider, Ready, Readyz, StreamState, Test, What, WritesAudit};
+use crate::event::{Etcd, EtcdHash, Event, Provider, Ready, Readyz, Silence, StreamState, Test, What, WritesAudit};
 use crate::history::History;
 use crate::output::without_number;
 
@@ -53,7 +53,7 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<Line> {
         let message = span.message.as_ref().map_or(String::new(), |message| format!(": {message}"));
         Some(Line { at: span.end?, class: "step failed", text: format!("{name}: {}{message}", span.outcome) })
     }));
-    let outages = summary.api.iter().flat_map(|api| &api.outages).filter(|outage| outage.failed > 1);
+    let outages = summary.api.iter().flat_map(|api| &api.outages);
     lines.extend(outages.map(|outage| {
         let text = format!("the API did not answer for {}", time(outage.seconds()));
         Line { at: outage.start, class: "outage", text }
@@ -78,7 +78,7 @@ fn class(what: &What) -> &'static str {
         What::Fault { verb, .. } if verb.reverts() => "revert",
         What::Fault { .. } => "fault",
         What::Violation { .. } | What::Unexplained { .. } | What::Crash(_) => "failed",
-        What::Choice { .. } | What::Notice { .. } => "note",
+        What::Choice { .. } | What::Notice { .. } | What::Stall { .. } => "note",
         _ => "",
     }
 }
@@ -95,7 +95,9 @@ impl Describer {
             What::Etcd(Etcd { machine, .. })
             | What::Readyz(Readyz { machine, .. })
             | What::VirtualAddress { machine, .. } => (machine.as_str(), text.clone()),
-            What::Test(test) => (test.check.as_str(), text.clone()),
+            What::Test(Test { check: subject, .. }) | What::Unsent { client: subject, .. } => {
+                (subject.as_str(), text.clone())
+            }
             // An error that cuts one watch usually cuts all of them, and repeats with every attempt to reconnect.
             What::Watch { connected, error, .. } => ("", (!connected).then(|| error.clone().unwrap_or_default())),
             _ => return text,
@@ -142,11 +144,14 @@ impl Describer {
                 led => format!("etcd on {machine} follows {}", led.as_deref().unwrap_or("an unknown member")),
             },
             What::Etcd(Etcd { machine, healthy: true, .. }) => format!("etcd on {machine} is healthy"),
+            What::Etcd(Etcd { machine, error, silence: Some(Silence::Unreached), .. }) => {
+                format!("etcd on {machine} cannot be reached{}", because(error))
+            }
             What::Etcd(Etcd { machine, error, .. }) => {
                 let error = error.as_ref().map(|error| crate::member::named(error, member));
                 format!("etcd on {machine} is not healthy{}", because(&error))
             }
-            What::EtcdHash(EtcdHash { revision, hashes })
+            What::EtcdHash(EtcdHash { revision, hashes, .. })
                 if hashes.values().any(|hash| Some(hash) != hashes.values().next()) =>
             {
                 format!("etcd members have different data at revision {revision}")
@@ -174,8 +179,13 @@ impl Describer {
                     "{acknowledged} acknowledged writes to the API read back from {server}: {lost} lost, {disordered} out of order{leftover}"
                 )
             }
-            What::Test(Test { check, judgement: Judgement::Holds, .. }) => check.clone(),
-            What::Test(Test { check, judgement: Judgement::NotYet(reason), .. }) => format!("not {check}: {reason}"),
+            What::Test(Test { check, judgement: Judgement::True, .. }) => check.clone(),
+            What::Test(Test { check, judgement: Judgement::False(reason), .. }) => format!("not {check}: {reason}"),
+            What::Test(Test { check, judgement: Judgement::Unknown(doubt), .. }) => {
+                format!("cannot test `{check}`: {}", doubt.reason)
+            }
+            What::Unsent { client, doubt } => format!("no request for {client}: {}", shorten(&doubt.reason)),
+            What::Stall { from, to } => format!("note: the host did not let Quorate run for {}", time(to - from)),
             What::Violation { invariant, .. } => format!("violated: {invariant}"),
             What::Notice { message } => format!("note: {message}"),
             What::Unexplained { message, .. } => format!("unexplained: {message}"),

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use super::cause::{Cause, Symptom, machines_in};
 use super::describe::shorten;
-use super::regression;
 use super::span::{Fault, Outcome, Span, Step};
 use super::summary::{Always, Failure, Summary};
 use super::words::{command, first_line, label};
+use super::{clients, regression};
 use crate::event::{Event, FileRole, Phase, Verdict, What, rounded};
 use crate::paths;
 
@@ -93,6 +93,9 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
             "Quorate or its host had a problem, so the run says nothing about the cluster"
         };
         parts.push(("meaning", meaning.to_owned()));
+    }
+    if matches!(summary.verdict, Verdict::Passed | Verdict::Failed) {
+        parts.extend(clients::felt(summary).into_iter().map(|felt| ("clients", felt)));
     }
     parts.extend(summary.comparisons.iter().flat_map(regression::verdict).map(|it| ("baseline", it)));
     parts.extend(summary.caveats.iter().map(|caveat| ("note", caveat.clone())));

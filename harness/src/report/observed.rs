@@ -1,16 +1,17 @@
-//! Writes through the balancer, the long watch of these writes, and elections of etcd leaders.
+//! Writes to the API, the long watch of these writes, and elections of etcd leaders.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::requests::{Latency, Requests};
 use crate::event::rounded;
-use crate::history::{History, Request, Stream, between};
+use crate::history::{History, Request, Stream};
 
 /// What Quorate observed during the steps of the scenario, besides requests to the API.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Observed {
-    /// Writes through the balancer.
+    /// Writes to the API.
     pub writes: Option<Writes>,
     /// The long watch of these writes.
     pub watch: Option<Watch>,
@@ -18,7 +19,7 @@ pub struct Observed {
     pub leader_elections: usize,
 }
 
-/// Writes through the balancer.
+/// Writes to the API.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Writes {
@@ -26,9 +27,12 @@ pub struct Writes {
     pub acknowledged: usize,
     /// Number of writes without an acknowledgement. They may have happened all the same.
     pub unacknowledged: usize,
-    /// Longest time between two acknowledgements, in seconds.
+    /// The longest outage of writes, in seconds: a time in which none was acknowledged.
     #[serde(default)]
     pub longest_gap: f64,
+    /// Latency of acknowledged writes. Absent if there were none.
+    #[serde(default)]
+    pub latency_ms: Option<Latency>,
     /// How many acknowledged writes were missing when all were read back. Absent if they were not read back.
     pub lost: Option<usize>,
     /// How many of them were out of order.
@@ -73,18 +77,9 @@ pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
 }
 
 pub(super) fn writes(all: &[Request], from: f64, to: f64) -> Option<Writes> {
-    let mut last_acknowledged = between(all, from, to).next()?.sent;
-    let mut writes = Writes::default();
-    for write in between(all, from, to) {
-        writes.longest_gap = writes.longest_gap.max(rounded(write.done - last_acknowledged));
-        if write.ok {
-            last_acknowledged = write.done;
-            writes.acknowledged += 1;
-        } else {
-            writes.unacknowledged += 1;
-        }
-    }
-    Some(writes)
+    let Requests { samples, failed, longest_outage, latency_ms, .. } = Requests::among(all, from, to)?;
+    let acknowledged = samples - failed;
+    Some(Writes { acknowledged, unacknowledged: failed, longest_gap: longest_outage, latency_ms, ..Writes::default() })
 }
 
 pub(super) fn watch(stream: &Stream, from: f64, to: f64) -> Watch {
@@ -125,7 +120,9 @@ mod tests {
         let unacknowledged = 1;
         let lost = Some(1);
         let disordered = Some(0);
-        let writes = Writes { acknowledged, unacknowledged, longest_gap: 2.0, lost, disordered, leftover: 2 };
+        let latency_ms = Some(Latency { median: 4.0, p95: 4.0, p99: 4.0, max: 4.0 });
+        let writes =
+            Writes { acknowledged, unacknowledged, longest_gap: 1.004, latency_ms, lost, disordered, leftover: 2 };
         let watch = Watch { cuts: 1, longest_gap: 2.5, ..Watch::default() };
         assert_eq!(observed, Observed { writes: Some(writes), watch: Some(watch), leader_elections: 1 });
     }

@@ -5,7 +5,13 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::event::rounded;
 use crate::history::{Outage, Request, between, percentile};
+
+/// Failures that are at most this many seconds apart belong together.
+const SAME_SPELL: f64 = 5.0;
+/// From this many seconds on, an outage is a trouble of its own. Shorter ones happen by chance while a share of the requests fails.
+pub(super) const NOTABLE: f64 = 1.0;
 
 /// Requests during the steps of the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -25,8 +31,47 @@ pub struct Requests {
     pub longest_outage: f64,
     /// All outages, in order.
     pub outages: Vec<Outage>,
+    /// The times in which some requests failed while others were answered, in order.
+    #[serde(default)]
+    pub spells: Vec<Spell>,
     /// Latency of successful requests. Absent if there were none.
     pub latency_ms: Option<Latency>,
+}
+
+/// A time in which some requests failed while others were answered.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Spell {
+    /// When the first request that failed was sent, in seconds since the start of the run.
+    pub start: f64,
+    /// When the last one was sent.
+    pub end: f64,
+    /// How many requests were sent in this time.
+    pub samples: usize,
+    /// How many of them failed.
+    pub failed: usize,
+}
+
+impl Spell {
+    pub(super) fn seconds(&self) -> f64 {
+        rounded(self.end - self.start)
+    }
+
+    /// The spells of these requests, outside of notable outages.
+    fn among<'a>(requests: impl Iterator<Item = &'a Request>, outages: &[Outage]) -> Vec<Self> {
+        let notable = || outages.iter().filter(|outage| outage.seconds() >= NOTABLE);
+        let is_outside = |request: &&Request| !notable().any(|it| (it.start..=it.end).contains(&request.sent));
+        let mut requests: Vec<&Request> = requests.filter(is_outside).collect();
+        requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));
+        let failed: Vec<(usize, f64)> =
+            (0..).zip(requests).filter(|(_, it)| !it.ok).map(|(at, it)| (at, it.sent)).collect();
+        let spell = |failed: &[(usize, f64)]| {
+            let (first, start) = failed[0];
+            let (last, end) = failed[failed.len() - 1];
+            Self { start, end, samples: last - first + 1, failed: failed.len() }
+        };
+        failed.chunk_by(|(_, one), (_, next)| next - one <= SAME_SPELL).map(spell).collect()
+    }
 }
 
 /// Attempts to use an application during the steps of the scenario.
@@ -73,6 +118,7 @@ impl Requests {
             failed_by_server,
             failed_percent: (1e4 * bad.len() as f64 / samples as f64).round() / 1e2,
             longest_outage: outages.iter().map(Outage::seconds).fold(0.0, f64::max),
+            spells: Spell::among(between(requests, from, to), &outages),
             outages,
             latency_ms: latency(&good),
         })
@@ -89,14 +135,11 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::check::Invariant;
-    use crate::check::invariant::Traffic;
-    use crate::check::{self};
+    use crate::check::{Invariant, Traffic};
     use crate::event::{Phase, What};
     use crate::history::History;
     use crate::report::Summary;
     use crate::report::testing::{self, LogBuilder};
-    use crate::scenario::{LoadOptions, load_topology};
 
     fn api(log: LogBuilder, from: f64, to: f64) -> Option<Requests> {
         Requests::among(&History::of(&log.finish()).requests, from, to)
@@ -122,8 +165,7 @@ mod tests {
         let over = summary.spans.iter().find(|span| span.phase == Phase::CleanUp).unwrap().start;
         events.retain(|event| event.at <= over);
         let (history, limit) = (History::of(&events), Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)));
-        let topology = load_topology(None, &LoadOptions::default()).unwrap();
-        let violation = check::final_violation(&limit, &topology, &history, 0.0).unwrap().message;
+        let violation = limit.violation(&history, 0.0).unwrap().message;
         assert!(violation.contains(&format!("for {longest:.1} s (limit 1s)")), "{longest}: {violation}");
     }
 

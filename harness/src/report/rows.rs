@@ -117,6 +117,7 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
     if writes.leftover > 0 {
         more.push_str(&format!(", {} left over from after the snapshot", writes.leftover));
     }
+    more.extend(writes.latency_ms.map(|latency| format!(", p99 {:.0} ms", latency.p99)));
     [
         row("writes to the API: acknowledged", writes.acknowledged.to_string(), more),
         row("writes to the API: longest gap", time(writes.longest_gap), ""),
@@ -146,7 +147,7 @@ mod tests {
         let disordered = Some(2);
         let leftover = 3;
         summary.observed.writes =
-            Some(Writes { acknowledged, unacknowledged, longest_gap, lost, disordered, leftover });
+            Some(Writes { acknowledged, unacknowledged, longest_gap, latency_ms: None, lost, disordered, leftover });
         let watch = Watch { cuts: 4, longest_gap: 13.0, missed: 5, repeated: 6, relisted: 1 };
         summary.observed.watch = Some(watch);
         let rows: Vec<_> =

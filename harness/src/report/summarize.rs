@@ -7,9 +7,8 @@ use super::requests::{App, Requests};
 use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
-use super::words::time;
-use crate::event::{Event, Phase, Verdict, What, rounded};
-use crate::history::{History, Log};
+use crate::event::{CHECK_INVARIANTS, Event, Phase, Verdict, What, rounded};
+use crate::history::{History, Log, Request};
 
 impl Summary {
     /// Summarizes the events of a run, which may be incomplete.
@@ -34,10 +33,15 @@ impl Summary {
         let start = |phase| summary.spans.iter().filter(move |span| span.phase == phase).map(|span| span.start);
         let from = start(Phase::Scenario).fold(end, f64::min);
         // Requests that the end of the scenario cuts off are recorded after its last step, and count.
-        let to = start(Phase::CleanUp).filter(|start| *start >= from).fold(end, f64::min);
+        let stopped = start(Phase::CleanUp).filter(|start| *start >= from).fold(end, f64::min);
+        // If the invariants were judged, the numbers are those of the verdict.
+        let judged = summary.spans.iter().find(|span| span.title == CHECK_INVARIANTS).and_then(|span| span.end);
+        let to = judged.unwrap_or(stopped);
         summary.api = Requests::among(&history.requests, from, to);
         let apps = history.apps.iter();
-        let apps = apps.filter_map(|(name, all)| Some((name.clone(), Requests::among(all, from, to)?)));
+        // An application counts from its first answer, because the scenario may bring it up.
+        let since = |all| Request::first_answered(all).map_or(from, |sent| sent.max(from));
+        let apps = apps.filter_map(|(name, all)| Some((name.clone(), Requests::among(all, since(all), to)?)));
         summary.apps = apps.map(|(name, requests)| App { name, requests }).collect();
         summary.observed = observed(&history, from, to);
         summary.watch_cuts = history.watch_cuts;
@@ -118,13 +122,7 @@ fn caveats(summary: &Summary) -> Vec<String> {
     let failed = cleanup.filter(|span| matches!(span.outcome, Outcome::Failed | Outcome::Broken));
     let messages = failed.map(|span| (span, span.message.as_deref().unwrap_or("no reason given")));
     let messages = messages.filter(|(_, message)| *message != summary.reason);
-    let api = summary.api.iter().filter(|api| summary.verdict == Verdict::Passed && api.failed > 0).map(|api| {
-        let failed = api.failed;
-        let all = api.samples;
-        let outage = time(api.longest_outage);
-        format!("{failed} of {all} requests to the API failed; the longest outage was {outage}")
-    });
-    messages.map(|(span, message)| format!("could not {}: {message}", span.title)).chain(api).collect()
+    messages.map(|(span, message)| format!("could not {}: {message}", span.title)).collect()
 }
 
 #[cfg(test)]
@@ -142,7 +140,7 @@ mod tests {
             assert_eq!(summary.numbers.iter().filter(|number| number.name == name).count(), 1, "{name:?}");
         }
         let api = summary.api.unwrap();
-        assert_eq!((api.failed, api.samples), (36, 543));
+        assert_eq!((api.failed, api.samples), (36, 542));
     }
 
     #[test]

@@ -1,20 +1,16 @@
 //! Runs a scenario: gets a healthy cluster, runs the steps, checks the invariants, and cleans up.
 //!
-//! `session` opens a run, records its planned steps, and ends it, and `stages` lists what happens in between. `engine` runs the steps,
-//! `demand` the tests that their checks need, and `monitor` decides whether a check became true in time.
+//! `session` opens a run, records its planned steps, and ends it, and `stages` lists what happens in between. [`crate::engine`] runs the
+//! steps, on the real cluster of `world`.
 
 mod attach;
 mod build;
-mod choice;
 mod cluster;
-mod demand;
 mod diagnosis;
 mod engine;
 mod evidence;
-mod failure;
-mod gate;
 mod host;
-mod monitor;
+mod inspect;
 mod procedure;
 pub(crate) mod retention;
 mod reuse;
@@ -24,8 +20,11 @@ mod stages;
 pub(crate) mod store;
 mod trust;
 mod watchdog;
+mod workload;
+mod world;
 
 use crate::artifact::Sources;
+use crate::engine::failure;
 
 pub(crate) use cluster::{Cluster, can_share_cluster};
 pub(crate) use session::Session;

@@ -10,6 +10,7 @@ use super::engine::Engine;
 use super::failure::{Failure, Result, broken};
 use crate::event::{FileRole, What};
 use crate::model::MachineName;
+use crate::problem::{Error, Problem};
 use crate::process::{Command, ProcessError};
 use crate::scenario::Procedure;
 
@@ -50,13 +51,17 @@ async fn run_on(
     machine: Option<&MachineName>,
     cancel: &CancellationToken,
 ) -> Result<()> {
+    let prelude = prelude(procedure);
     let text = &procedure.command;
     let title = procedure.title();
     let variables = variables(engine)?;
     let folder = engine.scenario.path.parent().unwrap_or(Path::new(""));
     let (command, log) = match machine {
         None => {
-            let shell = Command::new("bash").args(["-c", text]).dir(Path::new(".").join(folder)).label(title);
+            let shell = Command::new("bash")
+                .args(["-c", &format!("{prelude}{text}")])
+                .dir(Path::new(".").join(folder))
+                .label(title);
             let shell = variables.iter().fold(shell, |shell, (name, value)| shell.env(name, value));
             (shell, format!("logs/{name}.log"))
         }
@@ -66,33 +71,58 @@ async fn run_on(
                 let value = shlex::try_quote(value).map_err(broken)?;
                 let _ = writeln!(script, "export {name}={value}");
             }
-            script += &script_of(folder, text).map_err(broken)?;
+            script += &format!("{}{prelude}{text}", script_function(folder, text).map_err(broken)?);
             let command = engine.fleet.ssh(machine).map_err(broken)?.script(&script, &[]);
             (command.label(format!("{title} on {machine}")), format!("logs/{name}-{machine}.log"))
         }
     };
     engine.recorder.log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
     let command = command.log(engine.folder.path().join(log)).deadline(engine.fleet.timeout(procedure.within));
-    let is_expected = |line: &String| procedure.fails_with.as_ref().is_some_and(|text| line.contains(text));
-    match command.run_async(cancel).await {
-        Ok(_) if procedure.fails_with.is_some() => Err(Failure::Failed(format!("{title} succeeded, but it must fail"))),
-        Ok(_) => Ok(()),
-        Err(ProcessError::Status { tail, .. }) if tail.iter().any(is_expected) => Ok(()),
-        Err(ProcessError::Cancelled { .. }) => Err(Failure::Interrupted),
-        Err(error @ (ProcessError::Status { .. } | ProcessError::Deadline { .. })) => {
-            Err(Failure::Failed(error.to_string()))
-        }
-        Err(error) => Err(broken(error)),
-    }
+    judge(procedure, machine.is_some(), command.run_async(cancel).await.map(drop))
 }
 
-/// What a shell on a machine has to run. A script next to the scenario is sent there.
-fn script_of(folder: &Path, command: &str) -> std::io::Result<String> {
-    let (program, arguments) = command.split_once(' ').unwrap_or((command, ""));
-    match program.strip_prefix("./") {
-        Some(file) => Ok(format!("set -- {arguments}\n{}", std::fs::read_to_string(folder.join(file))?)),
-        None => Ok(command.to_owned()),
+/// What makes the shell of a procedure stop at the first error.
+fn prelude(procedure: &Procedure) -> String {
+    // Cleaning up goes on after an error.
+    if procedure.cleans_up {
+        return String::new();
     }
+    // With `pipefail`, `head` can make a pipeline fail. Whoever sets options has decided about that.
+    let has_options = procedure.command.lines().any(|line| line.trim_start().starts_with("set -"));
+    format!("{}{}", include_str!("strict.sh"), if has_options { "" } else { "set -o pipefail\n" })
+}
+
+/// What the end of a command says about the cluster. One that could not do its work says nothing.
+fn judge(procedure: &Procedure, is_remote: bool, ended: Result<(), ProcessError>) -> Result<()> {
+    let error = match ended {
+        Ok(()) if procedure.fails_with.is_some() => {
+            return Err(Failure::Failed(format!("{} succeeded, but it must fail", procedure.title())));
+        }
+        Ok(()) => return Ok(()),
+        Err(ProcessError::Cancelled { .. }) => return Err(Failure::Interrupted),
+        Err(error @ ProcessError::Deadline { .. }) => return Err(Failure::Failed(error.to_string())),
+        Err(error) => error,
+    };
+    let ProcessError::Status { status, .. } = &error else { return Err(broken(error)) };
+    let fix = match status.code() {
+        Some(126) => "make the program executable",
+        Some(127) => "install the program, or correct its name",
+        Some(141) => "a program such as `head` has closed a pipe early: begin the command with `set -e` to allow that",
+        Some(2) if error.mentions("syntax error") => "correct the command",
+        Some(255) if is_remote => "the connection to the machine has ended: check that it runs and can be reached",
+        _ if procedure.fails_with.as_ref().is_some_and(|text| error.mentions(text)) => return Ok(()),
+        _ => return Err(Failure::Failed(error.to_string())),
+    };
+    Err(broken(Problem::new(error, fix)))
+}
+
+/// If a command begins with a script next to the scenario, a function of the same name that runs the script on a machine.
+fn script_function(folder: &Path, command: &str) -> Result<String, Error> {
+    let program = command.split(|c: char| c.is_whitespace() || ";&|".contains(c)).next().unwrap_or_default();
+    let Some(file) = program.strip_prefix("./") else { return Ok(String::new()) };
+    let script =
+        std::fs::read_to_string(folder.join(file)).map_err(|error| format!("cannot read {program}: {error}"))?;
+    Ok(format!("{program}() {{ bash -c {} {program} \"$@\"; }}\n", shlex::try_quote(&script)?))
 }
 
 /// The environment variables of a procedure.
@@ -117,4 +147,69 @@ fn variables(engine: &Engine) -> Result<Vec<(String, String)>> {
     let named = history.named_choices.iter();
     variables.extend(named.map(|(name, machines)| (format!("CHOSEN_{}", upper(name)), machines.join(" "))));
     Ok(variables)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::Verdict::{self, Broken, Failed, Passed};
+
+    /// Runs a procedure with a real shell, which gets the same text as one on a machine.
+    fn verdict(procedure: &Procedure) -> Verdict {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("script.sh"), "exit \"$1\"\n").unwrap();
+        let function = script_function(folder.path(), &procedure.command).unwrap();
+        let shell =
+            Command::new("bash").args(["-c", &format!("{function}{}{}", prelude(procedure), procedure.command)]);
+        let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
+        judge(procedure, true, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
+    }
+
+    fn procedure(command: &str) -> Procedure {
+        Procedure { command: command.to_owned(), within: std::time::Duration::from_secs(60), ..Procedure::default() }
+    }
+
+    #[test]
+    fn every_line_of_a_command_counts_and_its_own_mistakes_are_not_blamed_on_the_cluster() {
+        for (command, expected) in [
+            ("true", Passed),
+            ("false\necho done", Failed),
+            ("false; true", Failed),
+            ("false | cat", Failed),
+            ("false || true", Passed),
+            ("set -e\nyes | head -n 1", Passed),
+            ("yes | head -n 1", Broken),
+            ("./script.sh 0\nfalse\ntrue", Failed),
+            ("./script.sh 3; true", Failed),
+            ("./script.sh 0", Passed),
+            ("no-such-program list", Broken),
+            ("! no-such-program", Broken),
+            ("until no-such-program; do sleep 1; done", Broken),
+            ("echo \"$(no-such-program)\"", Broken),
+            ("command -v no-such-program || true", Passed),
+            ("/dev/null", Broken),
+            ("if true", Broken),
+            ("exit 255", Broken),
+        ] {
+            assert_eq!(verdict(&procedure(command)), expected, "{command}");
+        }
+    }
+
+    #[test]
+    fn only_the_expected_error_of_a_command_that_ran_is_accepted() {
+        for (command, expected) in [
+            ("echo not found; false", Passed),
+            ("echo other; false", Failed),
+            ("echo not found", Failed),
+            ("no-such-program", Broken),
+        ] {
+            let procedure = Procedure { fails_with: Some("not found".to_owned()), ..procedure(command) };
+            assert_eq!(verdict(&procedure), expected, "{command}");
+        }
+    }
+
+    #[test]
+    fn cleaning_up_goes_on_after_an_error() {
+        assert_eq!(verdict(&Procedure { cleans_up: true, ..procedure("false; true") }), Passed);
+    }
 }

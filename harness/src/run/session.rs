@@ -8,11 +8,11 @@ use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
-use super::failure::{Failure, Result, broken, bug, end};
+use super::failure::{Result, broken, bug, end, last_event};
 use super::store::{EVENTS, Folder, StoreError};
 use super::{Ending, Options};
-use crate::check::Invariant;
-use crate::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, Verdict, What};
+use crate::engine::record_plan;
+use crate::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, What};
 use crate::paths;
 use crate::process::slowness;
 use crate::record::Recorder;
@@ -73,12 +73,7 @@ impl Session {
             Some(error) => Err(broken(format!("cannot write the event log: {}", paths::explain(&error)))),
             None => ended.and(cleaned_up),
         };
-        let violated = matches!(ended, Err(Failure::Violated(_)));
-        let (verdict, reason) = match ended {
-            Ok(()) => (Verdict::Passed, "all checks passed".to_owned()),
-            Err(failure) => (failure.verdict(), failure.reason()),
-        };
-        self.recorder.record(What::RunEnded { verdict, reason, violated });
+        self.recorder.record(last_event(ended));
         (ending == Ending::Leave).then(|| self.left.unwrap_or(self.own))
     }
 
@@ -127,20 +122,6 @@ impl Session {
             let notice = format!("this host is slow (QUORATE_SLOWNESS), so all deadlines are {times} times longer");
             self.recorder.notice(notice);
         }
-        for (index, step) in self.scenario.steps.iter().enumerate() {
-            self.recorder.record(What::StepPlanned {
-                step: index,
-                title: step.to_string(),
-                line: step.line(),
-                expects: step.expects(),
-            });
-        }
-        for always in &self.scenario.always {
-            self.recorder.record(What::InvariantPlanned {
-                invariant: always.invariant.to_string(),
-                line: always.line,
-                durability: always.invariant == Invariant::WritesNoneLost,
-            });
-        }
+        record_plan(&self.scenario, &self.recorder);
     }
 }

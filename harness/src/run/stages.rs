@@ -6,12 +6,13 @@ use std::sync::Arc;
 use super::cluster::{Cluster, fingerprint};
 use super::engine::Engine;
 use super::failure::{Failure, Result, broken, end, stopped};
-use super::monitor::Monitor;
 use super::session::Session;
 use super::store::Folder;
-use super::{attach, build, diagnosis, evidence, gate, reuse, settings, watchdog};
+use super::world::RealWorld;
+use super::{attach, build, diagnosis, evidence, reuse, settings, watchdog};
 use crate::artifact::{self, NodeImage};
 use crate::cluster::Access;
+use crate::engine::Monitor;
 use crate::event::{self, FileRole, Phase, REMOVE_MACHINES, What};
 use crate::fault::active::Active;
 use crate::machine::Fleet;
@@ -178,11 +179,10 @@ impl Session {
             active: if fleet.is_built() { Active::default() } else { attach::active(own.clone(), Vec::new()) },
             fleet: Arc::new(fleet),
             recorder: recorder.clone(),
-            monitor: Monitor::start(recorder, scenario.invariants(), topology.clone(), self.cancel.clone()),
+            monitor: Monitor::new(recorder, topology),
             cancel: self.cancel.clone(),
             seed: self.seed,
             proven: Cell::default(),
-            saved: Cell::default(),
         };
         let ended = on_cluster(&engine, get).await;
         diagnosis::record(&engine, &ended).await;
@@ -200,13 +200,26 @@ async fn on_cluster(engine: &Engine, get: impl AsyncFnOnce(&Engine) -> Result<()
     engine.fill_database().await?;
     let observers = Observers::start(&engine.access, &engine.scenario, &engine.recorder, &engine.fleet).await;
     let observers = observers.map_err(broken)?;
+    let world = RealWorld { testbed: engine, observers: &observers, saved: Cell::default() };
+    let steps = crate::engine::Engine::new(
+        &engine.scenario,
+        &world,
+        &engine.monitor,
+        &engine.recorder,
+        &engine.cancel,
+        engine.seed,
+    );
     let ended = watchdog::guard(engine, async {
-        gate::pass(engine, &observers, Phase::BringUp).await?;
+        steps.prove().await?;
         build::flush(engine).await?;
         engine.proven.set(true);
-        engine.steps(&observers).await
+        steps.run().await
     });
     let ended = ended.await;
-    let stopped = observers.stop().await.map_err(broken);
-    ended.and(stopped)
+    match observers.stop().await {
+        // Whatever the verdict was, it may rest on what this observer no longer saw.
+        Err(panic) => Err(broken(format!("an observer failed: {panic}"))),
+        Ok(Some(0)) => ended.and(Err(broken("no write of the background load succeeded"))),
+        Ok(_) => ended,
+    }
 }

@@ -1,7 +1,7 @@
 //! Detects changes that no step of the scenario caused, for example when another user of the host stops a container. If a machine
 //! changes, the run stops. If an etcd member stops, that is only reported.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use futures::future::join_all;
 
 use super::engine::Engine;
 use super::failure::{Failure, Result};
-use crate::event::{Etcd, What};
+use crate::event::{Etcd, Silence, What};
 use crate::machine::power::State;
 use crate::model::MachineName;
 
@@ -85,16 +85,21 @@ async fn unexpected_change<'a>(engine: &'a Engine, known: &mut Known<'a>) -> Opt
 async fn report_stopped_members(engine: &Engine) -> Infallible {
     let Engine { fleet, active, recorder, .. } = engine;
     let (mut events, started) = (recorder.follow(), Instant::now());
+    // Observers repeat what they see, but only the moment when a member stops is news.
+    let mut stopped = BTreeSet::new();
     while let Some(event) = events.recv().await {
-        let What::Etcd(Etcd { machine, healthy: false, error: Some(error), refused, .. }) = event.what else {
+        let What::Etcd(Etcd { machine, error, silence, .. }) = event.what else { continue };
+        let (Some(silence @ (Silence::Down | Silence::Mute)), Some(error)) = (silence, error) else {
+            stopped.remove(&machine);
             continue;
         };
-        let Some(name) = engine.machine(&machine) else { continue };
+        let Some(name) = engine.machine(&machine).filter(|_| stopped.insert(machine.clone())) else { continue };
         let aftermath = fleet.timeout(AFTERMATH).min(started.elapsed());
-        // A refused connection comes from the machine itself. A timeout may be caused by a fault elsewhere.
-
-        let expected =
-            if refused { active.has_fault(name) || active.touched(name, aftermath) } else { !active.quiet(aftermath) };
+        // A member that does not answer may be waiting for others with a fault.
+        let expected = match silence {
+            Silence::Down => active.has_fault(name) || active.touched(name, aftermath),
+            _ => !active.quiet(aftermath),
+        };
         if !expected {
             let message = format!("the etcd member on {machine} stopped, but this scenario did not stop it: {error}");
             recorder.record(What::Unexplained { machine, message });

@@ -39,7 +39,7 @@ pub(crate) static SCENARIO: Table = Table {
         ),
         Field::optional(
             "always: [{ api: { outage-below: 15s } }]",
-            "Invariants, checked from the first `expect` that succeeds until the end",
+            "Invariants, which must hold from the first step to the end",
             invariant::schema,
         ),
         Field::required("steps: [{ expect: { nodes: ready, within: 5m } }]", "What happens, in order", step::schema),
@@ -179,12 +179,6 @@ fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) 
     });
     let steps = fields.read("steps", problems, |n, p| step::decode(n, &scope, p));
     let finally = fields.read("finally", problems, |n, p| step::decode_finally(n, &scope, p));
-    if let (Some(always), Some(steps)) = (fields.get("always"), &steps)
-        && !steps.iter().any(|step| matches!(step.action, Action::Expect { .. }))
-    {
-        let problem = "the invariants are never checked, because no step is an `expect`";
-        problems.error(&always.place, problem).fix("begin with the step `- expect: { nodes: ready, within: 5m }`");
-    }
     let source = &node.place.source;
     let mut scenario = Scenario {
         name: name?,

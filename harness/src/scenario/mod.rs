@@ -55,7 +55,7 @@ pub struct Scenario {
     pub topology: Topology,
     /// What keeps the cluster busy meanwhile.
     pub load: Load,
-    /// The invariants, checked from the first `expect` that succeeds until the end.
+    /// The invariants, which must hold from the first step to the end.
     pub always: Vec<Always>,
     /// The steps, in order. Never empty.
     pub steps: Vec<Step>,

@@ -34,6 +34,8 @@ pub struct Procedure {
     pub snapshot: Option<Snapshot>,
     /// A fault that is active exactly while it runs.
     pub during: Option<Fault>,
+    /// Whether it is a step of `finally`.
+    pub cleans_up: bool,
     /// Present if this is the step `upgrade`, whose command is Quorate's own.
     pub upgrade: Option<Box<Upgrade>>,
 }
@@ -67,7 +69,7 @@ pub(super) static PROCEDURE: Table = Table {
     fields: &[
         Field::required(
             "command: ./replace-master.sh",
-            "Shell command. On `host`, it runs in the folder of this file. `./NAME` is a script in that folder, also for commands on machines",
+            "Bash commands, which stop at the first error. On `host`, it runs in the folder of this file. `./NAME` is a script in that folder, also for commands on machines",
             text_schema,
         ),
         Field::required("within: 10m", "Time limit", duration::schema),

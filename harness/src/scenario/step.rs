@@ -60,7 +60,7 @@ fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<St
         problems.error(&node.place, problem).fix("use only `command`, `within`, and `on` with names or `chosen`");
         return None;
     }
-    Some(Step { action: Action::Run(procedure), place: node.place.clone() })
+    Some(Step { action: Action::Run(Procedure { cleans_up: true, ..procedure }), place: node.place.clone() })
 }
 
 fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {

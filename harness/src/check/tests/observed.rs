@@ -6,8 +6,9 @@ use super::*;
 use crate::check::PodsConnected;
 use crate::check::Share;
 use crate::event::StreamState::{self, Cut, Delivers};
-use crate::event::{Etcd, Readyz, Test, WritesAudit};
+use crate::event::{Etcd, Readyz, Silence, Test, WritesAudit};
 use crate::fault::Verb;
+use crate::history::History;
 use crate::model::{App, Service};
 
 impl Story {
@@ -55,10 +56,15 @@ impl Story {
             revision: Some(9),
             alarms: vec![alarm.to_owned()],
             error: Some(format!("memberID:10 alarm:{alarm}")),
-            refused: false,
+            silence: None,
         });
         self.add(at, what)
     }
+}
+
+/// Whether a limit has enough requests.
+fn is_judged(invariant: &Invariant, history: &History, since: f64) -> bool {
+    invariant.has_enough_requests(history, since, since).is_ok()
 }
 
 fn violated(invariant: &Invariant, story: &Story, since: f64) -> Option<String> {
@@ -70,11 +76,16 @@ fn members_agree_when_their_data_is_the_same_at_one_revision() {
     let check = Check::Etcd(EtcdIs::Healthy { members: 3 });
     let looked = |story: Story, at| MASTERS.iter().fold(story, |story, name| story.etcd(at, name, Ok(("1", 3))));
     let story = looked(Story::healthy(), 11.0);
-    story.unknown(&check, 10.5, "has not been compared since the step began");
+    story.unknown(&check, 10.5, "the data of the etcd members has not been checked since the step began");
     let all = [("master1", 7), ("master2", 7), ("master3", 7)];
     story.clone().hashes(11.5, &all).holds(&check, 10.5);
-    let behind = "the etcd member on master3 has no hash for revision 100: it lags behind or does not answer";
+    let behind = "the etcd member on master3 lags behind: it has not reached revision 100";
     story.clone().hashes(11.5, &all[..2]).misses(&check, 10.5, &[behind]);
+    story.clone().hashes(11.5, &all[1..]).unknown(
+        &Check::Not(Box::new(check.clone())),
+        10.5,
+        "master1 has not sent its hash",
+    );
     let differs = [("master1", 7), ("master2", 7), ("master3", 255)];
     let words = ["the data of the etcd members differs at revision 100", "master1 00000007", "master3 000000ff"];
     story.clone().hashes(11.5, &differs).misses(&check, 10.5, &words);
@@ -89,17 +100,33 @@ fn members_agree_when_their_data_is_the_same_at_one_revision() {
 fn etcd_is_leaderless_when_no_member_follows_a_leader() {
     let check = Check::Etcd(EtcdIs::Leaderless);
     Story::healthy().misses(&check, 10.0, &["the etcd member on master1 follows the unknown member 1", "master3"]);
-    let mut story = Story::healthy();
+    let mut story = MASTERS.iter().fold(Story::healthy(), |story, name| story.etcd(10.2, name, Err("refused")));
     for (at, master) in [(11.0, "master1"), (12.0, "master2"), (13.0, "master3")] {
         story.unknown(&check, 10.5, &format!("the etcd member on {master} has not been checked"));
-        story = story.etcd(at, master, Err("no answer within 2s"));
+        story = story.etcd(at, master, Err("refused"));
     }
     story.holds(&check, 10.5);
+    story.clone().silent(14.0, "master2", Silence::Mute).unknown(&check, 10.5, "does not say whether it has a leader");
+    let unreached = story.clone().silent(14.0, "master2", Silence::Unreached);
+    unreached.unknown(&check, 10.5, "cannot reach the etcd member on master2");
+    unreached.machine(14.0, "master2", State::Paused).holds(&check, 10.5);
     story.etcd(14.0, "master2", Ok(("2", 3))).misses(
         &check,
         10.5,
         &["the etcd member on master2 follows the unknown member 2"],
     );
+}
+
+#[test]
+fn etcd_is_unhealthy_only_if_too_few_members_can_be_healthy() {
+    let sick = |members| Check::Not(Box::new(Check::Etcd(EtcdIs::Healthy { members })));
+    let unreached = Story::healthy().silent(11.0, "master3", Silence::Unreached);
+    unreached.unknown(&sick(3), 10.0, "cannot reach the etcd member on master3");
+    unreached.clone().silent(11.0, "master2", Silence::Mute).holds(&sick(3), 10.0);
+    // The member on master2 was removed.
+    let two = unreached.etcd(11.0, "master1", Ok(("1", 2))).silent(11.0, "master2", Silence::Down);
+    two.unknown(&sick(2), 10.0, "cannot reach the etcd member on master3");
+    two.etcd(12.0, "master3", Ok(("1", 2))).holds(&Check::Etcd(EtcdIs::Healthy { members: 2 }), 10.0);
 }
 
 #[test]
@@ -110,7 +137,7 @@ fn etcd_is_alarmed_when_one_member_says_so() {
     Story::healthy().alarm(11.0, "master3", "NOSPACE").holds(&check, 10.5);
     let silent =
         MASTERS.iter().fold(Story::healthy(), |story, name| story.etcd(11.0, name, Err("no answer within 2s")));
-    silent.unknown(&check, 10.5, "no etcd member answers");
+    silent.unknown(&check, 10.5, "no etcd member with a leader answers");
 }
 
 #[test]
@@ -124,7 +151,7 @@ fn an_api_server_is_ready_if_it_says_so() {
     story.clone().readyz(12.0, "master2", None).holds(&is(true), 9.0);
     let fault = story.clone().fault(11.5, 11.5, Verb::Kill, "master3").readyz(12.0, "master2", None);
     fault.unknown(&is(true), 9.0, "the API server on master1 may repeat what it knew before the last fault");
-    fault.misses(&is(false), 9.0, &["the API server on master1 is ready"]);
+    fault.unknown(&is(false), 9.0, "the API server on master1 may repeat what it knew before the last fault");
     fault.write(1, 17.0, 17.1, true).holds(&is(true), 9.0);
     story.clone().readyz(12.0, "master1", Some("refused")).holds(&is(false), 9.0);
     story.unknown(
@@ -138,7 +165,7 @@ fn an_api_server_is_ready_if_it_says_so() {
 fn the_latest_write_since_the_step_began_decides_whether_writes_are_acknowledged() {
     let check = Check::Writes(WritesAre::Acknowledged);
     let story = Story::default().write(1, 9.0, 11.0, true);
-    story.unknown(&check, 10.0, "no write has finished since the step began");
+    story.unknown(&check, 10.0, "no write to the API has finished since the step began");
     let story = story.write(2, 11.0, 11.5, true);
     story.holds(&check, 10.0);
     story.write(3, 12.0, 13.0, false).misses(&check, 10.0, &["was not acknowledged: etcdserver: request timed out"]);
@@ -148,36 +175,36 @@ fn the_latest_write_since_the_step_began_decides_whether_writes_are_acknowledged
 fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
     let check = Check::Writes(WritesAre::Stopped);
     let story = Story::default().write(1, 9.0, 10.5, true);
-    story.unknown(&check, 10.0, "tried for only 0.0 s");
+    story.unknown(&check, 10.0, "no write to the API has finished");
     let story = story.write(2, 10.5, 12.0, false);
     story.unknown(&check, 10.0, "tried for only 1.5 s");
     let story = story.write(3, 12.0, 12.6, false);
     story.holds(&check, 10.0);
     let acknowledged = story.write(4, 13.0, 13.1, true).write(5, 13.2, 20.0, false);
-    acknowledged.misses(&check, 10.0, &["a write that was sent at 13.0 s was acknowledged"]);
+    acknowledged.misses(&check, 10.0, &["a write to the API that was sent at 13.0 s was acknowledged"]);
     acknowledged.holds(&check, 13.1);
 }
 
 #[test]
 fn no_write_is_lost_if_an_audit_of_all_found_them() {
     let none_lost = Invariant::WritesNoneLost;
-    let judged = |story: &Story| is_judged(&none_lost, &topology(), &story.0, 0.0);
+    let judged = |story: &Story| none_lost.was_observed(&story.0, 0.0, 0.0).is_ok();
     let story = Story::default().write(1, 9.0, 9.1, true).write(2, 9.5, 9.6, true);
     assert!(!judged(&story));
     let part = story.clone().audit(11.0, 1, [0; 3]);
     assert!(!judged(&part), "the audit did not cover all acknowledged writes");
     let all = part.audit(12.0, 2, [0; 3]);
-    assert!(judged(&all) && final_violation(&none_lost, &topology(), &all.0, 0.0).is_none());
+    assert!(judged(&all) && final_violation(&none_lost, &all.0, 0.0).is_none());
     for (wrong, words) in [
-        ([1, 0, 0], "1 lost of 2 acknowledged writes"),
-        ([0, 2, 0], "2 out of order of 2 acknowledged writes"),
-        ([1, 2, 0], "1 lost, 2 out of order of 2 acknowledged writes"),
+        ([1, 0, 0], "1 lost of 2 acknowledged writes to the API"),
+        ([0, 2, 0], "2 out of order of 2 acknowledged writes to the API"),
+        ([1, 2, 0], "1 lost, 2 out of order of 2 acknowledged writes to the API"),
         ([0, 0, 1], "1 write from after the snapshot is still there"),
-        ([1, 0, 3], "1 lost of 2 acknowledged writes; 3 writes from after the snapshot are still there"),
+        ([1, 0, 3], "1 lost of 2 acknowledged writes to the API; 3 writes from after the snapshot are still there"),
     ] {
         let story = story.clone().audit(12.0, 2, wrong);
         assert_eq!(violated(&none_lost, &story, 0.0), None, "a step may wait for the writes");
-        let message = final_violation(&none_lost, &topology(), &story.0, 0.0).unwrap();
+        let message = final_violation(&none_lost, &story.0, 0.0).unwrap();
         assert_eq!(message, format!("{words} (write 3)"));
     }
 }
@@ -195,7 +222,7 @@ fn a_lease_has_moved_when_a_different_machine_holds_it_than_before_the_fault() {
     let killed = story.fault(20.0, 20.5, Verb::Kill, "master2").listed(21.0);
     killed.misses(&check, 20.5, &["master2 still holds the lease of kube-scheduler, as before `kill`"]);
     killed.clone().leads(22.0, "kube-scheduler", None).misses(&check, 20.5, &["nobody holds the lease"]);
-    let moved = killed.leads(40.0, "kube-scheduler", Some("master3"));
+    let moved = killed.leads(40.0, "kube-scheduler", Some("master3")).listed(40.0);
     moved.holds(&check, 20.5);
     // A revert is not a fault, so the lease does not have to move again.
     moved.fault(50.0, 51.0, Verb::Start, "master2").holds(&check, 20.5);
@@ -211,12 +238,12 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
         let (check, found) = (connected(8080).to_string(), json!({ "machines": ["master1"] }));
         story.add(began + 3.0, What::Test(Test { check, began, judgement, found }))
     };
-    let story = test(Story::default(), 9.0, Judgement::Holds);
+    let story = test(Story::default(), 9.0, Judgement::True);
     story.holds(&connected(8080), 9.0);
-    story.unknown(&connected(8080), 10.0, "no test has ended since the step began");
-    story.unknown(&connected(80), 9.0, "no test has ended since the step began");
-    test(story.clone(), 11.0, Judgement::NotYet("timed out".into())).misses(&connected(8080), 10.0, &["timed out"]);
-    let unknown = test(story, 11.0, Judgement::Unknown("no answer".into()));
+    story.unknown(&connected(8080), 10.0, "has not been checked since the step began");
+    story.unknown(&connected(80), 9.0, "has not been checked since the step began");
+    test(story.clone(), 11.0, Judgement::False("timed out".into())).misses(&connected(8080), 10.0, &["timed out"]);
+    let unknown = test(story, 11.0, Judgement::unknown(Obstacle::Cluster, "no answer"));
     unknown.unknown(&Check::Not(Box::new(connected(8080))), 10.0, "no answer");
 }
 
@@ -228,7 +255,6 @@ fn missed_and_repeated_changes_of_a_watch_are_violations() {
     assert!(violated(&Invariant::WatchNoneMissed, &missed(2), 0.0).unwrap().contains("did not deliver 2 acknowledged"));
     let repeated = story.clone().stream(13.0, Delivers, 1.5, 0, 1);
     assert!(violated(&Invariant::WatchNoneRepeated, &repeated, 0.0).unwrap().contains("delivered 1 changes twice"));
-    assert!(!is_judged(&Invariant::WatchNoneMissed, &topology(), &Story::default().0, 0.0));
 }
 
 #[test]
@@ -248,21 +274,25 @@ fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
 #[test]
 fn a_pause_between_writes_counts_from_the_time_the_invariants_apply() {
     let below = |seconds| Invariant::OutageBelow(Traffic::Writes, Duration::from_secs(seconds));
-    let story = Story::default().write(1, 9.9, 10.0, true).write(2, 10.2, 14.2, false).sample(17.9, 18.0, true);
+    let story = Story::default().write(1, 9.9, 10.0, true).write(2, 10.0, 14.0, false).write(3, 14.0, 18.0, false);
     assert_eq!(violated(&below(9), &story, 0.0), None);
-    assert!(violated(&below(8), &story, 0.0).unwrap().starts_with("no write was acknowledged for 8.0 s (limit 8s)"));
+    assert!(
+        violated(&below(8), &story, 0.0)
+            .unwrap()
+            .starts_with("no write to the API was acknowledged for 8.0 s (limit 8s)")
+    );
     assert_eq!(violated(&below(8), &story, 12.0), None);
-    let over = story.write(3, 19.9, 20.0, true).sample(90.0, 90.1, true);
-    assert!(violated(&below(10), &over, 0.0).is_some(), "a pause still counts after it has ended");
-    assert_eq!((violated(&below(11), &over, 0.0), violated(&below(10), &over, 30.0)), (None, None));
-    assert_eq!(began(&below(10), &over.0, 0.0), Some(10.0));
-    assert!(!is_judged(&below(1), &topology(), &Story::default().0, 0.0));
+    let over = story.write(4, 18.0, 20.0, true).sample(90.0, 90.1, true);
+    assert_eq!(began(&below(10), &over.0, 0.0), Some(10.0), "a pause still counts after it has ended");
+    assert_eq!(began(&below(11), &over.0, 0.0), None);
 }
 
 #[test]
 fn a_reused_connection_has_its_own_outages() {
     let app = App::ReusedConnection;
-    let story = (0..100).fold(Story::default(), |story, index| {
+    let answered =
+        Story::default().add(9.0, What::AppSample { app: app.to_string(), ok: true, latency_ms: 1.0, error: None });
+    let story = (0..100).fold(answered, |story, index| {
         let (sent, error) = (10.0 + f64::from(index) * 0.25, Some("no answer within 4s".to_owned()));
         let what = What::AppSample { app: app.to_string(), ok: false, latency_ms: 4000.0, error };
         story.sample(sent, sent + 0.01, true).add(sent + 4.0, what)
@@ -283,11 +313,11 @@ fn slow_writes_are_judged_at_the_end() {
         })
     };
     let limit = Invariant::LatencyBelow(Traffic::Writes, Duration::from_millis(500));
-    let last = |slow| final_violation(&limit, &topology(), &story(slow).0, 10.0);
+    let last = |slow| final_violation(&limit, &story(slow).0, 10.0);
     assert_eq!(last(0), None);
-    assert!(last(2).unwrap().contains("p99 latency of writes was 750 ms"), "{:?}", last(2));
+    assert!(last(2).unwrap().contains("p99 latency of writes to the API was 750 ms"), "{:?}", last(2));
     assert_eq!(began(&limit, &story(2).0, 10.5), Some(11.0));
-    assert!(is_judged(&limit, &topology(), &story(0).0, 20.0) && !is_judged(&limit, &topology(), &story(0).0, 21.0));
+    assert!(is_judged(&limit, &story(0).0, 20.0) && !is_judged(&limit, &story(0).0, 21.0));
 }
 
 #[test]
@@ -297,7 +327,7 @@ fn a_violation_began_with_the_first_request_that_counts() {
     let when = |invariant: &Invariant| began(invariant, &story.0, 9.25).map(|at| format!("{at:.2}"));
     for (invariant, expected) in [
         (Invariant::ErrorShareBelow(Traffic::Api, Share(5.0)), Some("10.25")),
-        (Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)), Some("10.25")),
+        (Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)), Some("10.00")),
         (Invariant::LatencyBelow(Traffic::Api, Duration::from_millis(500)), Some("10.00")),
         (Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2)), None),
         (Invariant::WritesNoneLost, None),
@@ -320,15 +350,15 @@ fn error_share_and_latency_are_judged_at_the_end_if_there_were_enough_requests()
             story.sample(sent, sent + took, index >= failed)
         })
     };
-    let last = |invariant: &Invariant, story: &Story| final_violation(invariant, &topology(), &story.0, 10.0);
+    let last = |invariant: &Invariant, story: &Story| final_violation(invariant, &story.0, 10.0);
     for invariant in [&share, &latency] {
-        assert!(!is_judged(invariant, &topology(), &story(39, 0, 0).0, 10.0));
-        assert!(is_judged(invariant, &topology(), &story(40, 0, 0).0, 10.0));
-        assert!(!is_judged(invariant, &topology(), &story(40, 0, 0).0, 10.1));
+        assert!(!is_judged(invariant, &story(39, 0, 0).0, 10.0));
+        assert!(is_judged(invariant, &story(40, 0, 0).0, 10.0));
+        assert!(!is_judged(invariant, &story(40, 0, 0).0, 10.1));
         // The error share and the latency are only judged at the end.
         assert_eq!(violated(invariant, &story(200, 200, 0), 10.0), None);
     }
-    assert!(!is_judged(&latency, &topology(), &story(200, 200, 0).0, 10.0), "a failed request has no latency");
+    assert!(!is_judged(&latency, &story(200, 200, 0).0, 10.0), "a failed request has no latency");
     assert_eq!(last(&share, &story(200, 9, 0)), None);
     let message = last(&share, &story(200, 10, 0)).unwrap();
     assert!(message.contains("5.00 % of the requests to the API failed (limit 5 %): 10 of 200"), "{message}");
@@ -350,15 +380,12 @@ fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
         let error = (!ok).then(|| "no answer".to_owned());
         story = story.add(at, What::AppSample { app: app.to_string(), ok, latency_ms: 1.0, error });
     }
-    assert!(is_judged(&share, &topology(), &story.0, 10.0) && !is_judged(&share, &topology(), &story.0, 25.0));
-    let message = final_violation(&share, &topology(), &story.0, 10.0).unwrap();
+    assert!(is_judged(&share, &story.0, 10.0) && !is_judged(&share, &story.0, 25.0));
+    let message = final_violation(&share, &story.0, 10.0).unwrap();
     let expected = "25.00 % of the attempts to use http://master1:30081/ failed (limit 1 %): 20 of 80; last error: no answer; during \
                     `kill master2`, 20 of 41 (1 of 2 pods of deployment/web are on master2)";
     assert_eq!(message, expected);
-    assert_eq!(
-        final_violation(&Invariant::ErrorShareBelow(Traffic::App(app), Share(30.0)), &topology(), &story.0, 10.0),
-        None
-    );
+    assert_eq!(final_violation(&Invariant::ErrorShareBelow(Traffic::App(app), Share(30.0)), &story.0, 10.0), None);
 }
 
 #[test]
@@ -374,7 +401,8 @@ fn the_api_is_balanced_when_each_master_has_answered_since_the_step_began() {
     let story = answer(answer(Story::default(), 10.05, true, Some("master1")), 11.0, true, None);
     story.unknown(&of(&MASTERS), 10.0, "it is unknown which API server answered");
     let story = answer(answer(story, 12.0, true, Some("master1")), 12.3, false, Some("master2"));
-    story.misses(&of(&MASTERS), 10.0, &["master2 has answered no request", "master3 has answered no request"]);
+    story.unknown(&of(&MASTERS), 10.0, "it is unknown which API server answered");
+    story.unknown(&of(&MASTERS), 11.5, "master2 has answered no request through the balancer; master3 has");
     story.holds(&of(&["master1"]), 10.0);
     let story = answer(answer(story, 12.6, true, Some("master2")), 12.9, true, Some("master3"));
     story.holds(&of(&MASTERS), 10.0);

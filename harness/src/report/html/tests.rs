@@ -16,7 +16,7 @@ fn page(events: Vec<Event>) -> String {
 #[test]
 fn every_verdict_is_at_the_top_with_its_reason() {
     for (events, verdict, reason) in [
-        (testing::passed(), "PASSED", "36 of 543 requests to the API failed"),
+        (testing::passed(), "PASSED", "a third of the requests failed for "),
         (testing::failed(), "FAILED", "etcd healthy with 3 members within 20s (step 5, line 11)"),
         (testing::broken(), "BROKEN", "master1 is stopped, but not by this scenario"),
         (testing::interrupted(), "INTERRUPTED", "the run was interrupted"),

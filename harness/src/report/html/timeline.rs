@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::event::{Event, Pod, Ready, What};
+use crate::event::{Event, Pod, Ready, Silence, What};
 use crate::fault;
 use crate::fault::Verb;
 use crate::history::History;
@@ -226,6 +226,7 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
         let (class, label) = match (etcd.healthy, etcd.member.is_some() && etcd.member == etcd.leader) {
             (true, true) => ("up leads", "leader"),
             (true, false) => ("up", "follower"),
+            (false, _) if etcd.silence == Some(Silence::Unreached) => ("down", "not reached"),
             (false, _) => ("down", "not healthy"),
         };
         let error = etcd.error.as_ref().map_or(String::new(), |error| format!(" ({})", shorten(error)));
@@ -236,7 +237,7 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
         let error = server.error.as_ref().map_or(String::new(), |error| format!(" ({})", shorten(error)));
         add("api-server", "API server", bar(class, label, format!("API server on {machine}: {label}{error}")));
     }
-    if history.addressed().any(|(holder, held)| holder == machine && **held) {
+    if history.halted(machine).is_none() && history.addressed.get(machine).is_some_and(|held| **held) {
         add("lease", "virtual address", bar("up leads", "here", format!("the virtual address is on {machine}")));
     }
     for (component, _) in history.leaders.iter().filter(|(_, leader)| *leader == machine) {

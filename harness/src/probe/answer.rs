@@ -1,0 +1,102 @@
+//! Waits for the answer to a request, and says why there was none.
+
+use std::error::Error;
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+use quorate_connector::RequestError;
+use rustix::io::Errno;
+
+use crate::check::{Doubt, Obstacle};
+
+/// Why a request got no answer.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{reason}")]
+pub(crate) struct NoAnswer {
+    /// The error with its causes, in one line.
+    pub(super) reason: String,
+    pub(super) cause: Cause,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The connection was refused.
+    Refused,
+    /// The server took too long, reported an error of its own, or has an expired certificate.
+    Server,
+    /// This host could not send the request, for example because it has too many open files. That says nothing about the server.
+    Host,
+    Other,
+}
+
+impl NoAnswer {
+    /// An error of Quorate, before it sent the request.
+    pub(crate) fn own(error: &dyn Error) -> Self {
+        Self { reason: chain(error), cause: Cause::Host }
+    }
+
+    /// What kept Quorate from looking, if it needed the answer for that.
+    pub(crate) fn obstacle(&self) -> Obstacle {
+        if self.cause == Cause::Host { Obstacle::Quorate } else { Obstacle::Cluster }
+    }
+
+    pub(super) fn doubt(self) -> Doubt {
+        Doubt::new(self.obstacle(), self.reason)
+    }
+}
+
+/// The result of a request. If it takes too long, the error says what was `awaited`, such as an `answer`.
+pub(crate) async fn within<T, E: Error + 'static>(
+    timeout: Duration,
+    awaited: &str,
+    request: impl Future<Output = Result<T, E>>,
+) -> Result<T, NoAnswer> {
+    match tokio::time::timeout(timeout, request).await {
+        Ok(result) => result.map_err(|error| NoAnswer { reason: chain(&error), cause: cause(&error) }),
+        Err(_) => Err(NoAnswer { reason: format!("no {awaited} within {timeout:?}"), cause: Cause::Server }),
+    }
+}
+
+fn cause(error: &(dyn Error + 'static)) -> Cause {
+    /// The host has run out of files, memory or ports.
+    const EXHAUSTED: [Errno; 5] = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOBUFS, Errno::ADDRNOTAVAIL];
+    if error.downcast_ref::<RequestError>().is_some_and(RequestError::is_server_error) {
+        return Cause::Server;
+    }
+    let mut causes = std::iter::successors(Some(error), |error| (*error).source());
+    match causes.find_map(|cause| cause.downcast_ref::<io::Error>()) {
+        Some(error) if error.kind() == ErrorKind::ConnectionRefused => Cause::Refused,
+        Some(error) if Errno::from_io_error(error).is_some_and(|errno| EXHAUSTED.contains(&errno)) => Cause::Host,
+        _ => Cause::Other,
+    }
+}
+
+/// An error with its causes, in one line.
+pub(crate) fn chain(error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(source) = cause {
+        let message = source.to_string();
+        if !text.contains(&message) {
+            text.push_str(": ");
+            text.push_str(&message);
+        }
+        cause = source.source();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exhausted_host_is_not_blamed_on_the_server() {
+        let connecting = |errno: Errno| cause(&RequestError::Connect(errno.into()));
+        assert_eq!(connecting(Errno::MFILE), Cause::Host);
+        assert_eq!(connecting(Errno::CONNREFUSED), Cause::Refused);
+        assert_eq!(connecting(Errno::HOSTUNREACH), Cause::Other);
+        assert_eq!(cause(&RequestError::Status(503)), Cause::Server);
+        assert_eq!(cause(&RequestError::Status(403)), Cause::Other);
+    }
+}

@@ -1,0 +1,119 @@
+//! The real world for the engine: machines, faults and observers.
+
+use std::cell::Cell;
+
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
+use tokio_util::sync::CancellationToken;
+
+use super::engine::Engine;
+use super::{inspect, procedure};
+use crate::check::{Check, Doubt, TestContext, Tested};
+use crate::engine::failure::{Result, broken};
+use crate::engine::{Inspection, World};
+use crate::fault::{Ended, Verb};
+use crate::history::History;
+use crate::machine::capability::Capability;
+use crate::model::MachineName;
+use crate::probe::{self, Observers};
+use crate::problem::Problem;
+use crate::scenario::{Procedure, Snapshot};
+
+/// A real cluster under observation.
+pub(super) struct RealWorld<'a> {
+    pub(super) testbed: &'a Engine,
+    pub(super) observers: &'a Observers,
+    /// How many writes had been acknowledged before and after the latest snapshot of etcd was saved.
+    pub(super) saved: Cell<(usize, usize)>,
+}
+
+#[async_trait(?Send)]
+impl World for RealWorld<'_> {
+    fn refresh(&self) {
+        self.observers.refresh();
+    }
+
+    async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
+        self.testbed.faults(Some(step), &self.testbed.cancel).inject(verb, on).await.map_err(broken)
+    }
+
+    async fn revert(&self, on: &[MachineName]) -> Ended {
+        self.testbed.faults(None, &self.testbed.cancel).end_all(|machine| on.contains(machine)).await
+    }
+
+    async fn run(
+        &self,
+        step: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+        cancel: &CancellationToken,
+    ) -> Result<()> {
+        let before = self.observers.acknowledged();
+        procedure::run(self.testbed, &format!("step-{}", step + 1), procedure, on, cancel).await?;
+        let acknowledged = (before, self.observers.acknowledged());
+        match procedure.snapshot {
+            Some(Snapshot::Saved) => self.saved.set(acknowledged),
+            Some(Snapshot::Restored) => {
+                let is_provable = self.observers.restored(self.saved.get(), acknowledged);
+                if !is_provable {
+                    return Err(broken(Problem::new(
+                        "no write was made between the snapshot and the restore, so nobody can tell whether it was restored",
+                        "add `- hold: 10s` between them",
+                    )));
+                }
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested {
+        let Engine { scenario, fleet, access, .. } = self.testbed;
+        let topology = &scenario.topology;
+        check.test(&TestContext { topology, fleet, access, observers: self.observers, history, cancel }).await
+    }
+
+    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>> {
+        let is_meant = |pod: &&Pod| match workload {
+            Some(name) => probe::workload(pod).is_some_and(|(_, owner)| owner == name),
+            // Whatever the distribution, these pods have this label.
+            None => pod.labels().get("k8s-app").is_some_and(|app| app == "kube-dns"),
+        };
+        let pods: Api<Pod> = Api::all(self.observers.balancer().clone());
+        let pods = pods.list(&ListParams::default().fields("status.phase=Running")).await.map_err(broken)?;
+        let pods = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).filter(is_meant);
+        Ok(pods.filter_map(|pod| Some(probe::machine(pod.spec.as_ref()?.node_name.as_ref()?))).collect())
+    }
+
+    async fn inspections(&self) -> Vec<Inspection> {
+        let fleet = &self.testbed.fleet;
+        let mut inspections = vec![Inspection::ControlPlanes, Inspection::Peers];
+        if fleet.can(fleet.machines().map(|machine| &machine.name), Capability::OwnClock).await {
+            inspections.push(Inspection::Clocks);
+        }
+        if fleet.is_built() {
+            inspections.extend([Inspection::Dns, Inspection::Workload]);
+        }
+        inspections
+    }
+
+    async fn inspect(&self, inspection: Inspection) -> Result<()> {
+        match inspection {
+            Inspection::Clocks => inspect::clocks(self.testbed).await,
+            Inspection::ControlPlanes => inspect::control_planes(self.testbed).await,
+            Inspection::Peers => inspect::peers(self.testbed).await,
+            Inspection::Dns => inspect::dns(self).await,
+            Inspection::Workload => super::workload::inspect(self.testbed, self.observers.balancer()).await,
+        }
+    }
+
+    async fn stop_writing(&self) -> Result<()> {
+        self.observers.settle().await.map_err(|panic| broken(format!("an observer failed: {panic}")))
+    }
+
+    async fn audit(&self) -> Result<(), Doubt> {
+        self.observers.audit().await.map(drop)
+    }
+}
