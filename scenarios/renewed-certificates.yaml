@@ -17,8 +17,10 @@ steps:
         # renew all certificates, and restart the control plane
         set -euo pipefail
         kubeadm certs renew all
-        # A program that has lost its lease may be restarting already.
-        pkill -KILL -f '^([^ ]*/)?(etcd|kube-apiserver|kube-controller-manager|kube-scheduler) ' || true
+        for name in etcd kube-apiserver kube-controller-manager kube-scheduler; do
+          # A program that has lost its lease may be restarting already.
+          kill -KILL "$(static_pod_pid "$name")" || true
+        done
         until curl --silent --fail --insecure --output /dev/null https://127.0.0.1:6443/readyz; do sleep 1; done
   - expect: { certificates: valid, for: 364d, within: 2m }
   - expire: { on: masters, certificate: apiserver }

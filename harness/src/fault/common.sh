@@ -7,6 +7,9 @@ refuse() {
   echo "$1" >&2
   exit 4
 }
+# Between `looking` and `changing`, every error is a refusal, so that Quorate reverts nothing.
+looking() { trap '[ "$?" = 0 ] || exit 4' EXIT; }
+changing() { trap - EXIT; }
 # Something else had ended the fault before it was reverted. Now the machine is as it was.
 gone() {
   echo "the fault did not last: $1" >&2

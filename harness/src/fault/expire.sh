@@ -4,7 +4,7 @@
 verb=$1 name=$2 address=$3
 pki=/etc/kubernetes/pki
 program=kube-apiserver ca=$pki/ca port=
-pid() { pgrep -f "^([^ ]*/)?$program " | head -n 1 || true; }
+pid() { static_pod_pid "$program"; }
 case $name in
 apiserver)
   # After a crash, there is no process.
@@ -53,9 +53,11 @@ END
 
 case $verb in
 expire)
+  looking
   [ ! -e "$original" ] || refuse "$original is left from an earlier fault: compare it with $file.crt, and remove it"
   is_used || refuse "$program does not use $file.crt"
   new=$(expired) || refuse "cannot sign an expired copy of $file.crt"
+  changing
   mkdir -p "$(dirname "$original")"
   cp -p "$file.crt" "$original"
   sync "$original"

@@ -2,12 +2,13 @@
 # Fills the file system that holds etcd's data, except for LEAVE bytes, or frees it again, and prints the proof:
 # fill-disk.sh MANIFESTS fill LEAVE | free
 verb=$2 leave=${3:-0}
+[ "$verb" = free ] || looking
 state=/run/quorate/fill-disk # after a reboot, only the manifest says where the data is
 if [ "$verb" = free ] && [ -e "$state" ]; then data=$(cat "$state"); else data=$(etcd_option "$1" data-dir); fi
 fill=$data/quorate-fill
 free() { df --output=avail --block-size=1 "$data" | tail -n 1 | tr -d ' '; }
 # Whether etcd has been running for a minute. If it started later, the full disk may be about to stop it.
-runs() { [ "$(ps -o etimes= -p "$(pgrep -x etcd | head -n 1)" 2> /dev/null || echo 0)" -ge 60 ]; }
+runs() { [ "$(ps -o etimes= -p "$(static_pod_pid etcd)" 2> /dev/null || echo 0)" -ge 60 ]; }
 
 # Whether kubelet uses the API server of this machine, as it does from Kubernetes 1.33 on. That API server needs the etcd that
 # kubelet has to start.
@@ -23,10 +24,11 @@ fill)
   mountpoint -q "$data" || refuse "refusing to fill the disk: $data is not a separate file system"
   if [ -e "$fill" ]; then refuse "$fill already exists"; fi
   size=$(df --output=size --block-size=1M "$data" | tail -n 1 | tr -d ' ')
-  mkdir -p "$(dirname "$state")"
-  echo "$data" > "$state"
   before=$(free)
   if [ "$before" -le "$leave" ]; then refuse "only $before bytes are free, so there is nothing to fill"; fi
+  changing
+  mkdir -p "$(dirname "$state")"
+  echo "$data" > "$state"
   fallocate --length "$((before - leave))" "$fill" 2> /dev/null || true
   # Fill what is left block by block.
   if [ "$leave" = 0 ]; then dd if=/dev/zero of="$fill" bs=4k oflag=append conv=notrunc status=none 2> /dev/null || true; fi

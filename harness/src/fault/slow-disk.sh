@@ -19,9 +19,11 @@ measure() {
 
 case $verb in
 add)
+  looking
   rate=$3
   data=$(etcd_option "$1" data-dir)
-  pid=$(pgrep -x etcd | head -n 1) || refuse "no etcd process is running here"
+  pid=$(static_pod_pid etcd)
+  [ -n "$pid" ] || refuse "the static pod etcd is not running here"
   # Limits apply to whole disks, not to partitions.
   device=$(findmnt --noheadings --output MAJ:MIN --target "$data" | tr -d ' ')
   if [ -e "/sys/dev/block/$device/partition" ]; then device=$(cat "/sys/dev/block/$device/../dev"); fi
@@ -29,6 +31,7 @@ add)
   if [ -z "$group" ]; then group=$(awk -F : '$1 == 0 { print "/sys/fs/cgroup" $3 }' "/proc/$pid/cgroup") file=io.max; fi
   if [ -n "$(limit "$group/$file")" ]; then refuse "etcd's disk already has a limit: $(limit "$group/$file")"; fi
   before=$(measure "$rate")
+  changing
   mkdir -p "$(dirname "$state")"
   echo "$device $group/$file" > "$state"
   case $file in

@@ -2,15 +2,14 @@
 # Stops, kills, starts or restarts a static pod, or changes its manifest with sed, and prints the proof:
 #   static-pod.sh stop|kill|start|restart NAME MANIFESTS
 #   static-pod.sh change NAME MANIFESTS SED_ARGUMENT...
-# `stop` and `change` keep the original manifest, and `start` puts it back. The process has the same name as the pod.
+# `stop` and `change` keep the original manifest, and `start` puts it back.
 verb=$1 name=$2 manifests=$3
 shift 3
 manifest=$manifests/$name.yaml
 original=/etc/kubernetes/quorate-stopped/$name.yaml
 mark="# Changed by Quorate for a test. The original is $original"
 
-# Match the command line: the kernel truncates process names to 15 characters, which other programs may share.
-pid() { pgrep -f "^([^ ]*/)?$name " | head -n 1 || true; }
+pid() { static_pod_pid "$name"; }
 # From Kubernetes 1.33 on, kubelet uses only the API server of its own master. If that or its etcd is down, kubelet waits for an
 # answer for 34 s at a time before it starts them.
 await() { # gone PID | there
@@ -31,13 +30,17 @@ await() { # gone PID | there
 running() {
   [ -n "$(pid)" ] || await there || true
   before=$(pid)
-  [ -n "$before" ] || refuse "no $name process is running here, so $verb would do nothing"
+  [ -n "$before" ] || refuse "the static pod $name is not running here, so $verb would do nothing"
 }
-set_aside() {
+can_set_aside() {
   # Never overwrite the only copy of the original.
   if [ -e "$original" ]; then
     refuse "$original is left from an earlier fault: compare it with $manifest, and remove it"
   fi
+  [ -e "$manifest" ] || refuse "$manifest does not exist"
+}
+set_aside() {
+  can_set_aside
   mkdir -p "$(dirname "$original")"
   mv "$manifest" "$original"
   await gone "$before"
@@ -80,6 +83,7 @@ start)
   ;;
 restart)
   running
+  can_set_aside
   # Nothing else would put it back.
   trap '[ -e "$manifest" ] || mv "$original" "$manifest"' EXIT
   set_aside
@@ -89,7 +93,7 @@ restart)
 change)
   if is_changed; then
     remove_changed
-  elif [ -e "$manifest" ]; then
+  elif [ -e "$manifest" ] || [ ! -e "$original" ]; then
     running
     set_aside
   fi

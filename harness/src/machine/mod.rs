@@ -48,7 +48,7 @@ use finding::Finding;
 use power::{Link, Observed, Power, State, Switch};
 use provider::Provider;
 use site::Site;
-use ssh::Ssh;
+use ssh::{HostKeys, Ssh, UNKNOWN_HOST_KEY};
 use vagrant::Vagrant;
 
 /// How long a running machine may take to accept ssh connections.
@@ -264,14 +264,22 @@ impl Fleet {
             let config = async {
                 match &self.control {
                     Control::Built(Built { provider, site, vagrant }) => {
-                        provider.ssh_config(vagrant, site, &self.topology.machines[name]).await
+                        let config = provider.ssh_config(vagrant, site, &self.topology.machines[name]).await?;
+                        Ok((config, HostKeys::FirstSeen))
                     }
                     Control::Attached(attached) => attached.ssh_config(name, known).await,
                 }
             };
-            let config = interruptible(cancel, config).await.map_err(cannot(format!("find the address of {name}")))?;
-            ssh.configure(&config).map_err(cannot(format!("write the ssh configuration of {name}")))?;
-            ssh.wait(self.timeout(limit), cancel).await.map_err(cannot(format!("log in to {name}")))?;
+            let (config, host_keys) =
+                interruptible(cancel, config).await.map_err(cannot(format!("find the address of {name}")))?;
+            ssh.configure(&config, host_keys).map_err(cannot(format!("write the ssh configuration of {name}")))?;
+            ssh.wait(self.timeout(limit), cancel).await.map_err(|error| {
+                if host_keys == HostKeys::Configured && error.mentions(UNKNOWN_HOST_KEY) {
+                    let problem = format!("cannot log in to {name}: its host key is unknown or has changed");
+                    return MachineError::new(problem, "log in once with `ssh`, and check the key that it shows");
+                }
+                cannot(format!("log in to {name}"))(error)
+            })?;
         }
         self.connections().insert(name.clone(), ssh.clone());
         Ok(ssh)

@@ -10,8 +10,23 @@ use crate::process::{Command, ProcessError, slowness};
 /// Options for Quorate's own connections. `quorate ssh` uses the same configuration file, but not these options.
 const OPTIONS: [&str; 4] = ["ControlMaster=auto", "ControlPersist=60", "BatchMode=yes", "ServerAliveCountMax=3"];
 
+/// What ssh says if it does not accept the key of a machine.
+pub(super) const UNKNOWN_HOST_KEY: &str = "Host key verification failed";
+
 /// Runs a command as root. Some machines log in as root and have no sudo.
 const AS_ROOT: &str = "sudo=; [ \"$(id -u)\" = 0 ] || sudo='sudo -n'; $sudo";
+
+/// The shell function `static_pod_pid`, which every script has.
+const STATIC_POD_PID: &str = include_str!("static-pod-pid.sh");
+
+/// How ssh knows that it talks to the right machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum HostKeys {
+    /// The run accepts the first key that it sees, and no other one later. For machines whose key nobody knows.
+    FirstSeen,
+    /// The configuration is the user's, and it decides.
+    Configured,
+}
 
 /// An ssh connection to a machine.
 #[derive(Debug, Clone)]
@@ -29,17 +44,25 @@ impl Ssh {
         Self { machine: machine.to_owned(), config, socket: sockets.join(machine) }
     }
 
+    /// The name of the machine.
+    pub(crate) fn machine(&self) -> &str {
+        &self.machine
+    }
+
     /// Whether [`Self::configure`] has written the configuration, maybe in an earlier process.
     pub(super) fn is_configured(&self) -> bool {
         self.config.exists()
     }
 
     /// Writes the configuration.
-    pub(super) fn configure(&self, config: &str) -> std::io::Result<()> {
-        let known_hosts = self.config.with_file_name(format!("known_hosts.{}", self.machine));
-        let known_hosts = known_hosts.display();
-        // OpenSSH uses the first value that it finds for an option.
-        let own = format!("UserKnownHostsFile \"{known_hosts}\"\nStrictHostKeyChecking accept-new\nLogLevel ERROR\n");
+    pub(super) fn configure(&self, config: &str, host_keys: HostKeys) -> std::io::Result<()> {
+        // OpenSSH uses the first value that it finds for an option. `run` steps get the files of all machines as one, so no option may
+        // come before `Host`.
+        let mut own = format!("Host {}\n  LogLevel ERROR\n", self.machine);
+        if host_keys == HostKeys::FirstSeen {
+            let known_hosts = self.config.with_file_name(format!("known_hosts.{}", self.machine));
+            own += &format!("  UserKnownHostsFile \"{}\"\n  StrictHostKeyChecking accept-new\n", known_hosts.display());
+        }
         std::fs::write(&self.config, own + config)
     }
 
@@ -61,9 +84,10 @@ impl Ssh {
     }
 
     /// A bash script that runs on the machine as root. Its commands have no input: they would otherwise read the rest of the script.
+    /// It can call `static_pod_pid`.
     pub fn script(&self, script: &str, args: &[&str]) -> Command {
         let words = ["bash", "-c", "eval \"$(cat)\" < /dev/null", "bash"].into_iter().chain(args.iter().copied());
-        self.command(words).stdin(script)
+        self.command(words).stdin(with_functions(script))
     }
 
     /// Waits until the machine can run commands. It may still be booting.
@@ -74,6 +98,7 @@ impl Ssh {
                 self.command(["true"]).label(format!("ssh {}", self.machine)).deadline(Duration::from_secs(10));
             let attempt = attempt.run_async(cancel).await;
             match attempt {
+                Err(error) if error.mentions(UNKNOWN_HOST_KEY) => return Err(error),
                 Err(ProcessError::Status { .. } | ProcessError::Deadline { .. }) if started.elapsed() < timeout => {
                     self.remove_socket();
                     tokio::time::sleep(Duration::from_millis(200)).await;
@@ -103,3 +128,12 @@ impl Ssh {
         }
     }
 }
+
+/// Defines the shared functions on the first line of a script, so that the line numbers in its errors stay the same.
+fn with_functions(script: &str) -> String {
+    let quoted = STATIC_POD_PID.replace('\\', r"\\").replace('\'', r"\'").replace('\n', r"\n");
+    format!("eval $'{quoted}'; {script}")
+}
+
+#[cfg(test)]
+mod tests;

@@ -18,5 +18,5 @@ manifest=$("$program" manifest pod --interface "$interface" --address "$address"
 mkdir -p /etc/kubernetes/manifests
 kubectl patch --local --filename - --patch "$patch" --output yaml <<< "$manifest" > /etc/kubernetes/manifests/kube-vip.yaml
 if $has_joined; then
-  until pgrep -x kube-vip; do sleep 0.5; done
+  until [ -n "$(static_pod_pid kube-vip)" ]; do sleep 0.5; done
 fi

@@ -2,8 +2,7 @@
 # Kills the controller manager on this machine and deletes its lease, so that another one takes over at once instead of waiting until
 # the lease expires. kubelet restarts the killed one.
 set -euo pipefail
-# Match the command line: the kernel truncates process names to 15 characters, which are the same for Calico's kube-controllers.
-before=$(pgrep -f '^([^ ]*/)?kube-controller-manager ' || true)
+before=$(static_pod_pid kube-controller-manager)
 [ -n "$before" ] || { echo "no controller manager is running" >&2; exit 1; }
 kill "$before"
 for _ in $(seq 100); do

@@ -1,0 +1,83 @@
+use std::fs;
+
+use tempfile::TempDir;
+
+use super::*;
+
+/// The ids that kubelet gives to static pods, and one that the API server gives.
+const STATIC: &str = "0123456789abcdef0123456789abcdef";
+const OTHER_STATIC: &str = "fedcba9876543210fedcba9876543210";
+const TENANT: &str = "01234567-89ab-cdef-0123-456789abcdef";
+
+/// The lines of /proc/PID/cgroup for both drivers and versions.
+const GROUPS: [&str; 3] = [
+    "4:memory:/kubepods/burstable/podUID/c0ffee\n0::/\n",
+    "0::/kubepods/burstable/podUID/c0ffee\n",
+    "0::/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-podUID.slice/cri-containerd-c0ffee.scope\n",
+];
+
+/// The files of a machine called master1. All its processes are called etcd.
+struct FakeMachine {
+    root: TempDir,
+    group: &'static str,
+}
+
+impl FakeMachine {
+    fn with_strangers(group: &'static str) -> Self {
+        let machine = Self { root: tempfile::tempdir().unwrap(), group };
+        machine.process(10, 10, "0::/system.slice/bystander.service\n", "");
+        machine.container(11, 11, "tenant_etcd-master1", TENANT, "etcd");
+        machine.container(12, 12, "kube-system_etcd-0", TENANT, "etcd");
+        machine.container(13, 13, "kube-system_etcd-events-master1", OTHER_STATIC, "etcd");
+        machine.container(14, 14, "kube-system_etcd-master1", STATIC, "sidecar");
+        // A pod can choose the folders that it mounts, but not its control group.
+        machine.process(15, 15, &group.replace("UID", TENANT), &format!("/volume/{STATIC}/containers/etcd/1"));
+        machine
+    }
+
+    fn container(&self, pid: u32, started: u32, pod: &str, uid: &str, name: &str) {
+        fs::create_dir_all(self.root.path().join(format!("var/log/pods/{pod}_{uid}"))).unwrap();
+        let mount = format!("/var/lib/kubelet/pods/{uid}/containers/{name}/5e1f");
+        self.process(pid, started, &self.group.replace("UID", uid), &mount);
+    }
+
+    fn process(&self, pid: u32, started: u32, group: &str, mount: &str) {
+        let folder = self.root.path().join(format!("proc/{pid}"));
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("cgroup"), group).unwrap();
+        fs::write(folder.join("mountinfo"), format!("7 6 8:1 {mount} /dev/termination-log rw\n")).unwrap();
+        fs::write(folder.join("stat"), format!("{pid} (etcd) S {}{started} 0\n", "1 ".repeat(18))).unwrap();
+    }
+
+    fn run(&self, script: &str) -> String {
+        let bash = Command::new("bash").args(["-c", &with_functions(&format!("set -euo pipefail\n{script}"))]);
+        let bash = bash.env("FAKE_ROOT", self.root.path()).env("HOSTNAME", "Master1.example.com");
+        bash.run(&CancellationToken::new()).unwrap().stdout
+    }
+}
+
+#[test]
+fn a_static_pod_is_found_by_its_container_and_not_by_its_name() {
+    for group in GROUPS {
+        let machine = FakeMachine::with_strangers(group);
+        assert_eq!(machine.run("static_pod_pid etcd"), "", "{group}");
+        machine.container(900, 50, "kube-system_etcd-master1", STATIC, "etcd");
+        // A probe, after the process ids have wrapped around.
+        machine.container(20, 100, "kube-system_etcd-master1", STATIC, "etcd");
+        assert_eq!(machine.run("static_pod_pid etcd"), "900\n", "{group}");
+        assert_eq!(machine.run("static_pod_pid kube-apiserver"), "", "{group}");
+    }
+}
+
+/// The lease of a fault saves the function like this.
+#[test]
+fn the_function_works_in_another_shell_and_for_a_node_with_another_name() {
+    let machine = FakeMachine::with_strangers(GROUPS[0]);
+    machine.container(900, 50, "kube-system_kube-scheduler-ip-10-0-0-1.internal", STATIC, "kube-scheduler");
+    assert_eq!(machine.run(r#"bash -c "$(declare -f static_pod_pid); static_pod_pid kube-scheduler""#), "900\n");
+}
+
+#[test]
+fn the_lines_of_a_script_keep_their_numbers() {
+    assert_eq!(FakeMachine::with_strangers(GROUPS[0]).run("echo $LINENO"), "2\n");
+}
