@@ -73,6 +73,32 @@ mod full {
     }
 
     #[test]
+    fn no_member_is_wiped_while_another_one_is_dead() {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(&fixture("wipe-with-a-dead-member.yaml"), &["--provider", "docker"]);
+        run.assert(Verdict::Broken).assert_reason(&["refusing `wipe`", "not healthy on master3"]).assert_clean(&bench);
+        assert!(!run.events.iter().any(|event| matches!(event.what, What::Fault { .. })), "{}", run.details());
+    }
+
+    #[test]
+    fn two_wiped_members_of_five_are_replaced() {
+        let bench = Bench::new(QUORATE);
+        bench
+            .run(&fixture("two-members-wiped.yaml"), &["--provider", "docker"])
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn a_stranger_called_etcd_is_not_killed() {
+        let bench = Bench::new(QUORATE);
+        bench
+            .run(&fixture("wrong-etcd-killed.yaml"), &["--provider", "docker"])
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+    }
+
+    #[test]
     fn removing_an_etcd_member_by_hand_fails_the_run() {
         let bench = Bench::new(QUORATE);
         let mut run = bench.start(&fixture("etcd-stays-whole.yaml"), &["--provider", "docker"]);

@@ -84,10 +84,21 @@ impl Active {
     /// A step is about to act on a machine.
     pub(super) fn begin(&self, machine: &MachineName, verb: &Verb) -> Result<(), FaultError> {
         let mut known = self.known();
-        known.touched.insert(machine.clone(), (Instant::now(), true));
         // Nobody could revert it if Quorate were killed now.
-        let saved = if known.faults.add(machine.clone(), verb) { self.save(&known) } else { Ok(()) };
-        saved.map_err(|error| FaultError::Other(format!("cannot record the fault before it is injected: {error}")))
+        if known.faults.add(machine.clone(), verb)
+            && let Err(error) = self.save(&known)
+        {
+            known.faults.0.pop();
+            return Err(FaultError::Refused(format!("cannot record the fault before it is injected: {error}")));
+        }
+        known.touched.insert(machine.clone(), (Instant::now(), true));
+        Ok(())
+    }
+
+    /// A step has given up before it changed a machine.
+    pub(super) fn give_up(&self, machine: &MachineName, verb: &Verb) {
+        self.touch([machine].into_iter(), false);
+        self.forget(machine, verb);
     }
 
     fn save(&self, known: &Known) -> Result<(), String> {
@@ -170,7 +181,13 @@ impl Active {
         self.known().faults.awaiting(machine, verb).rev().cloned().collect()
     }
 
-    /// The steps that revert all active faults, latest fault first, without duplicates.
+    /// Whether the etcd member of a machine is wiped.
+    pub(super) fn wiped(&self, machine: &MachineName) -> bool {
+        self.any(machine, |fault| *fault == Verb::Wipe)
+    }
+
+    /// The steps that revert all active faults, latest fault first, without duplicates. Machines with a wiped member come last, because
+    /// etcd accepts a new member only if all others are running.
     pub(super) fn inverses(&self) -> Vec<(MachineName, Verb)> {
         let mut inverses: Vec<(MachineName, Verb)> = Vec::new();
         for (machine, verb) in self.known().faults.0.iter().rev() {
@@ -180,6 +197,7 @@ impl Active {
                 inverses.push(inverse);
             }
         }
+        inverses.sort_by_key(|(machine, _)| self.wiped(machine));
         inverses
     }
 
@@ -218,7 +236,7 @@ mod tests {
         active.begin(&two, &Verb::Wipe).unwrap();
         assert_eq!(active.awaiting(&two, &Verb::Restore), [Verb::Wipe, Verb::Isolate]);
         assert_eq!(active.conflict(&two, &Verb::Kill), Some(Verb::Isolate));
-        assert_eq!(active.inverses()[0], (two.clone(), Verb::Restore));
+        assert!(active.inverses().contains(&(two.clone(), Verb::Restore)));
         active.forget(&two, &Verb::Wipe);
         active.forget(&two, &Verb::Isolate);
 
@@ -226,6 +244,22 @@ mod tests {
         assert!(active.has_fault(&one) && !active.has_fault(&two));
         active.begin(&one, &Verb::Kill).unwrap();
         assert_eq!(active.inverses(), expected[1..]);
+    }
+
+    #[test]
+    fn a_wiped_member_is_replaced_after_the_other_members_are_back() {
+        let active = Active::default();
+        let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
+        active.begin(&one, &Verb::Kill).unwrap();
+        active.begin(&two, &Verb::Wipe).unwrap();
+        assert_eq!(active.inverses(), [(one, Verb::Start), (two, Verb::Restore)]);
+    }
+
+    #[test]
+    fn a_fault_that_cannot_be_recorded_is_not_active() {
+        let active = Active::saved(Vec::new(), |_| Err("the disk is full".to_owned()));
+        active.begin(&MachineName("master1".to_owned()), &Verb::Kill).unwrap_err();
+        assert_eq!(active.inverses(), []);
     }
 
     #[test]

@@ -16,6 +16,7 @@ add_routes() {
 
 case $verb in
 change)
+  looking
   interface=$(interface_of "$address")
   length=$(ip -o -4 address show to "$address" | awk '{ sub(".*/", "", $4); print $4; exit }')
   first=$1
@@ -25,6 +26,7 @@ change)
     [ "$last" = none ] || answers "$new" || break
   done
   [ "$last" != none ] || fail "no address near $address is free"
+  changing
   mkdir -p "$state"
   ip -4 route show dev "$interface" | sed -n '/ via \|^default/p' > "$state/routes"
   echo "$interface $length $new" > "$state/change"

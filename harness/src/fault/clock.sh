@@ -16,7 +16,7 @@ check() {
 case $verb in
 skew)
   by=$2
-  if [ -e "$state" ]; then fail "the clock is already skewed"; fi
+  if [ -e "$state" ]; then refuse "the clock is already skewed"; fi
   stopped=''
   for unit in $keepers; do
     if systemctl is-active --quiet "$unit"; then

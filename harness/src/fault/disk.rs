@@ -57,7 +57,7 @@ pub(super) fn fill(leave: u64) -> Facts {
         // kubelet is restarted if etcd has ended.
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
         requires: Some(Capability::SeparateDisk),
-        programs: &["pgrep", "fallocate"],
+        programs: &["ps", "fallocate"],
         without_kubeadm: Some(etcd::CUT_OFF),
         script: Some(Box::new(move |context, _| Script {
             text: include_str!("fill-disk.sh"),
@@ -74,7 +74,7 @@ pub(super) fn slow(rate: u64) -> Facts {
         acts_on: Some(Service::Etcd),
         needs: &[Service::Etcd],
         requires: Some(Capability::DiskRate),
-        programs: &["pgrep", "findmnt"],
+        programs: &["findmnt"],
         without_kubeadm: Some(etcd::CUT_OFF),
         script: Some(Box::new(move |context, _| Script {
             text: include_str!("slow-disk.sh"),

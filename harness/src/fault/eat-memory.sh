@@ -51,6 +51,7 @@ give_up() {
 
 case $verb in
 eat)
+  looking
   if [ "$limited" = no ]; then
     refuse "refusing to use up the host's memory: this container has no memory limit of its own"
   fi
@@ -59,6 +60,7 @@ eat)
   if [ "$before" -le "$((leave + tolerance))" ]; then
     refuse "only $(mib "$before") are available, so there is nothing to use up"
   fi
+  changing
   mkdir -p "$place"
   mount -t ramfs quorate "$place" || give_up "cannot mount a ramfs"
   while [ "$now" -gt "$((leave + tolerance))" ]; do

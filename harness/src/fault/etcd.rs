@@ -4,6 +4,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use futures::future::join_all;
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
@@ -16,6 +17,8 @@ use crate::problem::Error;
 const REQUEST: Duration = Duration::from_secs(60);
 /// How long a member may take to serve requests after its start, or to accept a change of the members.
 const PATIENCE: Duration = Duration::from_secs(270);
+/// How long a healthy member may fail to answer, for example during an election.
+const ELECTION: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(500);
 /// What to do instead of the faults that act on etcd's data.
 pub(super) const CUT_OFF: &str = "cut the member off with `partition` or `block`";
@@ -118,6 +121,30 @@ pub(super) async fn insist<T, F: Future<Output = Result<Option<T>>>>(
 pub(super) async fn serves(context: &FaultContext<'_>, machine: &MachineName) -> Result<()> {
     let key = json!({ "key": base64("health") });
     insist(context, || async { ask(context, machine, "kv/range", key.clone()).await.map(|_| Some(())) }).await
+}
+
+/// Fails unless the members on these machines answer reads that need a quorum right now. `fault` is the one that needs them.
+pub(super) async fn expect_serving(context: &FaultContext<'_>, machines: &[&MachineName], fault: &str) -> Result<()> {
+    let is_serving = async |machine| {
+        let served = tokio::time::timeout(context.fleet.timeout(ELECTION), serves(context, machine)).await;
+        served.is_ok_and(|served| served.is_ok())
+    };
+    let answers = join_all(machines.iter().copied().map(is_serving)).await;
+    let silent = machines.iter().zip(answers).filter(|(_, is_serving)| !is_serving);
+    let silent: Vec<MachineName> = silent.map(|(&machine, _)| machine.clone()).collect();
+    if silent.is_empty() {
+        return Ok(());
+    }
+    let silent = MachineName::list(&silent);
+    Err(FaultError::Refused(format!(
+        "refusing `{fault}`, which could not be reverted: etcd is not healthy on {silent}"
+    )))
+}
+
+/// The machines whose members no active fault has taken away.
+pub(super) fn undisturbed<'a>(context: &FaultContext<'a>) -> Vec<&'a MachineName> {
+    let members = context.fleet.members().map(|machine| &machine.name);
+    members.filter(|machine| !context.active.lacks_etcd(machine)).collect()
 }
 
 /// The alarms that members have raised, as etcd lists them.

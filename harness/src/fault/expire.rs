@@ -1,7 +1,8 @@
 //! `expire`: a certificate of the control plane has expired.
 
 use super::key::{Given, Key, ON, Value};
-use super::{Facts, Script, Verb, args};
+use super::{Facts, FaultContext, Result, Script, Verb, args, etcd};
+use crate::model::MachineName;
 use crate::model::named::named;
 use crate::model::{Role, Service};
 use crate::syntax::problem::Problems;
@@ -62,6 +63,19 @@ impl Certificate {
     }
 }
 
+/// Checks that the API servers can start again, which they do only if their etcd works.
+pub(super) async fn look(context: &FaultContext<'_>, certificate: Certificate, on: &[MachineName]) -> Result<()> {
+    if certificate.user() == Service::Etcd {
+        return Ok(());
+    }
+    let mut needed = etcd::undisturbed(context);
+    let is_stacked = context.fleet.members().any(|member| on.contains(&member.name));
+    if is_stacked {
+        needed.retain(|machine| on.contains(machine));
+    }
+    etcd::expect_serving(context, &needed, KEY.name()).await
+}
+
 pub(super) fn facts(certificate: Certificate) -> Facts {
     let user = certificate.user();
     Facts {
@@ -74,7 +88,7 @@ pub(super) fn facts(certificate: Certificate) -> Facts {
             _ => &[Service::Kubelet, Service::Containerd, Service::KubeApiserver],
         },
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
-        programs: &["openssl", "pgrep"],
+        programs: &["openssl"],
         without_kubeadm: Some("replace the certificate in a `run` step"),
         script: Some(Box::new(move |context, machine| {
             let own = context.address(machine);

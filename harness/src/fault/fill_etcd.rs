@@ -28,19 +28,28 @@ pub(super) fn facts() -> Facts {
         acts_on: Some(Service::Etcd),
         needs,
         needs_to_restore: needs,
-        programs: &["pgrep"],
         without_kubeadm: Some(etcd::CUT_OFF),
         ..Facts::from_outside(&KEY, "gives the member a lower quota, and writes keys below `/quorate/fill/`")
     }
 }
 
+/// Checks that the cluster is healthy enough for the revert, and has no alarm that the revert would disarm.
+pub(super) async fn look(context: &FaultContext<'_>, on: &[MachineName]) -> Result<()> {
+    let mut needed = etcd::undisturbed(context);
+    needed.extend(on.iter().filter(|machine| context.active.lacks_etcd(machine)));
+    etcd::expect_serving(context, &needed, KEY.name()).await?;
+    for machine in on {
+        let raised = etcd::alarms(context, machine).await?;
+        if !raised.is_empty() {
+            return Err(FaultError::Refused(format!("etcd already has an alarm: {}", Json::from(raised))));
+        }
+    }
+    Ok(())
+}
+
 /// Restarts the member with a quota slightly above the size of its database, and writes keys until the quota is reached. This raises an
 /// alarm for the whole cluster: no member accepts writes until the alarm is disarmed.
 pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
-    let raised = etcd::alarms(context, machine).await.map_err(FaultError::refused)?;
-    if !raised.is_empty() {
-        return Err(FaultError::Refused(format!("etcd already has an alarm: {}", Json::from(raised))));
-    }
     let begun = Timestamp::now();
     let quota = etcd::size(context, machine).await.map_err(FaultError::refused)? + ROOM;
     let add = format!(r"s|^\( *- \)--data-dir=.*|&\n\1--quota-backend-bytes={quota}|");

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::active::Active;
 use super::definition::{Done, Facts};
 use super::key::Key;
-use super::{Verb, describe, fill_etcd, isolate, network, power, wipe};
+use super::{Verb, describe, expire, fill_etcd, isolate, network, power, wipe};
 use crate::cluster::Access;
 use crate::event::What;
 use crate::machine::{Fleet, MachineError};
@@ -54,6 +54,11 @@ impl FaultError {
     /// Marks an error that happened before the fault changed anything, so that the fault is not reverted.
     pub(super) fn refused(self) -> Self {
         Self::Refused(self.to_string())
+    }
+
+    /// Marks an error that happened after the fault changed something, so that the fault is reverted.
+    pub(super) fn halfway(self) -> Self {
+        Self::Other(self.to_string())
     }
 }
 
@@ -111,7 +116,20 @@ impl FaultContext<'_> {
                 return Err(FaultError::Other(format!("cannot `{verb}` {machine} while `{active}` is active there")));
             }
         }
-        futures::future::try_join_all(on.iter().map(|machine| self.inject_into(machine, verb))).await.map(drop)
+        self.look(verb, on).await.map_err(FaultError::refused)?;
+        // Every machine finishes, even if another one refuses. Otherwise nobody would know whether it was changed.
+        let results = futures::future::join_all(on.iter().map(|machine| self.inject_into(machine, verb))).await;
+        results.into_iter().collect()
+    }
+
+    /// Fails if the rest of the cluster lacks what the revert of a fault needs. Changes nothing.
+    async fn look(&self, verb: &Verb, on: &[MachineName]) -> Result<()> {
+        match verb {
+            Verb::Wipe => wipe::look(self, on).await,
+            Verb::FillEtcd => fill_etcd::look(self, on).await,
+            Verb::Expire { certificate } => expire::look(self, *certificate, on).await,
+            _ => Ok(()),
+        }
     }
 
     async fn inject_into(&self, machine: &MachineName, verb: &Verb) -> Result<()> {
@@ -120,7 +138,7 @@ impl FaultContext<'_> {
         let result = self.act(machine, verb, false).await;
         if let Err(FaultError::Refused(_)) = result {
             // Otherwise the revert would change a machine that was not changed.
-            self.active.forget(machine, verb);
+            self.active.give_up(machine, verb);
             self.end_lease(machine, verb).await;
         }
         let (done, gone) = or_gone(result)?;
@@ -183,7 +201,7 @@ impl FaultContext<'_> {
             };
         };
         if !restores && changes.is_some_and(|changes| changes.ends_itself) {
-            self.take_lease(machine, verb, &script).await?;
+            self.take_lease(machine, verb, &script).await.map_err(FaultError::refused)?;
         }
         let begun = Timestamp::now();
         let args = if restores { &script.undo } else { &script.inject };
@@ -226,7 +244,8 @@ impl FaultContext<'_> {
         let label = [&[name], args.as_slice()].concat().join(" ");
         // A script goes on after its connection has ended, so the next one waits for it.
         let script = format!("exec 9< /run && flock 9\n{COMMON}{script}");
-        let command = self.fleet.ssh(machine)?.script(&script, &args).label(label).deadline(self.fleet.timeout(SCRIPT));
+        let ssh = self.fleet.ssh(machine).map_err(|error| FaultError::from(error).refused())?;
+        let command = ssh.script(&script, &args).label(label).deadline(self.fleet.timeout(SCRIPT));
         let output = command.run_async(self.cancel).await.map_err(|error| {
             let (code, reason) = match &error {
                 ProcessError::Status { status, tail, .. } => (status.code(), tail.last().cloned().unwrap_or_default()),
@@ -234,6 +253,7 @@ impl FaultContext<'_> {
             };
             match code {
                 Some(GONE) => FaultError::Gone(reason),
+                Some(REFUSED) if reason.is_empty() => FaultError::Refused(format!("{machine}: {error}")),
                 Some(REFUSED) => FaultError::Refused(format!("{machine}: {reason}")),
                 _ => FaultError::Other(format!("{machine}: {error}")),
             }
@@ -261,33 +281,4 @@ impl FaultContext<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::machine::attached::Attached;
-
-    /// Reverting `fill-etcd` would compact the database and disarm alarms that Quorate has not raised.
-    #[tokio::test]
-    async fn a_fault_that_gives_up_before_it_changes_etcd_is_not_reverted() {
-        let folder = tempfile::tempdir().unwrap();
-        let (path, file) = (folder.path(), folder.path().join("cluster.yaml"));
-        let cluster = "name: theirs\nmay-be-broken: true\ndistribution: kubeadm\napi: masters\nnetwork: 10.0.0.0/24\n\
-                       machines: { m1: { role: master, ip: 10.0.0.1, ssh: root@10.0.0.1 } }\n";
-        std::fs::write(&file, cluster).unwrap();
-        let topology = crate::scenario::load_cluster(&file).unwrap();
-        let (attached, recorder) = (Attached::new(topology.attachment().unwrap()).unwrap(), Recorder::unwritten());
-        let context = FaultContext {
-            fleet: &Fleet::attached(attached, &topology, path, path.to_owned(), recorder.clone()),
-            // Without credentials, nothing can be sent to etcd.
-            access: &Access::new(path.to_owned(), topology.api_port()),
-            recorder: &recorder,
-            cancel: &CancellationToken::new(),
-            step: None,
-            active: &Active::default(),
-            layout: topology.layout,
-        };
-        for verb in [Verb::FillEtcd, Verb::Wipe] {
-            context.inject(&verb, &[MachineName("m1".into())]).await.unwrap_err();
-            assert_eq!(context.active.described(), [""; 0]);
-        }
-    }
-}
+mod tests;

@@ -21,7 +21,8 @@ pub(super) fn facts() -> Facts {
 /// Unplugs the cable, or plugs it in again.
 pub(super) async fn plug(context: &FaultContext<'_>, machine: &MachineName, up: bool) -> Result<Done> {
     let begun = Timestamp::now();
-    let before = context.fleet.link(machine, context.cancel).await?;
+    let before =
+        context.fleet.link(machine, context.cancel).await.map_err(|error| FaultError::from(error).refused())?;
     if before.up == up {
         return Err(match up {
             true => FaultError::Gone(format!("the fault did not last: {}", before.proof)),
@@ -34,6 +35,7 @@ pub(super) async fn plug(context: &FaultContext<'_>, machine: &MachineName, up: 
         return Err(FaultError::Other(format!("`isolate` had no effect on {machine}: {}", link.proof)));
     }
     let wanted = args(&[&context.address(machine), &u8::from(up)]);
-    let carrier = context.script(machine, "carrier", include_str!("carrier.sh"), &wanted).await?;
+    let carrier =
+        context.script(machine, "carrier", include_str!("carrier.sh"), &wanted).await.map_err(FaultError::halfway)?;
     Ok(Done { begun, proof: format!("{}; in the machine {carrier}", link.proof) })
 }

@@ -7,6 +7,7 @@
 # The rules are in the mangle table. It also sees packets to and from pods, on new and established connections, before the addresses
 # of Services are translated. The rules for a peer cover its own address and everything that is routed through it.
 verb=$1 address=$2
+[ "$verb" = restore ] || looking
 state=/run/quorate
 # Use the same variant of iptables as kube-proxy. Each variant shows only its own rules.
 tool=$(command -v iptables-legacy || command -v iptables)
@@ -46,6 +47,7 @@ inject() {
   case $direction in in | out) ways=$direction ;; esac
   if [ -n "$(rules "$verb")" ]; then refuse "there are still rules of an earlier $verb"; fi
   if [ "$verb" = partition ]; then before=$(answering "$@"); fi
+  changing
   for way in $ways; do
     ipt -N "quorate-$verb-$way"
     if [ "$verb" = partition ]; then

@@ -69,7 +69,7 @@ pub(super) async fn switch(context: &FaultContext<'_>, machine: &MachineName, ve
     };
     let before = match (verb, context.step) {
         (Verb::Start, None) => state_after_shutdown(context, machine).await?,
-        _ => context.fleet.state(machine, context.cancel).await?,
+        _ => context.fleet.state(machine, context.cancel).await.map_err(|error| FaultError::from(error).refused())?,
     };
     if before.state == to && context.step.is_none() {
         return Err(FaultError::Gone(format!("{machine} was already {to}")));

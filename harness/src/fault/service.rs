@@ -135,7 +135,6 @@ pub(super) fn facts(verb: &Verb, name: &str) -> Facts {
         acts_on: service,
         // Killing a process needs no kubelet.
         needs: if is_static_pod && action != "kill" { &[Service::Kubelet, Service::Containerd] } else { &[] },
-        programs: if service.is_some() { &["pgrep"] } else { &[] },
         script: Some(Box::new(move |context, _| {
             let is_static_pod = service.is_some_and(|service| context.layout.keeper(service) == Keeper::StaticPod);
             Script {

@@ -4,6 +4,7 @@
 #   slow.sh remove ADDRESS
 # A rate alone needs only the kernel's token bucket filter (tbf). Delay and loss need netem.
 verb=$1 address=$2
+[ "$verb" = remove ] || looking
 state=/run/quorate/slow
 interface=$(interface_of "$address")
 
@@ -29,11 +30,12 @@ add)
   rate=$3 delay=$4 loss=$5
   shift 5
   if [ -n "$(shaped)" ]; then refuse "$interface already has traffic shaping: $(shaped)"; fi
+  before=$(measure "$@")
+  read -r kbits_before time_before _ <<< "$before"
+  changing
   # From here on, traffic shaping on this interface is Quorate's.
   mkdir -p "$(dirname "$state")"
   echo incomplete > "$state"
-  before=$(measure "$@")
-  read -r kbits_before time_before _ <<< "$before"
   if [ "$delay$loss" = -- ]; then
     # Allow bursts of 10 ms, but at least a few packets.
     burst=$((rate / 800))

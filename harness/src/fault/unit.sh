@@ -4,6 +4,7 @@ verb=$1 unit=$2
 show() { systemctl show --property "$1" --value "$unit"; }
 describe() { echo "$(show ActiveState) (pid $(show MainPID))"; }
 
+[ "$verb" = start ] || looking
 before=$(describe) pid=$(show MainPID)
 case $verb-$before in
 stop-active* | kill-active* | restart-active* | start-inactive* | start-failed* | start-deactivating*) ;;
@@ -18,6 +19,7 @@ if [ "$verb" = stop ]; then
     fi
   done
 fi
+changing
 case $verb in
 kill) systemctl kill --kill-who=all --signal=KILL "$unit" ;;
 *) systemctl "$verb" "$unit" ;;

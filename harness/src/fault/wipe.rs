@@ -63,6 +63,8 @@ struct Member {
     name: String,
     #[serde(rename = "peerURLs")]
     urls: Vec<String>,
+    #[serde(default, rename = "isLearner")]
+    is_learner: bool,
 }
 
 pub(super) fn facts() -> Facts {
@@ -71,39 +73,90 @@ pub(super) fn facts() -> Facts {
         acts_on: Some(Service::Etcd),
         needs: &[Service::Kubelet, Service::Containerd, Service::Etcd],
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
-        programs: &["pgrep"],
         without_kubeadm: Some(etcd::CUT_OFF),
         ..Facts::from_outside(&KEY, "deletes the data of the member")
     }
 }
 
-/// Checks that the revert will have all that it needs. Returns the folder with the data of the member.
-async fn prepare(context: &FaultContext<'_>, machine: &MachineName) -> Result<String> {
-    list(context, helper(context, machine)?).await?;
-    etcd::option(context, machine, "name").await?;
-    etcd::option(context, machine, "initial-cluster").await?;
-    etcd::option(context, machine, "data-dir").await
+/// Checks that the revert will have all that it needs. etcd accepts a new member only if it has a quorum and all other members are running.
+pub(super) async fn look(context: &FaultContext<'_>, on: &[MachineName]) -> Result<()> {
+    let mut healthy = etcd::undisturbed(context);
+    etcd::expect_serving(context, &healthy, KEY.name()).await?;
+    healthy.retain(|machine| !on.contains(machine));
+    let voters = match healthy.first() {
+        Some(helper) => list(context, helper).await?.iter().filter(|member| !member.is_learner).count(),
+        None => context.fleet.members().count(),
+    };
+    if let Some(reason) = obstacle(voters, context.fleet.members().count(), healthy.len()) {
+        return Err(FaultError::Refused(format!("refusing `wipe`, which could not be reverted: {reason}")));
+    }
+    for machine in on {
+        for option in ["name", "initial-cluster", "initial-advertise-peer-urls"] {
+            etcd::option(context, machine, option).await?;
+        }
+        // The revert would replace a member that still has its data elsewhere.
+        if !has_data(context, machine).await? {
+            return Err(FaultError::Refused(format!(
+                "refusing `wipe`: etcd on {machine} has no log in its `--data-dir`"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Why no wiped member could join again, if etcd has this many `voters` on `machines`, and only the `healthy` ones remain.
+fn obstacle(voters: usize, machines: usize, healthy: usize) -> Option<String> {
+    if voters > machines {
+        return Some(format!("etcd has {voters} members, but Quorate knows only {machines}"));
+    }
+    (healthy <= voters / 2).then(|| format!("etcd would lose its quorum with {healthy} of {voters} members left"))
+}
+
+/// Whether a member has a write-ahead log. One that could not join has none yet.
+async fn has_data(context: &FaultContext<'_>, machine: &MachineName) -> Result<bool> {
+    let data = etcd::option(context, machine, "data-dir").await?;
+    let test = r#"if ls "$1"/member/wal/*.wal > /dev/null 2>&1; then echo yes; fi"#;
+    Ok(!context.script(machine, "look for etcd's data", test, &[data]).await?.is_empty())
 }
 
 pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
-    let data = prepare(context, machine).await.map_err(FaultError::refused)?;
+    let data = etcd::option(context, machine, "data-dir").await.map_err(FaultError::refused)?;
     let begun = Timestamp::now();
     let stopped = etcd::control(context, machine, "stop", &[]).await?;
-    let wiped = context.script(machine, "wipe", include_str!("wipe.sh"), &[data]).await?;
+    let wiped = context.script(machine, "wipe", include_str!("wipe.sh"), &[data]).await.map_err(FaultError::halfway)?;
     Ok(Done { begun, proof: format!("{stopped}; {wiped}") })
+}
+
+/// Removes the wiped members of other machines from the cluster, because etcd accepts no new member while one is dead.
+async fn remove_other_wiped(context: &FaultContext<'_>, helper: &MachineName, machine: &MachineName) -> Result<()> {
+    let others = context.fleet.members().map(|other| &other.name).filter(|other| *other != machine);
+    for other in others.filter(|other| context.active.wiped(other)) {
+        if has_data(context, other).await? {
+            continue;
+        }
+        let url = etcd::option(context, other, "initial-advertise-peer-urls").await?;
+        let remove = || async {
+            let members = list(context, helper).await?;
+            let Some(dead) = members.iter().find(|member| member.urls.contains(&url)) else { return Ok(Some(())) };
+            etcd::ask(context, helper, "cluster/member/remove", json!({ "ID": dead.id })).await?;
+            Ok(None)
+        };
+        etcd::insist(context, remove).await?;
+    }
+    Ok(())
 }
 
 /// Removes the dead member from the cluster and adds a new one. Quorum is safe: with the dead member gone, fewer have to agree.
 pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
     let begun = Timestamp::now();
     let data = etcd::option(context, machine, "data-dir").await?;
-    let test = r#"rm -rf "$1/member.wiped"; if ls "$1"/member/wal/*.wal > /dev/null 2>&1; then echo yes; fi"#;
-    // A member that could not join has no log yet.
-    if !context.script(machine, "look for etcd's data", test, &[data]).await?.is_empty() {
+    context.script(machine, "finish the deletion", r#"rm -rf "$1/member.wiped""#, &[data]).await?;
+    if has_data(context, machine).await? {
         etcd::start_again(context, machine).await?;
         return Err(FaultError::Gone("the fault did not last: etcd has data again".into()));
     }
     let helper = helper(context, machine)?;
+    remove_other_wiped(context, helper, machine).await?;
     let cluster = replace(context, helper, machine).await?;
     let add =
         format!(r"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|");
@@ -113,4 +166,25 @@ pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -
     let started = etcd::control(context, machine, "start", &[]).await?;
     etcd::serves(context, machine).await?;
     Ok(Done { begun, proof: format!("{helper} replaced the dead member with a new one: {cluster}; {started}") })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_are_wiped_only_if_a_quorum_remains_and_all_members_are_known() {
+        for (voters, machines, healthy, is_allowed) in [
+            (3, 3, 2, true),
+            (5, 5, 3, true),
+            (3, 3, 1, false),
+            (4, 4, 2, false),
+            (2, 3, 1, false),
+            (1, 1, 0, false),
+            (4, 3, 3, false),
+        ] {
+            let obstacle = obstacle(voters, machines, healthy);
+            assert_eq!(obstacle.is_none(), is_allowed, "{healthy} of {voters} on {machines}: {obstacle:?}");
+        }
+    }
 }
