@@ -8,6 +8,7 @@ use kube::client::ConfigExt;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use quorate_connector::Connector;
+use serde_json::{Value, json};
 
 use crate::problem::Problem;
 
@@ -15,6 +16,9 @@ use crate::problem::Problem;
 const CONNECT: Duration = Duration::from_secs(3);
 /// The time limit between two parts of an answer. The balancer cuts watches sooner.
 const READ: Duration = Duration::from_secs(15);
+
+/// What to do if the kubeconfig on a machine cannot be used.
+const OWN_KUBECONFIG: &str = "name a kubeconfig of your own, with `--kubeconfig` or in the cluster file";
 
 /// Why a client could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +38,47 @@ pub(crate) enum AccessError {
     /// The address of a server is invalid.
     #[error(transparent)]
     Address(#[from] quorate_connector::InvalidAddress),
+}
+
+/// A kubeconfig with the address and the certificates of one that comes from a machine, and nothing else. The rest could make this
+/// host run a command, read one of its files, or accept any server.
+pub(crate) fn only_certificates(text: &str) -> Result<String, AccessError> {
+    let theirs = serde_json::to_value(Kubeconfig::from_yaml(text)?).map_err(std::io::Error::from)?;
+    let find = |kind: &str, name: &Value| {
+        let named = theirs[format!("{kind}s")].as_array().into_iter().flatten().find(|named| named["name"] == *name);
+        named.map_or(&Value::Null, |named| &named[kind])
+    };
+    let context = find("context", &theirs["current-context"]);
+    let cluster = find("cluster", &context["cluster"]);
+    let user = find("user", &context["user"]);
+    let take = |from: &Value, key: &str| {
+        let missing = || Problem::new(format!("the kubeconfig on the machine has no `{key}`"), OWN_KUBECONFIG);
+        from[key].as_str().map(str::to_owned).ok_or_else(missing)
+    };
+    let server = take(cluster, "server")?;
+    if !is_server(&server) {
+        let problem =
+            format!("the kubeconfig on the machine has the server {server:?}, which is not https://HOST:PORT");
+        return Err(Problem::new(problem, OWN_KUBECONFIG).into());
+    }
+    let ours = json!({
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{ "name": "cluster", "cluster": {
+            "server": server, "certificate-authority-data": take(cluster, "certificate-authority-data")? } }],
+        "users": [{ "name": "admin", "user": {
+            "client-certificate-data": take(user, "client-certificate-data")?,
+            "client-key-data": take(user, "client-key-data")? } }],
+        "contexts": [{ "name": "admin", "context": { "cluster": "cluster", "user": "admin" } }],
+        "current-context": "admin",
+    });
+    Ok(ours.to_string())
+}
+
+/// Whether a URL has a host, maybe a port, and nothing else. `quorate attach` writes it into the cluster file.
+fn is_server(url: &str) -> bool {
+    let address = url.strip_prefix("https://").unwrap_or_default().trim_end_matches('/');
+    !address.is_empty() && address.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c))
 }
 
 /// The credentials of a cluster, in a folder.
@@ -61,7 +106,7 @@ impl Access {
         server.ok_or(AccessError::Kubeconfig(kube::config::KubeconfigError::MissingClusterUrl))
     }
 
-    /// Uses a kubeconfig that somebody else wrote, with another address of the API.
+    /// Uses a kubeconfig with another address of the API. It must be the user's own, or come from [`only_certificates`].
     pub(crate) fn use_kubeconfig(&self, path: &Path, server: &str) -> Result<(), AccessError> {
         let mut kubeconfig = Kubeconfig::read_from(path)?;
         let users = kubeconfig.auth_infos.iter().filter_map(|user| user.auth_info.as_ref());
@@ -111,7 +156,7 @@ impl Access {
     /// Connects to the etcd member at an address.
     pub(crate) async fn etcd_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
         let path = |file: &str| self.etcd(file).display().to_string();
-        let kubeconfig = serde_json::json!({
+        let kubeconfig = json!({
             "clusters": [{ "name": "etcd", "cluster": {
                 "server": format!("https://{address}:2379"), "certificate-authority": path("ca.crt") } }],
             "users": [{ "name": "etcd", "user": { "client-certificate": path("client.crt"), "client-key": path("client.key") } }],
@@ -153,4 +198,64 @@ async fn client(kubeconfig: Kubeconfig) -> Result<Client, AccessError> {
     config.default_retry = false;
     config.proxy_url = None;
     Ok(Client::try_from(config)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ADMIN: &str = "
+current-context: admin@theirs
+contexts:
+  - { name: other, context: { cluster: other, user: other } }
+  - { name: admin@theirs, context: { cluster: theirs, user: admin } }
+clusters:
+  - { name: other, cluster: { server: 'https://10.9.9.9' } }
+  - { name: theirs, cluster: { server: 'https://10.0.0.9:6443', certificate-authority-data: Y2E= } }
+users:
+  - { name: admin, user: { client-certificate-data: Y3J0, client-key-data: a2V5 } }
+";
+
+    #[test]
+    fn only_the_address_and_the_certificates_are_taken_from_a_machine() {
+        let taken = only_certificates(ADMIN).unwrap();
+        for value in ["https://10.0.0.9:6443", "Y2E=", "Y3J0", "a2V5"] {
+            assert!(taken.contains(value), "{taken}");
+        }
+        for (after, added) in [
+            ("a2V5", "exec: { apiVersion: client.authentication.k8s.io/v1, command: touch, args: [/tmp/owned] }"),
+            ("a2V5", "auth-provider: { name: gcp, config: { cmd-path: /bin/touch } }"),
+            ("a2V5", "tokenFile: /etc/shadow"),
+            ("a2V5", "client-key: /root/.ssh/id_rsa"),
+            ("a2V5", "as: somebody"),
+            ("Y2E=", "proxy-url: 'http://10.6.6.6'"),
+            ("Y2E=", "insecure-skip-tls-verify: true"),
+            ("Y2E=", "certificate-authority: /dev/zero"),
+            ("Y2E=", "tls-server-name: other"),
+            ("Y2E=", "added-next-year: true"),
+        ] {
+            assert_eq!(
+                only_certificates(&ADMIN.replace(after, &format!("{after}, {added}"))).unwrap(),
+                taken,
+                "{added}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_kubeconfig_from_a_machine_needs_its_own_certificates_and_a_plain_address() {
+        for (from, to, problem) in [
+            ("client-key-data: a2V5", "client-key: /root/key", "has no `client-key-data`"),
+            (
+                "certificate-authority-data: Y2E=",
+                "insecure-skip-tls-verify: true",
+                "has no `certificate-authority-data`",
+            ),
+            ("https://10.0.0.9", "http://10.0.0.9", "is not https://HOST:PORT"),
+            ("'https://10.0.0.9:6443'", r#""https://10.0.0.9\nvagrant: /tmp""#, "is not https://HOST:PORT"),
+        ] {
+            let error = only_certificates(&ADMIN.replace(from, to)).unwrap_err().to_string();
+            assert!(error.contains(problem), "{error}");
+        }
+    }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::Error;
 use crate::balance;
-use crate::cluster::Access;
+use crate::cluster::{Access, only_certificates};
 use crate::machine::Fleet;
 use crate::model::{Attachment, Layout, MachineName, Topology};
 
@@ -33,19 +33,20 @@ pub(crate) async fn credentials(
     Ok(())
 }
 
-/// Copies the kubeconfig of an administrator from a master.
+/// Copies the certificates of an administrator from the kubeconfig on a master.
 pub(super) async fn kubeconfig(
     fleet: &Fleet,
     access: &Access,
     master: &MachineName,
     layout: &Layout,
 ) -> Result<PathBuf, Error> {
-    std::fs::write(access.kubeconfig(), read(fleet, master, layout.kubeconfig).await?)?;
+    std::fs::write(access.kubeconfig(), only_certificates(&read(fleet, master, layout.kubeconfig).await?)?)?;
     Ok(access.kubeconfig())
 }
 
+/// Reads a small file. The limit is for one that never ends.
 async fn read(fleet: &Fleet, machine: &MachineName, path: &str) -> Result<String, Error> {
-    let read = fleet.ssh(machine)?.command(["cat", path]).output().await;
+    let read = fleet.ssh(machine)?.command(["head", "-c", "1048576", path]).output().await;
     Ok(read.map_err(|error| format!("{machine}: cannot read {path}: {error}"))?.stdout)
 }
 

@@ -8,7 +8,9 @@ use ipnet::Ipv4Net;
 use minijinja::context;
 
 use crate::model::{Layout, Login, Role};
+use crate::problem::{Error, Problem};
 use crate::scenario::MASTERS;
+use crate::syntax::name::is_label;
 use crate::template::render;
 
 /// What is known about a cluster.
@@ -40,7 +42,12 @@ pub(crate) struct FoundMachine {
 
 impl Found {
     /// The cluster file. `name` is the name of the cluster.
-    pub(crate) fn to_yaml(&self, name: &str) -> Result<String, minijinja::Error> {
+    pub(crate) fn to_yaml(&self, name: &str) -> Result<String, Error> {
+        // Machines choose their names, and a cluster file can contain commands for this host.
+        if let Some(FoundMachine { name, ip, .. }) = self.machines.iter().find(|machine| !is_label(&machine.name)) {
+            let problem = format!("the machine at {ip} calls itself {name:?}, which is not a valid host name");
+            return Err(Problem::new(problem, "check its host name and the name of its node").into());
+        }
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         let machine = |FoundMachine { name, role, ip, login, has_power }: &FoundMachine| {
             let login = match login {
@@ -60,7 +67,7 @@ impl Found {
             folder => path(&self.folder),
             machines => self.machines.iter().map(machine).collect::<Vec<_>>(),
         };
-        render(include_str!("cluster.yaml"), values)
+        Ok(render(include_str!("cluster.yaml"), values)?)
     }
 
     /// What is behind the address of the API.

@@ -81,3 +81,27 @@ fn a_cluster_file_can_be_read_back() {
     assert_eq!(topology.machines.len(), 3);
     assert!(!topology.attachment().unwrap().may_be_broken);
 }
+
+#[test]
+fn a_machine_cannot_write_commands_into_the_cluster_file_with_its_name() {
+    let name = "m1: { role: master, ip: 167772161, ssh: m1, power: { off: id, on: id, state: id } } #".to_owned();
+    let login = Login::Ssh("m1".to_owned());
+    let found = Found {
+        layout: Layout::KUBEADM,
+        api: None,
+        moved_by: None,
+        api_port: API_PORT,
+        network: "10.0.0.0/24".parse().unwrap(),
+        folder: None,
+        kubeconfig: None,
+        machines: vec![FoundMachine {
+            name,
+            role: Role::Master,
+            ip: Ipv4Addr::new(10, 0, 0, 1),
+            login,
+            has_power: true,
+        }],
+    };
+    let error = found.to_yaml("my-lab").unwrap_err().to_string();
+    assert!(error.contains("not a valid host name"), "{error}");
+}

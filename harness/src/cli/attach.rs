@@ -42,7 +42,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     found.kubeconfig = found.kubeconfig.and_then(|path| here(&path));
     let path = args.output.display();
     // An existing file may have been corrected by hand.
-    let text = found.to_yaml(&name(&args.output))?;
+    let text = found.to_yaml(&name(&args.output)).map_err(|error| error.to_string())?;
     File::create_new(&args.output)
         .and_then(|mut file| file.write_all(text.as_bytes()))
         .map_err(|error| Problem::new(format!("cannot write {path}: {error}"), "name another file with `--output`"))?;

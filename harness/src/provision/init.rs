@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::context::{Provisioner, Result, save};
 use super::kubeadm;
+use crate::cluster::only_certificates;
 use crate::event::What;
 use crate::model::Machine;
 
@@ -20,7 +21,8 @@ pub(super) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
         let args = [&kubeadm::ignored(provisioner), kubeadm::SKIPPED];
         provisioner.script(machine, "init", include_str!("init.sh"), &args).await?;
         provisioner.script(machine, "credentials", include_str!("credentials.sh"), &[]).await?;
-        fetch(provisioner, machine, "/etc/kubernetes/quorate.conf", &provisioner.access.kubeconfig()).await?;
+        let kubeconfig = provisioner.read(machine, "/etc/kubernetes/quorate.conf").await?;
+        save(&provisioner.access.kubeconfig(), &only_certificates(&kubeconfig)?)?;
         if !provisioner.topology.external_etcd() {
             fetch_etcd_credentials(provisioner, machine).await?;
         }

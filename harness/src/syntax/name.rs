@@ -39,7 +39,7 @@ fn is_domain(name: &str) -> bool {
     name.len() <= 190 && name.split('.').all(is_label)
 }
 
-fn is_label(name: &str) -> bool {
+pub(crate) fn is_label(name: &str) -> bool {
     (1..=63).contains(&name.len())
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
         && !name.starts_with('-')
