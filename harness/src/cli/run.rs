@@ -134,6 +134,17 @@ impl Args {
         }
     }
 
+    /// What happens to a cluster that no later run needs.
+    fn ending(&self) -> Ending {
+        if self.cluster.is_some() {
+            Ending::Restore
+        } else if self.keep {
+            Ending::Keep
+        } else {
+            Ending::Remove
+        }
+    }
+
     /// The options that influence how a cluster is built, to repeat a run.
     fn for_cluster(&self) -> Vec<String> {
         let options = [
@@ -199,7 +210,7 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     let mut series = Series::new(&scenarios[0].name, args.baseline.as_deref())?;
     let signals = Signals::listen()?;
     let interrupt = Interrupt::default();
-    let listener = tokio::spawn(interrupt.clone().listen(signals));
+    let listener = tokio::spawn(interrupt.clone().listen(signals, args.ending()));
     let runs: Vec<_> = group_by_cluster(scenarios).into_iter().flat_map(|it| vec![it; args.count as usize]).collect();
     let result = run_all(&args, &runs, &mut series, &interrupt).await;
     listener.abort();
@@ -271,14 +282,10 @@ async fn run_all(args: &Args, runs: &[Scenario], series: &mut Series, interrupt:
     let mut result = Ok(());
     for (index, scenario) in runs.iter().enumerate() {
         let next = runs.get(index + 1);
-        let ending = if args.cluster.is_some() {
-            Ending::Restore
-        } else if args.keep {
-            Ending::Keep
-        } else if share && next.map_or(args.reuse, |next| can_share_cluster(scenario, next)) {
-            Ending::Leave
-        } else {
-            Ending::Remove
+        let is_needed = share && next.map_or(args.reuse, |next| can_share_cluster(scenario, next));
+        let ending = match args.ending() {
+            Ending::Remove if is_needed => Ending::Leave,
+            ending => ending,
         };
         let options = Options {
             provider: args.provider.clone(),
@@ -359,12 +366,17 @@ struct Interrupt {
 
 impl Interrupt {
     /// Cancels the runs at the first signal, and ends the process at the third.
-    async fn listen(self, mut signals: Signals) {
+    async fn listen(self, mut signals: Signals, ending: Ending) {
+        let (doing, rest) = match ending {
+            Ending::Restore => ("restoring the cluster", "leave that to `quorate clean`"),
+            Ending::Keep => ("reverting the faults", "stop at once"),
+            Ending::Remove | Ending::Leave => ("removing the machines", "leave them to `quorate clean`"),
+        };
         signals.next().await;
-        self.notice("interrupted: collecting the evidence and removing the machines");
+        self.notice(&format!("interrupted: collecting the evidence and {doing}"));
         self.cancel.cancel();
         signals.next().await;
-        self.notice("still removing the machines; press Ctrl-C again to leave them to `quorate clean`");
+        self.notice(&format!("still {doing}; press Ctrl-C again to {rest}"));
         signals.next().await;
         std::process::exit(i32::from(Verdict::Interrupted.exit_code()));
     }
