@@ -118,7 +118,16 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
     let file = tutorial.path().join("cluster.yaml");
     let (folder, cluster) = (tutorial.path().to_str().unwrap(), file.to_str().unwrap());
 
+    // A master asks for a command to be run on this host.
+    let owned = tutorial.path().join("owned");
+    let exec =
+        format!("exec: {{ apiVersion: client.authentication.k8s.io/v1, command: touch, args: [{}] }}", owned.display());
+    let add = format!("/client-key-data:/a\\    {exec}");
+    let master1 = &tutorial.ids()[1];
+    host::output("docker", &["exec", master1, "sed", "--in-place=.before", &add, "/etc/kubernetes/admin.conf"]);
     let attached = bench.quorate(&["attach", folder, "--output", cluster]);
+    assert!(!owned.exists(), "the command in admin.conf was run");
+    host::output("docker", &["exec", master1, "mv", "/etc/kubernetes/admin.conf.before", "/etc/kubernetes/admin.conf"]);
     assert!(attached.status.success(), "{}", text(&attached));
     let found = std::fs::read_to_string(&file).unwrap();
     let prefix = &tutorial.env[1].1;
@@ -145,6 +154,12 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
         "a machine was killed",
         |what| matches!(what, What::Fault { machine, .. } if machine == "master3"),
     );
+    // Until then, a second run keeps its hands off the cluster, even with a cluster file of its own.
+    let copy = tutorial.path().join("copy.yaml");
+    std::fs::copy(&file, &copy).unwrap();
+    let second = bench.run_on(&fixture("portable.yaml"), &copy).finish();
+    second.assert(Verdict::Broken).assert_reason(&["another run is using the cluster"]);
+    assert!(!second.output.contains("restore the cluster"), "{}", second.output);
     killed.signal(Signal::KILL);
     killed.finish();
     let listed = bench.ls();
@@ -155,9 +170,18 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
     assert!(cleaned.status.success(), "{}", text(&cleaned));
     assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
 
+    // An interrupted run does not threaten the machines.
+    let mut interrupted = bench.run_on(&fixture("portable-balanced.yaml"), &file);
+    interrupted.wait_for_start("attach to the cluster");
+    interrupted.signal(Signal::INT);
+    let interrupted = interrupted.finish();
+    interrupted.assert(Verdict::Interrupted).assert_clean(&bench);
+    assert!(interrupted.output.contains("collecting the evidence and restoring the cluster"), "{}", interrupted.output);
+
     // The same containers run, and nothing of Quorate is left in them.
     assert_eq!(tutorial.containers(), containers);
-    let traces = tutorial.on("master2", "ls -d /etc/kubernetes/*quorate* /run/quorate 2> /dev/null; kubectl get ns");
+    let traces = tutorial
+        .on("master2", "ls -d /etc/kubernetes/*quorate* /run/quorate /var/lib/quorate* 2> /dev/null; kubectl get ns");
     assert!(traces.contains("kube-system") && !traces.contains("quorate"), "{traces}");
 
     // A balancer that knows only two of three masters is noticed.
@@ -182,7 +206,8 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
 
 /// Only `--profile full` runs these tests.
 mod full {
-    use std::fs::File;
+    use std::fs::{File, Permissions};
+    use std::os::unix::fs::PermissionsExt;
     use std::process::{Child, Stdio};
     use std::time::Duration;
 
@@ -221,11 +246,27 @@ mod full {
         }
     }
 
+    /// A PATH on which `ssh` reads the known hosts from the tutorial's folder. It ignores HOME, and a later `-F` wins.
+    fn path_with_own_known_hosts(tutorial: &Tutorial) -> String {
+        let folder = tutorial.path().display();
+        std::fs::write(tutorial.path().join("ssh_config"), format!("UserKnownHostsFile {folder}/known_hosts\n"))
+            .unwrap();
+        let ssh = tutorial.path().join("ssh");
+        std::fs::write(&ssh, format!("#!/bin/sh\nexec /usr/bin/ssh -F {folder}/ssh_config \"$@\"\n")).unwrap();
+        std::fs::set_permissions(&ssh, Permissions::from_mode(0o755)).unwrap();
+        format!("{folder}:{}", std::env::var("PATH").unwrap())
+    }
+
     /// The cluster file for the same machines, but Quorate knows nothing of Vagrant: the user logs in by ssh, and switches the machines.
     fn attach_by_ssh(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
         let file = tutorial.path().join("by-ssh.yaml");
         let ips = [200, 10, 20, 30].map(|last| format!("vagrant@{}.{last}", tutorial.env[1].1));
-        let attached = bench.quorate(&["attach", "--ssh", &ips.join(","), "--output", file.to_str().unwrap()]);
+        let attach = || bench.quorate(&["attach", "--ssh", &ips.join(","), "--output", file.to_str().unwrap()]);
+        let unknown = text(&attach());
+        assert!(unknown.contains("its host key is unknown or has changed"), "{unknown}");
+        let addresses = ips.each_ref().map(|destination| destination.trim_start_matches("vagrant@"));
+        std::fs::write(tutorial.path().join("known_hosts"), host::output("ssh-keyscan", &addresses)).unwrap();
+        let attached = attach();
         assert!(attached.status.success(), "{}", text(&attached));
         let mut found = std::fs::read_to_string(&file).unwrap().replace("may-be-broken: false", "may-be-broken: true");
         for container in tutorial.containers() {
@@ -248,7 +289,8 @@ mod full {
     fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands() {
         let tutorial = Tutorial::up();
         let agent = Agent::of(&tutorial);
-        let bench = Bench::new(QUORATE).env("SSH_AUTH_SOCK", &agent.socket);
+        let bench =
+            Bench::new(QUORATE).env("SSH_AUTH_SOCK", &agent.socket).env("PATH", path_with_own_known_hosts(&tutorial));
         let by_ssh = attach_by_ssh(&tutorial, &bench);
         bench.run_on(&fixture("portable-kill.yaml"), &by_ssh).finish().assert(Verdict::Passed).assert_clean(&bench);
 
@@ -328,11 +370,10 @@ mod full {
         killed.wait_for_event("master2 is cut off", partitioned);
         killed.signal(Signal::KILL);
         killed.finish();
-        let lock = File::open(&file).unwrap();
-        rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
+        tutorial.on("master1", "sed --in-place=.before s/run.*/another/ /var/lib/quorate.lock");
         let refused = bench.quorate(&["clean"]);
         assert!(text(&refused).contains("another run is using the cluster"), "{}", text(&refused));
-        drop(lock);
+        tutorial.on("master1", "mv /var/lib/quorate.lock.before /var/lib/quorate.lock");
         tutorial.on("master3", "systemctl start kubelet");
         let cleaned = text(&bench.quorate(&["clean"]));
         assert!(cleaned.contains("reverted `partition master2"), "{cleaned}");
@@ -352,8 +393,8 @@ mod full {
         run.wait_for_event("master2 is cut off", partitioned);
         let unplugged = Unplugged::from(&tutorial);
         std::thread::sleep(LEASE + Duration::from_secs(20));
-        // Only Quorate removes its namespace, and the folder that knows what to revert.
-        let left = ["namespace/quorate-writes\n", "/run/quorate\n"];
+        // Only Quorate removes its namespace, its lock, which has expired, and the folder that knows what to revert.
+        let left = ["namespace/quorate-writes\n", "/run/quorate\n", "/var/lib/quorate.lock\n"];
         let without = |state: String| left.iter().fold(state, |state, line| state.replace(line, ""));
         let states = on_masters(&tutorial, "master-state.sh");
         assert_eq!(states.into_iter().map(without).collect::<Vec<_>>(), before);

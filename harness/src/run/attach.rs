@@ -2,7 +2,6 @@
 //!
 //! The ledger of the run always has the active faults, so `quorate clean` can revert them even if the run was killed.
 
-use std::fs::File;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
@@ -10,9 +9,10 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::engine::Engine;
-use super::failure::{Result, broken, end, within};
+use super::failure::{Result, broken, end, stopped, within};
+use super::lock::Lock;
 use super::reuse;
-use super::store::{Entry, Folder, StoreError};
+use super::store::{Entry, Folder};
 use crate::attach::{api, credentials};
 use crate::cluster::Access;
 use crate::event::Phase;
@@ -23,20 +23,37 @@ use crate::machine::attached::Attached;
 use crate::machine::power::State;
 use crate::machine::{Fleet, vagrant};
 use crate::model::{Attachment, Login, Machine, MachineName, Topology};
-use crate::problem::{Error, Problem};
+use crate::problem::Error;
 use crate::record::Recorder;
 use crate::scenario::{self, Rendering};
 
 /// The time limit for connecting to the cluster, and for deleting what the observers created in it.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Locks a cluster file, so that two runs never break the same cluster.
-pub(super) fn lock(path: &Path) -> Result<File, StoreError> {
-    let file = File::open(path).map_err(StoreError::file(path))?;
-    file.try_lock().map_err(|_| {
-        Problem::new(format!("another run is using the cluster of {}", path.display()), "wait until it has ended")
-    })?;
-    Ok(file)
+/// Connects to all machines, and locks them for the run in `folder`.
+pub(super) async fn lock(
+    folder: &Folder,
+    fleet: &Fleet,
+    attachment: &Attachment,
+    cancel: &CancellationToken,
+) -> Result<Lock> {
+    fleet.connect(cancel).await.map_err(|error| stopped(&error, cancel))?;
+    let lock = Lock::of(folder.run(), fleet, cancel).await;
+    folder.enter(&Entry::Locked { file: attachment.file.clone() }).map_err(broken)?;
+    lock.take().await.map_err(broken)?;
+    Ok(lock)
+}
+
+/// Releases the lock of a run that has changed nothing else. If that fails, the lock expires.
+pub(super) async fn unlock(folder: &Folder, file: &Path) {
+    match reopen(folder, file) {
+        Ok(Some((fleet, _))) => {
+            Lock::of(folder.run(), &fleet, &CancellationToken::new()).await.release().await;
+            fleet.close().await;
+        }
+        Ok(None) => {}
+        Err(error) => tracing::debug!(%error, "the lock was not released"),
+    }
 }
 
 /// The active faults of a run, which are always in its ledger too.
@@ -46,12 +63,10 @@ pub(super) fn active(folder: Folder, faults: Vec<(MachineName, Verb)>) -> Active
     })
 }
 
-/// Connects to the machines, and reads the credentials of the cluster.
+/// Reads the credentials of the cluster, and deletes what an earlier run left in it.
 pub(super) async fn attach(engine: &Engine, attachment: &Attachment) -> Result<()> {
     let span = engine.recorder.span(Phase::BringUp, "attach to the cluster");
     let work = async {
-        engine.folder.create_sockets().map_err(broken)?;
-        engine.fleet.connect(&engine.cancel).await.map_err(broken)?;
         if attachment.api.is_none() {
             engine.recorder.notice("the cluster has no balancer: Quorate uses any master that answers");
         }
@@ -78,6 +93,17 @@ fn is_gone(attachment: &Attachment) -> bool {
     attachment.handles.values().all(|handle| is_gone(&handle.login))
 }
 
+/// The machines of a cluster file, for cleaning up after the run in `folder`. None if they no longer exist.
+fn reopen(folder: &Folder, file: &Path) -> Result<Option<(Fleet, Topology)>, Error> {
+    let topology = scenario::load_cluster(file).map_err(|problems| problems.render(Rendering::Plain))?;
+    let Some(attachment) = topology.attachment().filter(|attachment| !is_gone(attachment)) else { return Ok(None) };
+    let attached = Attached::new(attachment)?;
+    let fleet = Fleet::attached(attached, &topology, folder.path(), folder.sockets(), Recorder::unwritten());
+    // The host may have been rebooted since.
+    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder.sockets())?;
+    Ok(Some((fleet, topology)))
+}
+
 /// Brings the cluster back to what it was before the run, and removes everything that the run created there. Returns a sentence for
 /// each fault that the run left.
 pub(super) async fn release(
@@ -85,41 +111,47 @@ pub(super) async fn release(
     file: &Path,
     faults: Vec<(MachineName, Verb)>,
 ) -> Result<Vec<String>, Error> {
-    let topology = scenario::load_cluster(file).map_err(|problems| problems.render(Rendering::Plain))?;
-    let Some(attachment) = topology.attachment() else { return Ok(Vec::new()) };
-    if is_gone(attachment) {
-        return Ok(Vec::new());
-    }
-    let attached = Attached::new(attachment)?;
-    let fleet = Fleet::attached(attached, &topology, folder.path(), folder.sockets(), Recorder::unwritten());
-    // The host may have been rebooted since.
-    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder.sockets())?;
-    let restored = restore(folder, &fleet, &topology, attachment, faults).await;
+    let Some((fleet, topology)) = reopen(folder, file)? else { return Ok(Vec::new()) };
+    let restored = async {
+        let cancel = CancellationToken::new();
+        // Another run may have the cluster by now.
+        let lock = Lock::of(folder.run(), &fleet, &cancel).await;
+        lock.take_back().await?;
+        connect_to_running(&fleet, &cancel).await?;
+        let notes = lock.keep_during(restore(folder, &fleet, &topology, faults)).await??;
+        // More machines may be running now.
+        Lock::of(folder.run(), &fleet, &cancel).await.release().await;
+        Ok(notes)
+    };
+    let restored = restored.await;
     fleet.close().await;
     restored
 }
 
-/// The part of [`release`] that needs connections to the machines.
-async fn restore(
-    folder: &Folder,
-    fleet: &Fleet,
-    topology: &Topology,
-    attachment: &Attachment,
-    faults: Vec<(MachineName, Verb)>,
-) -> Result<Vec<String>, Error> {
-    let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
+async fn connect_to_running(fleet: &Fleet, cancel: &CancellationToken) -> Result<(), Error> {
     let connections = fleet.machines().map(async |machine| {
-        let runs = async || fleet.state(&machine.name, &cancel).await.map(|observed| observed.state == State::Running);
+        let runs = async || fleet.state(&machine.name, cancel).await.map(|observed| observed.state == State::Running);
         if runs().await?
-            && let Err(error) = fleet.connect_to(&machine.name, LIMIT, &cancel).await
+            && let Err(error) = fleet.connect_to(&machine.name, LIMIT, cancel).await
             // The killed run may have told it to shut down.
             && runs().await?
         {
             return Err(error.into());
         }
-        Ok::<_, Error>(())
+        Ok(())
     });
-    futures::future::try_join_all(connections).await?;
+    futures::future::try_join_all(connections).await.map(drop)
+}
+
+/// The part of [`release`] that needs the lock.
+async fn restore(
+    folder: &Folder,
+    fleet: &Fleet,
+    topology: &Topology,
+    faults: Vec<(MachineName, Verb)>,
+) -> Result<Vec<String>, Error> {
+    let recorder = Recorder::unwritten();
+    let cancel = CancellationToken::new();
     let access = Access::new(folder.credentials(), topology.api_port());
     let (active, layout) = (active(folder.clone(), faults), topology.layout);
     let context = FaultContext {
@@ -135,7 +167,9 @@ async fn restore(
     if !failed.is_empty() {
         return Err(failed.join("; ").into());
     }
-    if access.etcd("client.key").exists() {
+    if let Some(attachment) = topology.attachment()
+        && access.etcd("client.key").exists()
+    {
         let clear = async {
             // The certificate may have been renewed since.
             let kubeconfig = attachment.kubeconfig.clone().unwrap_or_else(|| access.kubeconfig());

@@ -13,6 +13,7 @@ mod evidence;
 mod failure;
 mod gate;
 mod host;
+mod lock;
 mod monitor;
 mod procedure;
 pub(crate) mod retention;

@@ -1,6 +1,5 @@
 //! A run from its first event to its last: opens its folder, runs its stages, and carries out the [`Ending`] of its cluster.
 
-use std::fs::File;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
@@ -30,8 +29,6 @@ pub(crate) struct Session {
     pub(super) own: Cluster,
     /// The cluster that an earlier run left, until it is removed.
     pub(super) left: Option<Cluster>,
-    /// The lock of a cluster that somebody else built.
-    pub(super) lock: Option<File>,
 }
 
 impl Session {
@@ -43,7 +40,7 @@ impl Session {
         let network = scenario.topology.network;
         let own = Cluster { folder, fingerprint: String::new(), network, _alive: alive };
         let seed = options.seed.unwrap_or_else(|| rand::random_range(0..1_000_000));
-        Ok(Self { scenario, options, seed, cancel, recorder, own, left: None, lock: None })
+        Ok(Self { scenario, options, seed, cancel, recorder, own, left: None })
     }
 
     /// The run's folder.
@@ -87,6 +84,8 @@ impl Session {
         match ending {
             Ending::Leave => Ok(()),
             Ending::Remove => self.remove(folder, Phase::CleanUp, REMOVE_MACHINES).await,
+            // The cluster may be in use by another run.
+            Ending::Restore if !folder.has_changed_cluster() => folder.remove().await.map(drop).map_err(broken),
             Ending::Restore => self.remove(folder, Phase::CleanUp, "restore the cluster").await,
             Ending::Keep => {
                 if folder.keep().map_err(broken)? {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::cluster::{Cluster, fingerprint};
 use super::engine::Engine;
 use super::failure::{Failure, Result, broken, end, stopped};
+use super::lock::Lock;
 use super::monitor::Monitor;
 use super::session::Session;
 use super::store::Folder;
@@ -38,23 +39,33 @@ impl Session {
     }
 
     /// Runs the scenario on a cluster that somebody else built.
-    async fn attach(&mut self, attachment: Attachment) -> Result<()> {
+    async fn attach(&self, attachment: Attachment) -> Result<()> {
         let span = self.recorder.span(Phase::Prepare, "check the machines");
-        let attached = end(&span, self.check(&attachment).await)?;
-        let folder = &self.own.folder;
-        let (topology, recorder) = (&self.scenario.topology, self.recorder.clone());
-        let fleet = Fleet::attached(attached, topology, folder.path(), folder.sockets(), recorder);
+        let (fleet, lock) = end(&span, self.check(&attachment).await)?;
         let get = async |engine: &Engine| attach::attach(engine, &attachment).await;
-        self.run_on(fleet, folder, Some("attached"), get).await.1
+        lock.keep_during(self.run_on(fleet, &self.own.folder, Some("attached"), get)).await.map_err(broken)?.1
     }
 
-    /// Checks the machines of a cluster that somebody else built, and reserves them for this run.
-    async fn check(&mut self, attachment: &Attachment) -> Result<Attached> {
-        self.lock = Some(attach::lock(&attachment.file).map_err(broken)?);
-        self.refuse_unsupported(None).await?;
+    /// Checks the machines of a cluster that somebody else built, and locks them for this run.
+    async fn check(&self, attachment: &Attachment) -> Result<(Fleet, Lock)> {
+        let folder = &self.own.folder;
         let attached = Attached::new(attachment).map_err(broken)?;
-        attached.all_run(&self.cancel).await.map_err(|error| stopped(&error, &self.cancel))?;
-        Ok(attached)
+        let all_run = attached.all_run(&self.cancel).await;
+        folder.create_sockets().map_err(broken)?;
+        let fleet =
+            Fleet::attached(attached, &self.scenario.topology, folder.path(), folder.sockets(), self.recorder.clone());
+        let locked = async {
+            // First, because the faults of another run would explain all other problems.
+            Lock::of(folder.run(), &fleet, &self.cancel).await.look().await.map_err(broken)?;
+            self.refuse_unsupported(None).await?;
+            all_run.map_err(|error| stopped(&error, &self.cancel))?;
+            attach::lock(folder, &fleet, attachment, &self.cancel).await
+        };
+        let locked = locked.await;
+        if locked.is_err() {
+            fleet.close().await;
+        }
+        Ok((fleet, locked?))
     }
 
     /// Runs the scenario on the cluster that an earlier run left, if it is the same and healthy, or else on a new one.

@@ -42,6 +42,8 @@ pub enum Entry {
     /// The folder of the run's sockets: see `Folder::sockets`.
     #[serde(rename = "folder")]
     Sockets,
+    /// The lock on the machines of a cluster that somebody else built, by its cluster file.
+    Locked { file: PathBuf },
     /// A cluster that somebody else built, by its cluster file.
     Attached { file: PathBuf },
     /// The faults that are active there, in the order in which they were injected.
@@ -256,6 +258,11 @@ impl Folder {
         }
     }
 
+    /// Whether the run may have changed a cluster that somebody else built, apart from taking its lock.
+    pub(super) fn has_changed_cluster(&self) -> bool {
+        self.ledger().is_ok_and(|ledger| ledger.iter().any(|entry| matches!(entry, Entry::Attached { .. })))
+    }
+
     /// Who is responsible for what the run created.
     pub(crate) fn owner(&self) -> Result<Owner, StoreError> {
         if self.hold()?.is_none() {
@@ -291,6 +298,7 @@ impl Folder {
                 Entry::Sockets if self.sockets().exists() => {
                     remains.push(format!("folder {}", self.sockets().display()));
                 }
+                Entry::Locked { file } => remains.push(format!("the lock of the cluster of {}", file.display())),
                 Entry::Attached { file } => {
                     remains.push(format!("objects and faults in the cluster of {}", file.display()));
                 }
@@ -317,6 +325,8 @@ impl Folder {
                     removed.await.map_err(|error| self.machines(&error))?;
                 }
                 Entry::Sockets => remove_folder(&self.sockets())?,
+                // Restoring the cluster releases its lock.
+                Entry::Locked { file } if !self.has_changed_cluster() => attach::unlock(self, file).await,
                 Entry::Attached { file } => {
                     let released = attach::release(self, file, active_faults(&ledger)).await;
                     notes.extend(released.map_err(|error| {
@@ -340,11 +350,6 @@ impl Folder {
         let in_progress =
             || Problem::new(format!("run {} is still in progress", self.run), "stop it first with Ctrl-C");
         let _alive = self.hold()?.ok_or_else(in_progress)?;
-        let cluster = self.ledger()?.into_iter().find_map(|entry| match entry {
-            Entry::Attached { file } if file.exists() => Some(file),
-            _ => None,
-        });
-        let _locked = cluster.map(|file| attach::lock(&file)).transpose()?;
         self.remove().await
     }
 
