@@ -10,8 +10,8 @@ use kube::api::ListParams;
 use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
-use super::engine::Engine;
-use super::failure::{Failure, Result};
+use super::testbed::Testbed;
+use crate::engine::failure::{Failure, Result};
 use crate::event::{Crash, Phase, Verdict, What};
 use crate::machine::power::State;
 use crate::model::MachineName;
@@ -23,22 +23,22 @@ const ASK: Duration = Duration::from_secs(8);
 const LOOK: Duration = Duration::from_secs(40);
 
 /// Records the warnings of Kubernetes, and crashes if the run has failed or is broken. What cannot be found out does not fail the run.
-pub(super) async fn record(engine: &Engine, ended: &Result<()>) {
-    if matches!(ended, Ok(()) | Err(Failure::Interrupted)) || engine.cancel.is_cancelled() {
-        return record_warnings(engine).await;
+pub(super) async fn record(testbed: &Testbed, ended: &Result<()>) {
+    if matches!(ended, Ok(()) | Err(Failure::Interrupted)) || testbed.cancel.is_cancelled() {
+        return record_warnings(testbed).await;
     }
-    let span = engine.recorder.span(Phase::CleanUp, "look for the cause");
-    let machines = engine.scenario.topology.machines.keys().map(|name| async move {
-        let error = record_crashes(engine, name).await.err()?;
+    let span = testbed.recorder.span(Phase::CleanUp, "look for the cause");
+    let machines = testbed.scenario.topology.machines.keys().map(|name| async move {
+        let error = record_crashes(testbed, name).await.err()?;
         Some(format!("cannot look for crashes on {name}: {error}"))
     });
-    let (gaps, ()) = join(join_all(machines), record_warnings(engine)).await;
+    let (gaps, ()) = join(join_all(machines), record_warnings(testbed)).await;
     let gaps: Vec<String> = gaps.into_iter().flatten().collect();
     span.end(Verdict::Passed, (!gaps.is_empty()).then(|| gaps.join("; ")));
 }
 
-async fn record_crashes(engine: &Engine, name: &MachineName) -> Result<(), Error> {
-    let fleet = &engine.fleet;
+async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Error> {
+    let fleet = &testbed.fleet;
     let cancel = CancellationToken::new();
     if fleet.state(name, &cancel).await?.state != State::Running {
         return Ok(());
@@ -49,9 +49,9 @@ async fn record_crashes(engine: &Engine, name: &MachineName) -> Result<(), Error
     let found = command.deadline(deadline).run_async(&cancel).await?.stdout;
     for crash in found.split("\n\n").filter_map(|paragraph| crash(name.as_str(), paragraph)) {
         // A scenario restarts static pods, so one may be missing for a moment without any error.
-        let is_starting = engine.proven.get() && crash.restarts.is_none() && crash.message.lines().count() == 1;
+        let is_starting = testbed.proven.get() && crash.restarts.is_none() && crash.message.lines().count() == 1;
         if !is_starting {
-            engine.recorder.record(What::Crash(crash));
+            testbed.recorder.record(What::Crash(crash));
         }
     }
     Ok(())
@@ -72,16 +72,16 @@ fn crash(machine: &str, paragraph: &str) -> Option<Crash> {
     })
 }
 
-async fn record_warnings(engine: &Engine) {
-    let started = Timestamp::now() - Duration::from_secs_f64(engine.recorder.now());
-    match ask_any_server(engine).await {
+async fn record_warnings(testbed: &Testbed) {
+    let started = Timestamp::now() - Duration::from_secs_f64(testbed.recorder.now());
+    match ask_any_server(testbed).await {
         Ok((events, pending)) => {
             for warning in events.into_iter().filter_map(|event| warning(event, &pending, started)) {
-                engine.recorder.record(warning);
+                testbed.recorder.record(warning);
             }
         }
-        Err(error) if engine.proven.get() => {
-            engine.recorder.notice(format!("the events of Kubernetes are missing: {error}"));
+        Err(error) if testbed.proven.get() => {
+            testbed.recorder.notice(format!("the events of Kubernetes are missing: {error}"));
         }
         // The cluster may never have had an API.
         Err(_) => {}
@@ -89,13 +89,13 @@ async fn record_warnings(engine: &Engine) {
 }
 
 /// Asks all API servers and the balancer, and takes the first answer: a fault may affect any of them.
-async fn ask_any_server(engine: &Engine) -> Result<(Vec<Event>, Vec<Pod>), Error> {
-    let mut clients = vec![engine.access.through_balancer().await?];
-    for master in engine.scenario.topology.masters() {
-        clients.extend(engine.access.directly(master.ip).await.ok());
+async fn ask_any_server(testbed: &Testbed) -> Result<(Vec<Event>, Vec<Pod>), Error> {
+    let mut clients = vec![testbed.access.through_balancer().await?];
+    for master in testbed.scenario.topology.masters() {
+        clients.extend(testbed.access.directly(master.ip).await.ok());
     }
     let first = select_ok(clients.into_iter().map(|client| Box::pin(warnings_and_pending_pods(client))));
-    let (answer, _) = tokio::time::timeout(engine.fleet.timeout(ASK), first).await??;
+    let (answer, _) = tokio::time::timeout(testbed.fleet.timeout(ASK), first).await??;
     Ok(answer)
 }
 

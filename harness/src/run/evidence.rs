@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::{join_all, try_join};
 use tokio_util::sync::CancellationToken;
 
-use super::engine::Engine;
+use super::testbed::Testbed;
 use crate::event::{FileRole, Phase, Verdict};
 use crate::machine::power::State;
 use crate::model::MachineName;
@@ -19,30 +19,30 @@ const CONNECT: Duration = Duration::from_secs(15);
 const BEFORE: f64 = 3600.0;
 
 /// Collects the logs of all machines into `machines/` of the run's folder. Missing logs are reported, but do not fail the run.
-pub(super) async fn collect(engine: &Engine) {
-    let span = engine.recorder.span(Phase::CleanUp, "collect logs");
-    let each = engine.scenario.topology.machines.keys().map(|name| async move {
-        let error = collect_from(engine, name).await.err()?;
+pub(super) async fn collect(testbed: &Testbed) {
+    let span = testbed.recorder.span(Phase::CleanUp, "collect logs");
+    let each = testbed.scenario.topology.machines.keys().map(|name| async move {
+        let error = collect_from(testbed, name).await.err()?;
         Some(format!("the logs of {name} are incomplete: {error}"))
     });
     let gaps: Vec<String> = join_all(each).await.into_iter().flatten().collect();
     span.end(Verdict::Passed, (!gaps.is_empty()).then(|| gaps.join("; ")));
     for gap in gaps {
-        engine.recorder.notice(gap);
+        testbed.recorder.notice(gap);
     }
 }
 
-async fn collect_from(engine: &Engine, name: &MachineName) -> Result<(), Error> {
-    let fleet = &engine.fleet;
+async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error> {
+    let fleet = &testbed.fleet;
     let relative = format!("machines/{name}");
     let cancel = CancellationToken::new();
-    let (folder, deadline) = (engine.folder.path().join(&relative), fleet.timeout(DEADLINE));
+    let (folder, deadline) = (testbed.folder.path().join(&relative), fleet.timeout(DEADLINE));
     std::fs::create_dir_all(&folder)?;
     let observed = fleet.state(name, &cancel).await?;
     match observed.state {
         State::Running => {}
         // Nobody else needs it, and its logs may say why it died.
-        State::Stopped if engine.proven.get() && engine.scenario.topology.attachment().is_none() => {
+        State::Stopped if testbed.proven.get() && testbed.scenario.topology.attachment().is_none() => {
             fleet.start(name, &cancel).await?;
         }
         State::Absent => return Err(format!("the machine does not exist ({})", observed.proof).into()),
@@ -57,11 +57,11 @@ async fn collect_from(engine: &Engine, name: &MachineName) -> Result<(), Error> 
         if to.metadata()?.len() == 0 {
             std::fs::remove_file(&to)?;
         } else {
-            engine.recorder.log_file(format!("{relative}/{file}"), role, Some(name.as_str()));
+            testbed.recorder.log_file(format!("{relative}/{file}"), role, Some(name.as_str()));
         }
         Ok::<_, Error>(())
     };
-    let age = (engine.recorder.now() + BEFORE).ceil().to_string();
+    let age = (testbed.recorder.now() + BEFORE).ceil().to_string();
     let journal = save(session.script(include_str!("journal.sh"), &[&age]), "journal.txt", FileRole::Journal);
     let pods = save(session.script(include_str!("pod-logs.sh"), &[&age]), "pod-logs.tar.gz", FileRole::PodLogs);
     try_join(journal, pods).await.map(drop)

@@ -7,7 +7,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use kube::Api;
 use tokio_util::sync::CancellationToken;
 
-use super::engine::Engine;
+use super::testbed::Testbed;
 use super::world::RealWorld;
 use crate::check::{Check, Doubt, Judgement, Obstacle};
 use crate::engine::World;
@@ -22,7 +22,7 @@ const SCRIPT: Duration = Duration::from_secs(120);
 const SKEW: Duration = Duration::from_secs(5);
 
 /// Compares the clocks of the machines with the host's.
-pub(super) async fn clocks(Engine { fleet, cancel, .. }: &Engine) -> Result<()> {
+pub(super) async fn clocks(Testbed { fleet, cancel, .. }: &Testbed) -> Result<()> {
     let each = fleet.machines().map(async |machine| match fleet.clock(&machine.name, cancel).await {
         Ok(clock) => clock.is_wrong(SKEW).then(|| format!("the clock of {} is {clock}", machine.name)),
         Err(error) => Some(error.to_string()),
@@ -36,7 +36,7 @@ pub(super) async fn clocks(Engine { fleet, cancel, .. }: &Engine) -> Result<()> 
 }
 
 /// Waits until all static pods have been running for a moment.
-pub(super) async fn control_planes(Engine { fleet, scenario, .. }: &Engine) -> Result<()> {
+pub(super) async fn control_planes(Testbed { fleet, scenario, .. }: &Testbed) -> Result<()> {
     let topology = &scenario.topology;
     let pods = topology.machines.values().map(|machine| (machine, static_pods(topology, machine)));
     let pods = pods.filter(|(_, pods)| !pods.is_empty());
@@ -45,7 +45,7 @@ pub(super) async fn control_planes(Engine { fleet, scenario, .. }: &Engine) -> R
 }
 
 /// Waits until no connection between etcd members is stuck.
-pub(super) async fn peers(Engine { fleet, .. }: &Engine) -> Result<()> {
+pub(super) async fn peers(Testbed { fleet, .. }: &Testbed) -> Result<()> {
     let script = ("peers.sh", include_str!("peers.sh"));
     join_all(fleet.members().map(|machine| run(fleet, machine, script, Vec::new()))).await.into_iter().collect()
 }

@@ -7,10 +7,10 @@ mod attach;
 mod build;
 mod cluster;
 mod diagnosis;
-mod engine;
 mod evidence;
 mod host;
 mod inspect;
+mod lock;
 mod procedure;
 pub(crate) mod retention;
 mod reuse;
@@ -18,13 +18,13 @@ mod session;
 mod settings;
 mod stages;
 pub(crate) mod store;
+mod testbed;
 mod trust;
 mod watchdog;
 mod workload;
 mod world;
 
 use crate::artifact::Sources;
-use crate::engine::failure;
 
 pub(crate) use cluster::{Cluster, can_share_cluster};
 pub(crate) use session::Session;

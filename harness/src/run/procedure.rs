@@ -6,8 +6,8 @@ use std::path::Path;
 use futures::future::join_all;
 use tokio_util::sync::CancellationToken;
 
-use super::engine::Engine;
-use super::failure::{Failure, Result, broken};
+use super::testbed::Testbed;
+use crate::engine::failure::{Failure, Result, broken};
 use crate::event::{FileRole, What};
 use crate::model::MachineName;
 use crate::problem::{Error, Problem};
@@ -16,16 +16,16 @@ use crate::scenario::Procedure;
 
 /// Runs a procedure on this host or on machines. Its output goes to the evidence, to files that begin with `name`.
 pub(super) async fn run(
-    engine: &Engine,
+    testbed: &Testbed,
     name: &str,
     procedure: &Procedure,
     on: Option<&[MachineName]>,
     cancel: &CancellationToken,
 ) -> Result<()> {
-    let all: Vec<MachineName> = engine.fleet.machines().map(|machine| machine.name.clone()).collect();
+    let all: Vec<MachineName> = testbed.fleet.machines().map(|machine| machine.name.clone()).collect();
     let work = async {
-        let Some(machines) = on else { return run_on(engine, name, procedure, None, cancel).await };
-        let runs = machines.iter().map(|machine| run_on(engine, name, procedure, Some(machine), cancel));
+        let Some(machines) = on else { return run_on(testbed, name, procedure, None, cancel).await };
+        let runs = machines.iter().map(|machine| run_on(testbed, name, procedure, Some(machine), cancel));
         if procedure.at_once {
             // An error on one machine must not stop the command halfway on another.
             return join_all(runs).await.into_iter().collect();
@@ -36,16 +36,16 @@ pub(super) async fn run(
         Ok(())
     };
     // A procedure may switch machines.
-    engine.active.touch(all.iter(), true);
+    testbed.active.touch(all.iter(), true);
     let ended = work.await;
-    engine.active.touch(all.iter(), false);
+    testbed.active.touch(all.iter(), false);
     let machines = on.unwrap_or(&all).iter().map(ToString::to_string).collect();
-    engine.recorder.record(What::Procedure { machines });
+    testbed.recorder.record(What::Procedure { machines });
     ended
 }
 
 async fn run_on(
-    engine: &Engine,
+    testbed: &Testbed,
     name: &str,
     procedure: &Procedure,
     machine: Option<&MachineName>,
@@ -54,8 +54,8 @@ async fn run_on(
     let prelude = prelude(procedure);
     let text = &procedure.command;
     let title = procedure.title();
-    let variables = variables(engine)?;
-    let folder = engine.scenario.path.parent().unwrap_or(Path::new(""));
+    let variables = variables(testbed)?;
+    let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
     let (command, log) = match machine {
         None => {
             let shell = Command::new("bash")
@@ -66,18 +66,18 @@ async fn run_on(
             (shell, format!("logs/{name}.log"))
         }
         Some(machine) => {
-            let mut script = format!("export KUBECONFIG={}\n", engine.scenario.topology.layout.kubeconfig);
+            let mut script = format!("export KUBECONFIG={}\n", testbed.scenario.topology.layout.kubeconfig);
             for (name, value) in variables.iter().filter(|(name, _)| name != "KUBECONFIG" && name != "SSH_CONFIG") {
                 let value = shlex::try_quote(value).map_err(broken)?;
                 let _ = writeln!(script, "export {name}={value}");
             }
             script += &format!("{}{prelude}{text}", script_function(folder, text).map_err(broken)?);
-            let command = engine.fleet.ssh(machine).map_err(broken)?.script(&script, &[]);
+            let command = testbed.fleet.ssh(machine).map_err(broken)?.script(&script, &[]);
             (command.label(format!("{title} on {machine}")), format!("logs/{name}-{machine}.log"))
         }
     };
-    engine.recorder.log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
-    let command = command.log(engine.folder.path().join(log)).deadline(engine.fleet.timeout(procedure.within));
+    testbed.recorder.log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
+    let command = command.log(testbed.folder.path().join(log)).deadline(testbed.fleet.timeout(procedure.within));
     judge(procedure, machine.is_some(), command.run_async(cancel).await.map(drop))
 }
 
@@ -126,23 +126,23 @@ fn script_function(folder: &Path, command: &str) -> Result<String, Error> {
 }
 
 /// The environment variables of a procedure.
-fn variables(engine: &Engine) -> Result<Vec<(String, String)>> {
-    let logins = engine.fleet.logins();
+fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
+    let logins = testbed.fleet.logins();
     let config = logins.join("config");
     std::fs::write(&config, format!("Include \"{}/*.conf\"\n", logins.display())).map_err(broken)?;
-    let machines: Vec<&str> = engine.fleet.machines().map(|machine| machine.name.as_str()).collect();
-    let masters: Vec<&str> = engine.scenario.topology.masters().map(|machine| machine.name.as_str()).collect();
+    let machines: Vec<&str> = testbed.fleet.machines().map(|machine| machine.name.as_str()).collect();
+    let masters: Vec<&str> = testbed.scenario.topology.masters().map(|machine| machine.name.as_str()).collect();
     let mut variables = vec![
-        ("KUBECONFIG".to_owned(), engine.access.kubeconfig().display().to_string()),
+        ("KUBECONFIG".to_owned(), testbed.access.kubeconfig().display().to_string()),
         ("SSH_CONFIG".to_owned(), config.display().to_string()),
         ("MACHINES".to_owned(), machines.join(" ")),
         ("MASTERS".to_owned(), masters.join(" ")),
     ];
     let upper = |name: &str| name.to_uppercase().replace('-', "_");
     variables.extend(
-        engine.fleet.machines().map(|machine| (format!("IP_{}", upper(machine.name.as_str())), machine.ip.to_string())),
+        testbed.fleet.machines().map(|machine| (format!("IP_{}", upper(machine.name.as_str())), machine.ip.to_string())),
     );
-    let history = engine.monitor.history();
+    let history = testbed.monitor.history();
     variables.push(("CHOSEN".to_owned(), history.chosen(None).join(" ")));
     let named = history.named_choices.iter();
     variables.extend(named.map(|(name, machines)| (format!("CHOSEN_{}", upper(name)), machines.join(" "))));

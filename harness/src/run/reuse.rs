@@ -9,8 +9,8 @@ use kube::api::DeleteParams;
 use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, Client, ResourceExt};
 
-use super::engine::Engine;
-use super::failure::{Result, broken, end, within};
+use super::testbed::Testbed;
+use crate::engine::failure::{Result, broken, end, within};
 use crate::event::Phase;
 use crate::probe::NAMESPACE;
 use crate::problem::{Error, Problem};
@@ -21,15 +21,15 @@ const CLEAR: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Connects to the machines, and deletes what the previous run wrote.
-pub(super) async fn reuse(engine: &Engine) -> Result<()> {
-    let deadline = engine.fleet.timeout(CLEAR);
-    let span = engine.recorder.span(Phase::BringUp, "reuse the cluster");
+pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
+    let deadline = testbed.fleet.timeout(CLEAR);
+    let span = testbed.recorder.span(Phase::BringUp, "reuse the cluster");
     let work = async {
-        engine.fleet.connect(&engine.cancel).await.map_err(broken)?;
-        let client = engine.access.through_balancer().await.map_err(broken)?;
+        testbed.fleet.connect(&testbed.cancel).await.map_err(broken)?;
+        let client = testbed.access.through_balancer().await.map_err(broken)?;
         clear_until_done(client, |error| span.progress(error)).await.map_err(broken)
     };
-    end(&span, within(deadline, &span, &engine.cancel, work).await)
+    end(&span, within(deadline, &span, &testbed.cancel, work).await)
 }
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a new leader. Gives up only if the API

@@ -4,8 +4,9 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use super::cluster::{Cluster, fingerprint};
-use super::engine::Engine;
-use super::failure::{Failure, Result, broken, end, stopped};
+use super::testbed::Testbed;
+use crate::engine::failure::{Failure, Result, broken, end, stopped};
+use super::lock::Lock;
 use super::session::Session;
 use super::store::Folder;
 use super::world::RealWorld;
@@ -39,23 +40,33 @@ impl Session {
     }
 
     /// Runs the scenario on a cluster that somebody else built.
-    async fn attach(&mut self, attachment: Attachment) -> Result<()> {
+    async fn attach(&self, attachment: Attachment) -> Result<()> {
         let span = self.recorder.span(Phase::Prepare, "check the machines");
-        let attached = end(&span, self.check(&attachment).await)?;
-        let folder = &self.own.folder;
-        let (topology, recorder) = (&self.scenario.topology, self.recorder.clone());
-        let fleet = Fleet::attached(attached, topology, folder.path(), folder.sockets(), recorder);
-        let get = async |engine: &Engine| attach::attach(engine, &attachment).await;
-        self.run_on(fleet, folder, Some("attached"), get).await.1
+        let (fleet, lock) = end(&span, self.check(&attachment).await)?;
+        let get = async |testbed: &Testbed| attach::attach(testbed, &attachment).await;
+        lock.keep_during(self.run_on(fleet, &self.own.folder, Some("attached"), get)).await.map_err(broken)?.1
     }
 
-    /// Checks the machines of a cluster that somebody else built, and reserves them for this run.
-    async fn check(&mut self, attachment: &Attachment) -> Result<Attached> {
-        self.lock = Some(attach::lock(&attachment.file).map_err(broken)?);
-        self.refuse_unsupported(None).await?;
+    /// Checks the machines of a cluster that somebody else built, and locks them for this run.
+    async fn check(&self, attachment: &Attachment) -> Result<(Fleet, Lock)> {
+        let folder = &self.own.folder;
         let attached = Attached::new(attachment).map_err(broken)?;
-        attached.all_run(&self.cancel).await.map_err(|error| stopped(&error, &self.cancel))?;
-        Ok(attached)
+        let all_run = attached.all_run(&self.cancel).await;
+        folder.create_sockets().map_err(broken)?;
+        let fleet =
+            Fleet::attached(attached, &self.scenario.topology, folder.path(), folder.sockets(), self.recorder.clone());
+        let locked = async {
+            // First, because the faults of another run would explain all other problems.
+            Lock::of(folder.run(), &fleet, &self.cancel).await.look().await.map_err(broken)?;
+            self.refuse_unsupported(None).await?;
+            all_run.map_err(|error| stopped(&error, &self.cancel))?;
+            attach::lock(folder, &fleet, attachment, &self.cancel).await
+        };
+        let locked = locked.await;
+        if locked.is_err() {
+            fleet.close().await;
+        }
+        Ok((fleet, locked?))
     }
 
     /// Runs the scenario on the cluster that an earlier run left, if it is the same and healthy, or else on a new one.
@@ -98,7 +109,7 @@ impl Session {
             self.recorder.notice(format!("the machines use the network {network}, because {before} is not available"));
         }
         let fleet = self.fleet(provider.name(), &self.own.folder, vm_box)?;
-        let get = async |engine: &Engine| build::build(engine, recipe, image).await;
+        let get = async |testbed: &Testbed| build::build(testbed, recipe, image).await;
         self.run_on(fleet, &self.own.folder, None, get).await.1
     }
 
@@ -163,7 +174,7 @@ impl Session {
         fleet: Fleet,
         folder: &Folder,
         setting: Option<&str>,
-        get: impl AsyncFnOnce(&Engine) -> Result<()>,
+        get: impl AsyncFnOnce(&Testbed) -> Result<()>,
     ) -> (bool, Result<()>) {
         let scenario = &self.scenario;
         let recorder = &self.recorder;
@@ -172,7 +183,7 @@ impl Session {
         settings.extend(setting.map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
         recorder.record(What::Settings { settings });
         let topology = &scenario.topology;
-        let engine = Engine {
+        let testbed = Testbed {
             scenario: scenario.clone(),
             folder: own.clone(),
             access: Access::new(folder.credentials(), topology.api_port()),
@@ -184,35 +195,35 @@ impl Session {
             seed: self.seed,
             proven: Cell::default(),
         };
-        let ended = on_cluster(&engine, get).await;
-        diagnosis::record(&engine, &ended).await;
-        let reverted = engine.revert_faults().await;
-        evidence::collect(&engine).await;
-        let finished = engine.finish().await;
-        engine.fleet.close().await;
-        (engine.proven.get(), ended.and(reverted).and(finished))
+        let ended = on_cluster(&testbed, get).await;
+        diagnosis::record(&testbed, &ended).await;
+        let reverted = testbed.revert_faults().await;
+        evidence::collect(&testbed).await;
+        let finished = testbed.finish().await;
+        testbed.fleet.close().await;
+        (testbed.proven.get(), ended.and(reverted).and(finished))
     }
 }
 
 /// Gets the cluster, and runs the scenario on it under observation.
-async fn on_cluster(engine: &Engine, get: impl AsyncFnOnce(&Engine) -> Result<()>) -> Result<()> {
-    get(engine).await?;
-    engine.fill_database().await?;
-    let observers = Observers::start(&engine.access, &engine.scenario, &engine.recorder, &engine.fleet).await;
+async fn on_cluster(testbed: &Testbed, get: impl AsyncFnOnce(&Testbed) -> Result<()>) -> Result<()> {
+    get(testbed).await?;
+    testbed.fill_database().await?;
+    let observers = Observers::start(&testbed.access, &testbed.scenario, &testbed.recorder, &testbed.fleet).await;
     let observers = observers.map_err(broken)?;
-    let world = RealWorld { testbed: engine, observers: &observers, saved: Cell::default() };
-    let steps = crate::engine::Engine::new(
-        &engine.scenario,
+    let world = RealWorld { testbed: testbed, observers: &observers, saved: Cell::default() };
+    let steps = crate::engine::Testbed::new(
+        &testbed.scenario,
         &world,
-        &engine.monitor,
-        &engine.recorder,
-        &engine.cancel,
-        engine.seed,
+        &testbed.monitor,
+        &testbed.recorder,
+        &testbed.cancel,
+        testbed.seed,
     );
-    let ended = watchdog::guard(engine, async {
+    let ended = watchdog::guard(testbed, async {
         steps.prove().await?;
-        build::flush(engine).await?;
-        engine.proven.set(true);
+        build::flush(testbed).await?;
+        testbed.proven.set(true);
         steps.run().await
     });
     let ended = ended.await;

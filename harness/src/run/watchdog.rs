@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 
-use super::engine::Engine;
-use super::failure::{Failure, Result};
+use super::testbed::Testbed;
+use crate::engine::failure::{Failure, Result};
 use crate::event::{Etcd, Silence, What};
 use crate::machine::power::State;
 use crate::model::MachineName;
@@ -21,35 +21,35 @@ const AFTERMATH: Duration = Duration::from_secs(60);
 type Known<'a> = BTreeMap<&'a MachineName, (Instant, String)>;
 
 /// Awaits `work`, but fails if a machine changes and no step caused it.
-pub(super) async fn guard(engine: &Engine, work: impl Future<Output = Result<()>>) -> Result<()> {
+pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<()>>) -> Result<()> {
     let mut known = Known::new();
     let watched = async {
         loop {
-            if let Some(change) = unexpected_change(engine, &mut known).await {
+            if let Some(change) = unexpected_change(testbed, &mut known).await {
                 return change;
             }
             tokio::time::sleep(INTERVAL).await;
         }
     };
-    let faults = engine.faults(None, &engine.cancel);
+    let faults = testbed.faults(None, &testbed.cancel);
     let ended = tokio::select! {
         ended = work => ended,
         change = watched => return Err(Failure::Broken(change)),
-        never = report_stopped_members(engine) => match never {},
+        never = report_stopped_members(testbed) => match never {},
         never = faults.renew_leases() => match never {},
     };
     // The cluster is neither to blame nor to praise if somebody else has just switched off a machine.
     match ended {
         Ok(()) | Err(Failure::Failed(_) | Failure::Violated(_)) => {
-            unexpected_change(engine, &mut known).await.map_or(ended, |change| Err(Failure::Broken(change)))
+            unexpected_change(testbed, &mut known).await.map_or(ended, |change| Err(Failure::Broken(change)))
         }
         Err(_) => ended,
     }
 }
 
 /// Checks all machines. Returns a change since the last check that no step caused, if there is one.
-async fn unexpected_change<'a>(engine: &'a Engine, known: &mut Known<'a>) -> Option<String> {
-    let Engine { fleet, active, cancel, .. } = engine;
+async fn unexpected_change<'a>(testbed: &'a Testbed, known: &mut Known<'a>) -> Option<String> {
+    let Testbed { fleet, active, cancel, .. } = testbed;
     let now = Instant::now();
     let states = fleet.machines().map(|machine| async move {
         let observed = fleet.state(&machine.name, cancel).await;
@@ -74,7 +74,7 @@ async fn unexpected_change<'a>(engine: &'a Engine, known: &mut Known<'a>) -> Opt
             let hint = if observed.killed { " (perhaps the host ran out of memory: see `dmesg`)" } else { "" };
             let message = format!("{name} {change}, but not by this scenario{hint}: {}", observed.proof);
             fleet.record_state(name, observed);
-            engine.recorder.record(What::Unexplained { machine: name.to_string(), message: message.clone() });
+            testbed.recorder.record(What::Unexplained { machine: name.to_string(), message: message.clone() });
             return Some(message);
         }
     }
@@ -82,8 +82,8 @@ async fn unexpected_change<'a>(engine: &'a Engine, known: &mut Known<'a>) -> Opt
 }
 
 /// Reports etcd members that stop although no fault affects their machine.
-async fn report_stopped_members(engine: &Engine) -> Infallible {
-    let Engine { fleet, active, recorder, .. } = engine;
+async fn report_stopped_members(testbed: &Testbed) -> Infallible {
+    let Testbed { fleet, active, recorder, .. } = testbed;
     let (mut events, started) = (recorder.follow(), Instant::now());
     // Observers repeat what they see, but only the moment when a member stops is news.
     let mut stopped = BTreeSet::new();
@@ -93,7 +93,7 @@ async fn report_stopped_members(engine: &Engine) -> Infallible {
             stopped.remove(&machine);
             continue;
         };
-        let Some(name) = engine.machine(&machine).filter(|_| stopped.insert(machine.clone())) else { continue };
+        let Some(name) = testbed.machine(&machine).filter(|_| stopped.insert(machine.clone())) else { continue };
         let aftermath = fleet.timeout(AFTERMATH).min(started.elapsed());
         // A member that does not answer may be waiting for others with a fault.
         let expected = match silence {

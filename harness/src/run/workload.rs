@@ -6,7 +6,7 @@ use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client, ResourceExt};
 use serde_json::Value as Json;
 
-use super::engine::Engine;
+use super::testbed::Testbed;
 use crate::engine::failure::{Failure, Result};
 
 /// The kinds of objects that have pods, with their API groups.
@@ -21,7 +21,7 @@ const KINDS: [(&str, &str); 7] = [
 ];
 
 /// Fails unless every object of the workload has its pods.
-pub(super) async fn inspect(testbed: &Engine, client: &Client) -> Result<()> {
+pub(super) async fn inspect(testbed: &Testbed, client: &Client) -> Result<()> {
     let failed = |error| Failure::Failed(format!("cannot get the workload: {error}"));
     let Some(recipe) = testbed.scenario.topology.recipe() else { return Ok(()) };
     for (kind, group) in KINDS {

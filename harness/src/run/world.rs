@@ -8,7 +8,7 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
-use super::engine::Engine;
+use super::testbed::Testbed;
 use super::{inspect, procedure};
 use crate::check::{Check, Doubt, TestContext, Tested};
 use crate::engine::failure::{Result, broken};
@@ -23,7 +23,7 @@ use crate::scenario::{Procedure, Snapshot};
 
 /// A real cluster under observation.
 pub(super) struct RealWorld<'a> {
-    pub(super) testbed: &'a Engine,
+    pub(super) testbed: &'a Testbed,
     pub(super) observers: &'a Observers,
     /// How many writes had been acknowledged before and after the latest snapshot of etcd was saved.
     pub(super) saved: Cell<(usize, usize)>,
@@ -70,7 +70,7 @@ impl World for RealWorld<'_> {
     }
 
     async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested {
-        let Engine { scenario, fleet, access, .. } = self.testbed;
+        let Testbed { scenario, fleet, access, .. } = self.testbed;
         let topology = &scenario.topology;
         check.test(&TestContext { topology, fleet, access, observers: self.observers, history, cancel }).await
     }

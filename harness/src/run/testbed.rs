@@ -19,7 +19,7 @@ use crate::record::Recorder;
 use crate::scenario::{Action, Scenario};
 
 /// The shared state of a run that has a cluster.
-pub(super) struct Engine {
+pub(super) struct Testbed {
     pub(super) scenario: Scenario,
     /// The folder of this run.
     pub(super) folder: Folder,
@@ -34,7 +34,7 @@ pub(super) struct Engine {
     pub(super) proven: Cell<bool>,
 }
 
-impl Engine {
+impl Testbed {
     /// Gives etcd a database of the size that the scenario wants.
     pub(super) async fn fill_database(&self) -> Result<()> {
         let (Some(size), Some(member)) = (self.scenario.load.database, self.scenario.topology.members().next()) else {
