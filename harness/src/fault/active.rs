@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::{FaultError, Verb, conflict, describe, inverse, reverts};
+use super::{FaultError, Verb, conflict, inverse, reverts};
 use crate::model::MachineName;
 
 /// Active faults, in the order in which they were injected. Plans, which may not know the machines yet, have other names for them.
@@ -129,8 +129,9 @@ impl Active {
     }
 
     /// The active faults in words, in the order in which they were injected.
-    pub(crate) fn described(&self) -> Vec<String> {
-        self.known().faults.0.iter().map(|(machine, verb)| format!("`{}`", describe(verb, machine))).collect()
+    #[cfg(test)]
+    pub(super) fn described(&self) -> Vec<String> {
+        self.known().faults.0.iter().map(|(machine, verb)| format!("`{}`", super::describe(verb, machine))).collect()
     }
 
     /// Whether a step is acting on a machine, or has done so in the last `within`.

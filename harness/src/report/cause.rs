@@ -112,8 +112,13 @@ impl<'a> Symptom<'a> {
             let ended = in_run(crash.since);
             Some(Crashed { crash, started: crash.started.map_or(ended - AFTERMATH, in_run), ended })
         });
+        let first_step = self.summary.steps.first().and_then(|step| step.start).unwrap_or_default();
         let keeps_crashing = |crashed: &Crashed<'_>| {
-            crashed.crash.restarts != Some(0) && !self.injected().any(|fault| crashed.was_hit_by(fault))
+            // Before the first step, the gate has seen the control plane run.
+            let has_recovered = crashed.crash.pod.is_none() && crashed.ended < first_step;
+            !has_recovered
+                && crashed.crash.restarts != Some(0)
+                && !self.injected().any(|fault| crashed.was_hit_by(fault))
         };
         let mut crashes: Vec<Crashed<'a>> = found.filter(|it| self.in_bring_up || keeps_crashing(it)).collect();
         crashes.sort_by_key(|crashed| {

@@ -7,7 +7,7 @@ use super::requests::{App, Requests};
 use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
-use crate::event::{CHECK_INVARIANTS, Event, Phase, Verdict, What, rounded};
+use crate::event::{CHECK_INVARIANTS, Event, Phase, What, rounded};
 use crate::history::{History, Log, Request};
 
 impl Summary {
@@ -128,6 +128,7 @@ fn caveats(summary: &Summary) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::event::Verdict;
     use crate::report::numbers::Name;
     use crate::report::testing::{self, LogBuilder};
 

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::testbed::Testbed;
-use crate::engine::failure::{Result, broken, end, stopped, within};
 use super::lock::Lock;
 use super::reuse;
 use super::store::{Entry, Folder};
+use super::testbed::Testbed;
 use crate::attach::{api, credentials};
 use crate::cluster::Access;
+use crate::engine::failure::{Result, broken, end, stopped, within};
 use crate::event::Phase;
 use crate::fault::Verb;
 use crate::fault::active::Active;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
-use super::testbed::Testbed;
-use crate::engine::failure::{Result, broken, end, stopped};
 use super::store::Entry;
+use super::testbed::Testbed;
 use crate::artifact::NodeImage;
+use crate::engine::failure::{Result, broken, end, stopped};
 use crate::event::Phase;
 use crate::haproxy::Haproxy;
 use crate::machine::{Built, vagrant};

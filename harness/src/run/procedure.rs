@@ -140,7 +140,10 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
     ];
     let upper = |name: &str| name.to_uppercase().replace('-', "_");
     variables.extend(
-        testbed.fleet.machines().map(|machine| (format!("IP_{}", upper(machine.name.as_str())), machine.ip.to_string())),
+        testbed
+            .fleet
+            .machines()
+            .map(|machine| (format!("IP_{}", upper(machine.name.as_str())), machine.ip.to_string())),
     );
     let history = testbed.monitor.history();
     variables.push(("CHOSEN".to_owned(), history.chosen(None).join(" ")));

@@ -7,9 +7,9 @@ use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
-use crate::engine::failure::{Result, broken, bug, end, last_event};
 use super::store::{EVENTS, Folder, StoreError};
 use super::{Ending, Options};
+use crate::engine::failure::{Result, broken, bug, end, last_event};
 use crate::engine::record_plan;
 use crate::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, What};
 use crate::paths;

@@ -4,16 +4,16 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use super::cluster::{Cluster, fingerprint};
-use super::testbed::Testbed;
-use crate::engine::failure::{Failure, Result, broken, end, stopped};
 use super::lock::Lock;
 use super::session::Session;
 use super::store::Folder;
+use super::testbed::Testbed;
 use super::world::RealWorld;
 use super::{attach, build, diagnosis, evidence, reuse, settings, watchdog};
 use crate::artifact::{self, NodeImage};
 use crate::cluster::Access;
 use crate::engine::Monitor;
+use crate::engine::failure::{Failure, Result, broken, end, stopped};
 use crate::event::{self, FileRole, Phase, REMOVE_MACHINES, What};
 use crate::fault::active::Active;
 use crate::machine::Fleet;
@@ -212,7 +212,7 @@ async fn on_cluster(testbed: &Testbed, get: impl AsyncFnOnce(&Testbed) -> Result
     let observers = Observers::start(&testbed.access, &testbed.scenario, &testbed.recorder, &testbed.fleet).await;
     let observers = observers.map_err(broken)?;
     let world = RealWorld { testbed: testbed, observers: &observers, saved: Cell::default() };
-    let steps = crate::engine::Testbed::new(
+    let steps = crate::engine::Engine::new(
         &testbed.scenario,
         &world,
         &testbed.monitor,

@@ -101,6 +101,13 @@ fn a_container_that_ended_once_or_was_killed_does_not_keep_crashing() {
 }
 
 #[test]
+fn a_control_plane_that_last_crashed_before_the_first_step_has_recovered() {
+    let early = Crash { started: Some(wall(30.0)), since: wall(40.0), ..crash("kube-controller-manager") };
+    let failure = failed_with(&[], early, MEMBER);
+    assert_eq!((cause(&failure), failure.crashes.len()), (None, 0));
+}
+
+#[test]
 fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
     for (crash, message, is_cause) in [
         (crash("etcd"), API, true),
