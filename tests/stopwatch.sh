@@ -58,7 +58,7 @@ difference 'kill master1 begins, relative to docker die' "$(begun kill)" "$died"
 difference 'master1 is off, relative to docker die' "$(drawn stopped)" "$died"
 difference 'master1 is on, relative to docker start' "$(drawn running)" "$(docker_at start)"
 
-# An outage lasts from the moment the first failed request was sent until the next successful answer.
+# Here every request fails at once, so the outage lasts from the first failed request until the next answer.
 # shellcheck disable=SC2016 # the variables are jq's
 ours=$(moment '[.[] | select(.kind == "api-sample")] | [range(1; length) as $i | .[$i - 1:$i + 1]] as $pairs
   | [$pairs[] | select(.[0].ok and (.[1].ok | not)) | .[1] | .at - .["latency-ms"] / 1000] as $from

@@ -67,11 +67,11 @@ impl Doubt {
     }
 
     /// Both doubts as one.
-    pub(super) fn and(self, other: Self) -> Self {
+    pub(super) fn and(self, Self { obstacle, reason, since }: Self) -> Self {
         Self {
-            obstacle: self.obstacle.max(other.obstacle),
-            reason: format!("{}; {}", self.reason, other.reason),
-            since: self.since.zip(other.since).map(|(one, other)| one.min(other)),
+            obstacle: self.obstacle.max(obstacle),
+            reason: format!("{}; {reason}", self.reason),
+            since: self.since.zip(since).map(|(one, other)| one.min(other)),
         }
     }
 }

@@ -145,7 +145,7 @@ impl Engine<'_> {
             let stopped = self.recorder.now();
             self.world.stop_writing().await?;
             let audited = self.audit(&span).await;
-            self.judge_limits(stopped, audited)
+            self.judge_limits(stopped, &audited)
         };
         end(&span, self.cancel.run_until_cancelled(judge).await.unwrap_or(Err(Failure::Interrupted)))
     }
@@ -211,7 +211,7 @@ impl Engine<'_> {
     }
 
     /// Judges the limits over the whole run. What was seen to be wrong comes before what nobody could see.
-    fn judge_limits(&self, stopped: f64, audited: Result<(), Doubt>) -> Result<()> {
+    fn judge_limits(&self, stopped: f64, audited: &Result<(), Doubt>) -> Result<()> {
         let history = self.monitor.history();
         self.no_breach()?;
         let limits = self.limits();

@@ -273,10 +273,10 @@ impl History {
             }
             What::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
             What::AppSample { app, .. } => {
-                self.apps.entry(app.clone()).or_default().extend(Request::of(event, &self.stalls))
+                self.apps.entry(app.clone()).or_default().extend(Request::of(event, &self.stalls));
             }
             What::Unsent { client, doubt } => {
-                self.unsent.entry(client.clone()).or_default().push(Seen::new(event.at, doubt))
+                self.unsent.entry(client.clone()).or_default().push(Seen::new(event.at, doubt));
             }
             What::Stall { from, to } => self.stall(*from, *to),
             What::Etcd(etcd) => self.etcd(event.at, etcd),

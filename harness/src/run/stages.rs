@@ -211,7 +211,7 @@ async fn on_cluster(testbed: &Testbed, get: impl AsyncFnOnce(&Testbed) -> Result
     testbed.fill_database().await?;
     let observers = Observers::start(&testbed.access, &testbed.scenario, &testbed.recorder, &testbed.fleet).await;
     let observers = observers.map_err(broken)?;
-    let world = RealWorld { testbed: testbed, observers: &observers, saved: Cell::default() };
+    let world = RealWorld { testbed, observers: &observers, saved: Cell::default() };
     let steps = crate::engine::Engine::new(
         &testbed.scenario,
         &world,

@@ -214,7 +214,7 @@ impl Story {
     pub(in crate::check) fn unknown(&self, check: &Check, since: f64, words: &str) {
         match judge(check, &topology(), &self.0, since) {
             Judgement::Unknown(Doubt { reason, .. }) => {
-                assert!(reason.contains(words), "`{words}` is not in: {reason}")
+                assert!(reason.contains(words), "`{words}` is not in: {reason}");
             }
             other => panic!("{other:?}, but should not be known for {words}"),
         }
