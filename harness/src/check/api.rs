@@ -10,8 +10,9 @@ use crate::syntax::target::{self, Scope};
 
 /// The API counts as unreachable after this many failed requests in a row, all sent since the step began. That takes two seconds.
 const UNREACHABLE: usize = 8;
-/// After this many answers per server, a server without any answer counts as left out, because balancers take turns.
-const TURNS: usize = 4;
+/// After this many answers per master, one without any answer counts as left out. Other clients take turns at the balancer too, but by
+/// chance that happens less than once in 10,000 times.
+const TURNS: usize = 10;
 
 /// For this many seconds after a fault, the last answer of an API server may be out of date. For 3 s, it can repeat that it is ready: it
 /// asks etcd once per second and waits 2 s for the answer. Quorate asks it every half second, and also waits for 2 s.
@@ -87,7 +88,7 @@ impl Definition for ApiIs {
             }
             Self::Ready { on, ready: true } => direct(on, format!("the API server on {on} ready")),
             Self::Ready { on, ready: false } => {
-                Facts { needs: None, ..direct(on, format!("the API server on {on} not ready")) }
+                Facts { needs: None, ..direct(on, format!("the API server on {on} unreachable or not ready")) }
             }
         }
     }
@@ -96,7 +97,7 @@ impl Definition for ApiIs {
         match self {
             Self::Reachable => reachable(history, since),
             Self::Unreachable => unreachable(history, since),
-            Self::Balanced { on } => balanced(&targeted(Some(on), topology, history), history, since),
+            Self::Balanced { on } => balanced(&targeted(Some(on), topology, history), topology, history, since),
             Self::Ready { on, ready } => {
                 let each =
                     targeted(Some(on), topology, history).into_iter().map(|name| server(name, *ready, history, since));
@@ -165,7 +166,7 @@ fn by_server(history: &History, since: f64, ok: bool) -> BTreeMap<Option<&str>, 
 }
 
 /// Whether every one of these masters has answered a request through the balancer.
-fn balanced(names: &[&str], history: &History, since: f64) -> Result<Judgement, Doubt> {
+fn balanced(names: &[&str], topology: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
     let (_, mut sent) = evidence::requests(REQUEST, &history.requests, history, since)?;
     let answers = by_server(history, since, true);
     let silent = names.iter().filter(|name| !answers.contains_key(&Some(**name)));
@@ -179,7 +180,7 @@ fn balanced(names: &[&str], history: &History, since: f64) -> Result<Judgement, 
         return Err(Doubt::new(Obstacle::Quorate, "it is unknown which API server answered since the step began"));
     }
     let all: usize = answers.values().sum();
-    if all < TURNS * names.len() {
+    if all < TURNS * topology.masters().count() {
         let obstacle = if sent.all(|request| request.ok) { Obstacle::TooEarly } else { Obstacle::Cluster };
         return Err(Doubt::new(obstacle, format!("{silent} of {all} since the step began")));
     }

@@ -195,7 +195,7 @@ fn agreed(names: &[&str], history: &History, since: f64) -> Result<Judgement, Do
             Judgement::False(format!("the etcd member on {name} lags behind: it has not reached revision {revision}"))
         } else {
             let reason = format!("the etcd member on {name} has not sent its hash for revision {revision}");
-            Judgement::unknown(Obstacle::TooEarly, reason)
+            Judgement::unknown(Obstacle::Cluster, reason)
         }
     })))
 }

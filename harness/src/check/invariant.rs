@@ -120,7 +120,7 @@ static WATCH: Table = Table {
         Field::optional("none-repeated: true", "The watch delivers nothing twice", true_schema),
         Field::optional(
             "gap-below: 30s",
-            "Every interruption or delay of the watch is shorter than this",
+            "Every interruption or delay of the watch is shorter than this. An outage of the API counts too",
             duration::schema,
         ),
     ],

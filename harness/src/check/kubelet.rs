@@ -7,7 +7,6 @@ use super::evidence::is_older;
 use super::names::LEASES;
 use super::{Doubt, Judgement, Obstacle};
 use crate::event::{Pod, Ready};
-use crate::fault::Verb;
 use crate::history::History;
 use crate::model::{Role, Service, Topology};
 use crate::process::slowness;
@@ -99,7 +98,7 @@ fn obstacle(machine: &str, alive: f64, topology: &Topology, history: &History) -
 /// Since when a kubelet cannot see its containers. It then repeats what it knew before.
 fn blind_since(machine: &str, history: &History) -> Option<f64> {
     let mut active = history.active_faults(machine);
-    let stopped = active.find(|fault| fault.verb == Verb::StopService { service: Service::Containerd });
+    let stopped = active.find(|fault| fault.verb.facts().disables == [Service::Containerd]);
     let not_ready = || history.nodes.get(machine).filter(|node| node.ready != Ready::True)?.turns.last();
     stopped.map(|fault| fault.begun).or_else(|| not_ready().map(|(at, _)| *at))
 }

@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use super::evidence::{ANSWER, is_older};
 use super::{Doubt, Invariant, Obstacle, Share, Traffic, api, app, stream, writes};
-use crate::fault::Verb;
-use crate::history::{ActiveFault, BlindSpot, History, Outage, Request, between, percentile};
-use crate::model::App;
+use crate::history::{BlindSpot, History, Outage, Request, between, percentile};
 use crate::process::slowness;
 use crate::syntax::duration::format_duration;
 
@@ -36,9 +34,7 @@ impl Invariant {
     /// How the limit was violated just now, if it was. Shares and latencies apply to the whole run, and writes may be missing for a while.
     pub(crate) fn recent_violation(&self, history: &History, since: f64) -> Option<Violation> {
         match self {
-            Self::OutageBelow(Traffic::Watch, _) | Self::WatchNoneMissed | Self::WatchNoneRepeated => {
-                self.violation(history, since)
-            }
+            Self::WatchNoneMissed | Self::WatchNoneRepeated => self.violation(history, since),
             Self::OutageBelow(_, bound) => {
                 // This runs after every event, so it must not get slower with the age of the run.
                 let recent = history.now - bound.as_secs_f64() - ANSWER * f64::from(slowness());
@@ -82,7 +78,7 @@ impl Invariant {
             let is_open = matches!(self, Self::OutageBelow(..)) && history.stream.gap_since.is_some();
             return if is_open { Err(Doubt::new(Obstacle::TooEarly, "the watch has not resumed")) } else { Ok(()) };
         }
-        let is_off = on.power_faults(history).any(|fault| fault.over.is_none());
+        let is_off = history.power_faults(&on.to_string()).any(|fault| fault.over.is_none());
         let mut latest = between(on.requests(history), ended, f64::INFINITY);
         let Some(last) = latest.clone().next_back().filter(|last| !is_older(last.done, ANSWER, history)) else {
             return if is_off {
@@ -130,13 +126,20 @@ impl Invariant {
             let hides_outage = matches!(self, Self::OutageBelow(_, bound) if spot.could_hide >= bound.as_secs_f64());
             hides_outage || spot.end - spot.start >= (TOLERANCE * slowness()).as_secs_f64()
         };
-        // A client without power has no outage.
-        let was_off = |spot: &BlindSpot| {
-            let mut faults = client.power_faults(history);
-            faults.any(|fault| fault.begun <= spot.end && fault.over.is_none_or(|over| over >= spot.start))
+        let name = client.to_string();
+        let has_cause = |spot: &BlindSpot| {
+            let mut unsent = history.unsent.get(&name).into_iter().flatten();
+            history.has_stalled(spot.start, spot.end) || unsent.any(|doubt| (spot.start..spot.end).contains(&doubt.at))
         };
-        let mut spots = BlindSpot::among(client.requests(history), since).into_iter();
-        match spots.find(|spot| is_too_long(spot) && !was_off(spot)) {
+        // A client without power has no outage, and its pod needs a while to come back.
+        let requests = client.requests(history);
+        let off = history.power_faults(&name).map(|fault| {
+            let restored = fault.restored.or(fault.over).unwrap_or(stopped);
+            let due = restored + (TOLERANCE * slowness()).as_secs_f64();
+            (fault.begun, between(requests, restored, due).next().map_or(due, |first| first.sent))
+        });
+        let mut spots = BlindSpot::among(requests, since, &off.collect::<Vec<_>>()).into_iter();
+        match spots.find(|spot| is_too_long(spot) && (spot.is_unusual() || has_cause(spot))) {
             Some(BlindSpot { start, end, .. }) => {
                 let Doubt { obstacle, reason, .. } = client.why_unsent(history, start, end);
                 Err(Doubt::new(obstacle, format!("from {start:.1} s to {end:.1} s, {reason}")))
@@ -163,16 +166,6 @@ impl Traffic {
             Self::App(_) => Request::first_answered(self.requests(history)).map(|sent| sent.max(since)),
             _ => Some(since),
         }
-    }
-
-    /// The faults that have halted or restarted the machine of its client.
-    fn power_faults<'a>(&'a self, history: &'a History) -> impl Iterator<Item = &'a ActiveFault> {
-        let is_here = move |fault: &&ActiveFault| matches!(self, Self::App(App::FromPod(_, on) | App::ApiFromPod(on)) if on.as_str() == fault.machine);
-        history
-            .faults
-            .iter()
-            .filter(is_here)
-            .filter(|it| it.verb.halts() || matches!(it.verb, Verb::Reboot | Verb::Crash))
     }
 
     /// Why its client sent no requests in this time.

@@ -34,9 +34,10 @@ pub(super) fn run_on(
         let them = if pods.len() == 1 { "it" } else { "them" };
         let pods = pods.join(", ");
         let since = unconfirmed.since;
-        unconfirmed.judgement(format!(
+        let reason = format!(
             "nobody has heard from {pods} on {machine} since {since:.1} s, but the API still reports {them} as running"
-        ))
+        );
+        if history.halted(machine).is_some() { Judgement::False(reason) } else { unconfirmed.judgement(reason) }
     });
     Judgement::all(missing.into_iter().map(Judgement::False).chain(silent))
 }

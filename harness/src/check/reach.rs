@@ -95,7 +95,8 @@ impl PodsConnected {
             pods.push(PodAddress { machine, address });
         }
         if pods.iter().all(|pod| pod.machine == pods[0].machine) {
-            return Err(Judgement::False(format!("{} does not have running pods on two machines", self.of)));
+            let reason = format!("{} does not have running pods on two machines", self.of);
+            return Err(Judgement::unknown(Obstacle::Cluster, reason));
         }
         Ok(pods)
     }
@@ -160,7 +161,8 @@ mod tests {
         let off = addressed(Story::healthy()).machine(11.0, "master2", State::Stopped);
         assert_eq!(wrong(off), "the pod on master2 does not run: its machine is stopped");
         let alone = addressed(Story::default().listed(10.0).pod(10.0, "sh-cgi-a", Some("master1"), 8.0));
-        assert_eq!(wrong(alone), "sh-cgi does not have running pods on two machines");
+        let untested = Judgement::unknown(Obstacle::Cluster, "sh-cgi does not have running pods on two machines");
+        assert_eq!(pods(alone).unwrap_err(), untested);
     }
 
     #[test]

@@ -21,12 +21,10 @@ pub(super) fn repeated(history: &History) -> Option<String> {
 
 /// A gap of the watch that is too long, if there is one.
 pub(super) fn gap(bound: Duration, history: &History, since: f64) -> Option<Violation> {
-    let stream = &history.stream;
-    let open = stream.gap_since.filter(|_| stream.begun).map(|from| (from, history.now));
-    let mut gaps = stream.gaps.iter().copied().chain(open).map(|(from, to)| (from.max(since), to));
+    let mut gaps = history.watch_gaps(since, history.now).into_iter();
     let (from, to) = gaps.find(|(from, to)| to - from >= bound.as_secs_f64())?;
     let (seconds, limit) = (to - from, format_duration(bound));
-    let error = stream.error.as_deref().unwrap_or("it was connected, but delivered nothing");
+    let error = history.stream.error.as_deref().unwrap_or("it was connected, but delivered nothing");
     let message = format!(
         "the watch through the balancer delivered nothing for {seconds:.1} s (limit {limit}); last error: {error}"
     );

@@ -147,7 +147,10 @@ async fn most_pods(engine: &Engine<'_>, part: Part, workload: Option<&str>) -> R
 
 fn component_leader(service: Service, history: &History, since: f64) -> Option<String> {
     let listed = history.listed.get(crate::check::names::COMPONENT_LEASES)?.at?;
-    (listed >= since).then(|| history.leaders.get(service.as_str()).cloned())?
+    let holder = history.leaders.get(service.as_str()).filter(|_| listed >= since)?;
+    // The lease still names a holder that has stopped, until it expires.
+    let has_stopped = history.active_faults(holder).any(|fault| fault.verb.facts().disables.contains(&service));
+    (!has_stopped).then(|| holder.clone())
 }
 
 /// The machine of the member that more than half of all members follow.

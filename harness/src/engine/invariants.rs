@@ -12,7 +12,7 @@ use crate::history::History;
 use crate::model::App;
 use crate::process::slowness;
 use crate::record::Span;
-use crate::scenario::format_duration;
+use crate::scenario::{Action, Step, format_duration};
 
 /// How long the first step waits for an application that a later step may bring up.
 const GLANCE: Duration = Duration::from_secs(5);
@@ -59,9 +59,10 @@ impl Engine<'_> {
             (Some(check), _) => {
                 check.facts().workload.is_some_and(|(kind, name)| !self.scenario.topology.has_object(kind, name))
             }
-            (None, app) => app.is_some_and(|app| *app != App::ReusedConnection),
+            (None, app) => app.is_some_and(|app| !matches!(app, App::ReusedConnection | App::ApiFromPod(_))),
         };
-        is_application && self.scenario.has_procedure()
+        let is_command = |step: &Step| matches!(step.action, Action::Run(_)) && step.upgrade().is_none();
+        is_application && self.scenario.steps.iter().any(is_command)
     }
 
     /// Waits until every application has answered. A fault that came earlier would go unnoticed.

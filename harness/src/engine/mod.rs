@@ -36,6 +36,8 @@ pub(crate) use world::{Inspection, World};
 
 /// How long the check of a `hold` may take to become true. After a fault, a kubelet may take 21 s to confirm its pods.
 const FIRST: Duration = Duration::from_secs(25);
+/// How long a step whose time is up waits for requests that are under way.
+const LATE: Duration = Duration::from_secs(10);
 
 /// A scenario and the cluster that it runs on.
 pub(crate) struct Engine<'a> {
@@ -208,10 +210,29 @@ impl<'a> Engine<'a> {
             tracker.first_true
         };
         let seen = self.wait(within, is_true).await?;
-        if seen.is_none_or(|at| at > deadline) && self.monitor.history().has_stalled(deadline, deadline) {
-            return Err(Failure::Broken("the host did not let Quorate run when the time was up".to_owned()));
+        if seen.is_some_and(|at| at <= deadline) {
+            return Ok(());
         }
-        seen.map(drop).ok_or_else(|| self.unmet(check, &tracked.borrow()))
+        if self.has_stalled_before(deadline, within) {
+            return Err(Failure::Broken("the host did not let Quorate run for a part of this time".to_owned()));
+        }
+        if seen.is_some() {
+            return Ok(());
+        }
+        // Requests that hang are still under way. If they fail, the cluster was too slow, not the time too short.
+        let unmet = self.unmet(check, &tracked.borrow());
+        let is_early =
+            || matches!(tracked.borrow().latest, Judgement::Unknown(Doubt { obstacle: Obstacle::TooEarly, .. }));
+        self.wait(LATE * slowness(), |_| (!is_early()).then_some(())).await?;
+        let tracker = tracked.borrow();
+        Err(if tracker.first_true.is_some() { unmet } else { self.unmet(check, &tracker) })
+    }
+
+    /// Whether Quorate did not run when a time limit ended, or for a tenth of it.
+    fn has_stalled_before(&self, deadline: f64, within: Duration) -> bool {
+        let history = self.monitor.history();
+        let within = within.as_secs_f64();
+        history.has_stalled(deadline, deadline) || history.stalled(deadline - within, deadline) > within / 10.0
     }
 
     /// The failure of a check that was not seen to be true in time.

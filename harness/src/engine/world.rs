@@ -55,6 +55,8 @@ pub(crate) trait World {
 pub(crate) enum Inspection {
     /// The clocks of the machines agree with the host's.
     Clocks,
+    /// The container runtime of each node runs.
+    Runtimes,
     /// The programs of the control plane have been running for a moment.
     ControlPlanes,
     /// No connection between etcd members is stuck.
@@ -69,6 +71,7 @@ impl Inspection {
     pub(super) fn title(self) -> &'static str {
         match self {
             Self::Clocks => "check the clocks",
+            Self::Runtimes => "check the container runtimes",
             Self::ControlPlanes => "check the control planes",
             Self::Peers => "check the connections of etcd",
             Self::Dns => "check the DNS",

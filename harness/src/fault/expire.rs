@@ -68,11 +68,8 @@ pub(super) async fn look(context: &FaultContext<'_>, certificate: Certificate, o
     if certificate.user() == Service::Etcd {
         return Ok(());
     }
-    let mut needed = etcd::undisturbed(context);
     let is_stacked = context.fleet.members().any(|member| on.contains(&member.name));
-    if is_stacked {
-        needed.retain(|machine| on.contains(machine));
-    }
+    let needed = if is_stacked { on.iter().collect() } else { etcd::undisturbed(context) };
     etcd::expect_serving(context, &needed, KEY.name()).await
 }
 

@@ -121,7 +121,9 @@ pub(super) fn facts(verb: &Verb, name: &str) -> Facts {
         }
         Verb::StopUnit { unit } => {
             let inverse = Some(Verb::StartUnit { unit: unit.clone() });
-            ("stop", Facts { inverse, ..Facts::on_machine(&STOP_UNIT, "stops the unit") })
+            let is_unit = |service: &Service| service.keeper() == Keeper::Unit && service.as_str() == unit;
+            let disables = Service::all().into_iter().filter(is_unit).collect();
+            ("stop", Facts { inverse, disables, ..Facts::on_machine(&STOP_UNIT, "stops the unit") })
         }
         Verb::KillService { .. } => ("kill", Facts::brief(&KILL)),
         Verb::RestartService { .. } => ("restart", Facts::brief(&RESTART)),

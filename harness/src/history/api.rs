@@ -125,23 +125,30 @@ pub(crate) struct BlindSpot {
 }
 
 impl BlindSpot {
-    /// The blind spots of a client between `from` and its last request, in order.
-    pub(crate) fn among(requests: &[Request], from: f64) -> Vec<Self> {
-        let answers = answers(requests, from, f64::INFINITY);
+    /// The blind spots of a client between `from` and its last request, in order. It needs no requests in the `excused` times.
+    pub(crate) fn among(requests: &[Request], from: f64, excused: &[(f64, f64)]) -> Vec<Self> {
+        let mut answers = answers(requests, from, f64::INFINITY);
+        answers.extend(excused.iter().flat_map(|(start, end)| [start, end]));
+        answers.sort_by(f64::total_cmp);
+        let mut covered: Vec<_> = requests.iter().map(|it| (it.sent, it.done)).chain(excused.iter().copied()).collect();
+        covered.sort_by(|one, other| one.0.total_cmp(&other.0));
         let mut spots = Vec::new();
-        // An earlier request may still have been under way.
-        let earlier = requests.iter().filter(|request| request.sent < from);
-        let mut start = earlier.map(|request| request.done).fold(from, f64::max);
-        for request in by_start(requests, from, f64::INFINITY) {
-            let end = request.sent;
-            if end - start > longest_break() {
-                let before = answers.iter().rfind(|answer| **answer <= start).unwrap_or(&from);
+        let mut start = from;
+        for (end, covered_until) in covered {
+            if end - start > SHORTEST_OUTAGE.as_secs_f64() {
+                let earlier = &answers[..answers.partition_point(|answer| *answer <= start)];
+                let before = earlier.last().map_or(from, |answer| answer.max(from));
                 let after = first_after(&answers, start).unwrap_or(f64::INFINITY);
                 spots.push(Self { start, end, could_hide: after - before });
             }
-            start = start.max(request.done);
+            start = start.max(covered_until);
         }
         spots
+    }
+
+    /// Whether it is longer than the breaks that a client makes between its requests.
+    pub(crate) fn is_unusual(&self) -> bool {
+        self.end - self.start > longest_break()
     }
 }
 
@@ -254,8 +261,10 @@ mod tests {
     fn a_blind_spot_could_hide_an_outage_from_the_answer_before_it_to_the_answer_after_it() {
         let all =
             requests(&[(1.0, 1.0, true), (1.5, 5.0, false), (5.5, 6.0, false), (9.0, 9.0, false), (9.5, 10.0, true)]);
-        assert_eq!(BlindSpot::among(&all, 0.5), [BlindSpot { start: 6.0, end: 9.0, could_hide: 9.0 }]);
-        assert_eq!(BlindSpot::among(&all, 2.0), [BlindSpot { start: 6.0, end: 9.0, could_hide: 8.0 }]);
-        assert_eq!(BlindSpot::among(&all, 7.0), []);
+        assert_eq!(BlindSpot::among(&all, 0.5, &[]), [BlindSpot { start: 6.0, end: 9.0, could_hide: 9.0 }]);
+        assert_eq!(BlindSpot::among(&all, 2.0, &[]), [BlindSpot { start: 6.0, end: 9.0, could_hide: 8.0 }]);
+        assert_eq!(BlindSpot::among(&all, 9.0, &[]), []);
+        let off = [(8.0, 20.0)];
+        assert_eq!(BlindSpot::among(&all, 2.0, &off), [BlindSpot { start: 6.0, end: 8.0, could_hide: 6.0 }]);
     }
 }

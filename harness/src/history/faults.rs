@@ -19,6 +19,8 @@ pub struct ActiveFault {
     pub proof: String,
     /// When it ended. `None` while it is active.
     pub over: Option<f64>,
+    /// When the step that ended it was done. For a machine that boots, this is later than `over`.
+    pub restored: Option<f64>,
 }
 
 /// Adds a step that acted on a machine.
@@ -27,6 +29,7 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
     for ended in reverted {
         if let Some(fault) = faults.iter_mut().rfind(|fault| fault.machine == *machine && fault.verb == *ended) {
             fault.over.get_or_insert(event.at);
+            fault.restored.get_or_insert(event.at);
         }
     }
     if verb.reverts() && !reverted.is_empty() {
@@ -36,7 +39,7 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
     let verb = verb.clone();
     let machine = machine.clone();
     let proof = proof.clone();
-    faults.push(ActiveFault { verb, machine, begun: event.began(), confirmed: event.at, proof, over });
+    faults.push(ActiveFault { verb, machine, begun: event.began(), confirmed: event.at, proof, over, restored: over });
 }
 
 /// A machine that runs again is no longer off or paused, even if the step that starts it takes longer or fails.

@@ -226,6 +226,44 @@ impl History {
         self.stalls.iter().any(|(start, end)| from < *end && to > *start)
     }
 
+    /// For how many seconds of this time Quorate did not run.
+    pub(crate) fn stalled(&self, from: f64, to: f64) -> f64 {
+        self.stalls.iter().map(|(start, end)| (end.min(to) - start.max(from)).max(0.0)).sum()
+    }
+
+    /// The faults that have halted or restarted the machine of a client in a pod.
+    pub(crate) fn power_faults(&self, client: &str) -> impl Iterator<Item = &ActiveFault> + use<'_> {
+        let machine = App::sender(client).map(str::to_owned);
+        let here = self.faults.iter().filter(move |fault| Some(&fault.machine) == machine.as_ref());
+        here.filter(|fault| fault.verb.halts() || matches!(fault.verb, Verb::Reboot | Verb::Crash))
+    }
+
+    /// The times between `from` and `to` in which the long watch delivered nothing, as (start, end), in order.
+    pub(crate) fn watch_gaps(&self, from: f64, to: f64) -> Vec<(f64, f64)> {
+        let open = self.stream.gap_since.filter(|_| self.stream.begun).map(|start| (start, to));
+        let mut all: Vec<_> = self.stream.gaps.iter().copied().chain(open).collect();
+        // A watch that hangs together with the API has no write to deliver, so it does not notice.
+        for outage in Outage::among(&self.requests, from, to) {
+            let written =
+                between(&self.writes, outage.start, outage.end - SHORTEST_OUTAGE.as_secs_f64()).any(|it| it.ok);
+            all.extend((!written).then_some((outage.start, outage.end)));
+        }
+        all.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let mut gaps: Vec<(f64, f64)> = Vec::new();
+        for (start, end) in all {
+            match gaps.last_mut() {
+                Some(last) if start <= last.1 => last.1 = last.1.max(end),
+                _ => gaps.push((start, end)),
+            }
+        }
+        // Only the part after a stall of Quorate counts.
+        let clipped = gaps.into_iter().map(|(start, end)| {
+            let resumed = self.stalls.iter().filter(|stall| stall.0 < end).map(|stall| stall.1).fold(from, f64::max);
+            (start.max(resumed), end.min(to))
+        });
+        clipped.filter(|(start, end)| start < end).collect()
+    }
+
     /// The faults on a machine that are not over.
     pub(crate) fn active_faults(&self, machine: &str) -> impl Iterator<Item = &ActiveFault> {
         self.faults.iter().filter(move |fault| fault.machine == machine && fault.over.is_none())
@@ -273,7 +311,10 @@ impl History {
             }
             What::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
             What::AppSample { app, .. } => {
-                self.apps.entry(app.clone()).or_default().extend(Request::of(event, &self.stalls));
+                // A client that is frozen or shut down with its machine measures nothing.
+                let off = self.power_faults(app).map(|fault| (fault.begun, fault.over.unwrap_or(f64::INFINITY)));
+                let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
+                self.apps.entry(app.clone()).or_default().extend(Request::of(event, &pauses));
             }
             What::Unsent { client, doubt } => {
                 self.unsent.entry(client.clone()).or_default().push(Seen::new(event.at, doubt));

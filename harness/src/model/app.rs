@@ -29,6 +29,11 @@ impl App {
         self.address().parse::<Uri>().ok().and_then(|uri| uri.host().map(str::to_owned)).unwrap_or_default()
     }
 
+    /// The machine whose pod sends the requests, from the text that identifies an application in events.
+    pub(crate) fn sender(text: &str) -> Option<&str> {
+        text.rsplit_once(" from a pod on ").map(|(_, machine)| machine)
+    }
+
     /// The URL, `HOST:PORT` or name. Empty for the API.
     pub fn address(&self) -> &str {
         match self {

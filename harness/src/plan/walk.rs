@@ -234,6 +234,10 @@ impl<'a> Walk<'a> {
                 format!("the lease of {component} cannot have moved: there is no fault before this step"),
                 "add a fault before this step, for example `stop-service`",
             ),
+            Check::PodsConnected(_) if self.topology.nodes().count() < 2 => invalid(
+                "this check needs pods on two nodes, but the cluster has only one",
+                "add a worker to the topology",
+            ),
             Check::VirtualAddressHeld => self.has_virtual_address(),
             _ => Ok(()),
         }

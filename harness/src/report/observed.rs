@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::requests::{Latency, Requests};
 use crate::event::rounded;
-use crate::history::{History, Request, Stream};
+use crate::history::{History, Request};
 
 /// What Quorate observed during the steps of the scenario, besides requests to the API.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -71,7 +71,7 @@ pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
             leftover: audit.map_or(0, |audit| audit.leftover),
             ..writes
         }),
-        watch: history.stream.begun.then(|| watch(&history.stream, from, to)),
+        watch: history.stream.begun.then(|| watch(history, from, to)),
         leader_elections: elections.count(),
     }
 }
@@ -82,11 +82,11 @@ pub(super) fn writes(all: &[Request], from: f64, to: f64) -> Option<Writes> {
     Some(Writes { acknowledged, unacknowledged: failed, longest_gap: longest_outage, latency_ms, ..Writes::default() })
 }
 
-pub(super) fn watch(stream: &Stream, from: f64, to: f64) -> Watch {
-    let gaps = stream.gaps.iter().copied().chain(stream.gap_since.map(|since| (since, f64::INFINITY)));
+pub(super) fn watch(history: &History, from: f64, to: f64) -> Watch {
+    let stream = &history.stream;
     Watch {
         cuts: stream.cuts.iter().filter(|cut| (from..=to).contains(cut)).count(),
-        longest_gap: gaps.map(|(start, end)| rounded(end.min(to) - start.max(from))).fold(0.0, f64::max),
+        longest_gap: history.watch_gaps(from, to).iter().map(|(start, end)| rounded(end - start)).fold(0.0, f64::max),
         missed: stream.missed,
         repeated: stream.repeated,
         relisted: stream.relisted,

@@ -63,7 +63,7 @@ pub(super) fn restarts(events: &[Event], history: &History, from: f64, to: f64) 
             end,
             api: Requests::among(&sent(&history.requests), start, to),
             longest_write_gap: writes(&sent(&history.writes), start, to).map(|writes| writes.longest_gap),
-            longest_watch_gap: watch(&history.stream, start, end).longest_gap,
+            longest_watch_gap: watch(history, start, end).longest_gap,
         }
     });
     restarts.collect()

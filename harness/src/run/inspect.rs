@@ -44,6 +44,13 @@ pub(super) async fn control_planes(Testbed { fleet, scenario, .. }: &Testbed) ->
     join_all(pods.map(|(machine, pods)| run(fleet, machine, script, pods))).await.into_iter().collect()
 }
 
+/// Fails if the container runtime of a node has stopped. Its pods keep running, and the API notices only after a while.
+pub(super) async fn runtimes(Testbed { fleet, scenario, .. }: &Testbed) -> Result<()> {
+    let script = ("runtime.sh", include_str!("runtime.sh"));
+    let each = scenario.topology.nodes().map(|machine| run(fleet, machine, script, Vec::new()));
+    join_all(each).await.into_iter().collect()
+}
+
 /// Waits until no connection between etcd members is stuck.
 pub(super) async fn peers(Testbed { fleet, .. }: &Testbed) -> Result<()> {
     let script = ("peers.sh", include_str!("peers.sh"));

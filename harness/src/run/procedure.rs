@@ -51,17 +51,13 @@ async fn run_on(
     machine: Option<&MachineName>,
     cancel: &CancellationToken,
 ) -> Result<()> {
-    let prelude = prelude(procedure);
-    let text = &procedure.command;
+    let text = shell_text(procedure)?;
     let title = procedure.title();
     let variables = variables(testbed)?;
     let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
     let (command, log) = match machine {
         None => {
-            let shell = Command::new("bash")
-                .args(["-c", &format!("{prelude}{text}")])
-                .dir(Path::new(".").join(folder))
-                .label(title);
+            let shell = Command::new("bash").args(["-c", &text]).dir(Path::new(".").join(folder)).label(title);
             let shell = variables.iter().fold(shell, |shell, (name, value)| shell.env(name, value));
             (shell, format!("logs/{name}.log"))
         }
@@ -71,29 +67,31 @@ async fn run_on(
                 let value = shlex::try_quote(value).map_err(broken)?;
                 let _ = writeln!(script, "export {name}={value}");
             }
-            script += &format!("{}{prelude}{text}", script_function(folder, text).map_err(broken)?);
+            script += &format!("{}{text}", script_function(folder, &procedure.command).map_err(broken)?);
             let command = testbed.fleet.ssh(machine).map_err(broken)?.script(&script, &[]);
             (command.label(format!("{title} on {machine}")), format!("logs/{name}-{machine}.log"))
         }
     };
     testbed.recorder.log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
     let command = command.log(testbed.folder.path().join(log)).deadline(testbed.fleet.timeout(procedure.within));
-    judge(procedure, machine.is_some(), command.run_async(cancel).await.map(drop))
+    judge(procedure, command.run_async(cancel).await.map(drop))
 }
 
-/// What makes the shell of a procedure stop at the first error.
-fn prelude(procedure: &Procedure) -> String {
-    // Cleaning up goes on after an error.
-    if procedure.cleans_up {
-        return String::new();
+/// What the shell gets, so that it stops at the first error of a procedure.
+fn shell_text(procedure: &Procedure) -> Result<String> {
+    // Cleaning up goes on after an error, and the script of an upgrade is Quorate's own.
+    if procedure.cleans_up || procedure.upgrade.is_some() {
+        return Ok(procedure.command.clone());
     }
-    // With `pipefail`, `head` can make a pipeline fail. Whoever sets options has decided about that.
-    let has_options = procedure.command.lines().any(|line| line.trim_start().starts_with("set -"));
-    format!("{}{}", include_str!("strict.sh"), if has_options { "" } else { "set -o pipefail\n" })
+    // With `pipefail`, `head` can make a pipeline fail. Whoever writes `set -e` has decided about that.
+    let has_decided = procedure.command.lines().any(|line| line.trim_start().starts_with("set -e"));
+    let options = if has_decided { "" } else { "set -o pipefail\n" };
+    let command = shlex::try_quote(&procedure.command).map_err(broken)?;
+    Ok(format!("quorate_command={command}\n{options}{}", include_str!("strict.sh")))
 }
 
 /// What the end of a command says about the cluster. One that could not do its work says nothing.
-fn judge(procedure: &Procedure, is_remote: bool, ended: Result<(), ProcessError>) -> Result<()> {
+fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
     let error = match ended {
         Ok(()) if procedure.fails_with.is_some() => {
             return Err(Failure::Failed(format!("{} succeeded, but it must fail", procedure.title())));
@@ -109,7 +107,7 @@ fn judge(procedure: &Procedure, is_remote: bool, ended: Result<(), ProcessError>
         Some(127) => "install the program, or correct its name",
         Some(141) => "a program such as `head` has closed a pipe early: begin the command with `set -e` to allow that",
         Some(2) if error.mentions("syntax error") => "correct the command",
-        Some(255) if is_remote => "the connection to the machine has ended: check that it runs and can be reached",
+        Some(255) => "ssh ends like this when it has no connection: check that the machine runs and can be reached",
         _ if procedure.fails_with.as_ref().is_some_and(|text| error.mentions(text)) => return Ok(()),
         _ => return Err(Failure::Failed(error.to_string())),
     };
@@ -162,10 +160,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("script.sh"), "exit \"$1\"\n").unwrap();
         let function = script_function(folder.path(), &procedure.command).unwrap();
-        let shell =
-            Command::new("bash").args(["-c", &format!("{function}{}{}", prelude(procedure), procedure.command)]);
+        let shell = Command::new("bash").args(["-c", &(function + &shell_text(procedure).unwrap())]);
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
-        judge(procedure, true, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
+        judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
     }
 
     fn procedure(command: &str) -> Procedure {
@@ -180,6 +177,14 @@ mod tests {
             ("false; true", Failed),
             ("false | cat", Failed),
             ("false || true", Passed),
+            ("set -x\nfalse | cat", Failed),
+            ("! true\necho done", Failed),
+            ("false && true\necho done", Failed),
+            ("false &&\n  true ||\n  true \\\n  false", Passed),
+            ("x=$(false; echo done)", Failed),
+            ("set +e\nfalse\n\n# a comment\n[ $? = 1 ]", Passed),
+            ("grep -q '! a' <<END\n! a\n\nEND\nif false; then\n  false\nfi\n# the end", Passed),
+            ("f() {\n  return 1\n}\n! f", Passed),
             ("set -e\nyes | head -n 1", Passed),
             ("yes | head -n 1", Broken),
             ("./script.sh 0\nfalse\ntrue", Failed),
@@ -192,6 +197,8 @@ mod tests {
             ("command -v no-such-program || true", Passed),
             ("/dev/null", Broken),
             ("if true", Broken),
+            ("false\necho \"a", Broken),
+            ("! (no-such-program)", Broken),
             ("exit 255", Broken),
         ] {
             assert_eq!(verdict(&procedure(command)), expected, "{command}");

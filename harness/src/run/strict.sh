@@ -1,9 +1,27 @@
 #!/usr/bin/env bash
-# This text comes before the command of a `run` step. Its first error ends it, and so does a missing program, even in a condition.
+# Runs the command of a `run` step, which is in `quorate_command`. Its first error ends it, and so does a missing program, even in a condition.
+# shellcheck disable=SC2154 # Quorate sets the variable before this text
 set -e
+shopt -s inherit_errexit
 trap 'exit 127' USR1
 command_not_found_handle() {
   echo "$1: command not found" >&2
   kill -USR1 $$
   return 127
 }
+
+# `set -e` ignores the result of `! a` and `a && b`, but not that of `eval`. So each complete command gets its own.
+quorate_split() {
+  local line part=''
+  while IFS= read -r line; do
+    part+=$line$'\n'
+    if [[ $line =~ ^[[:space:]]*(#|$)|\\$ || -n $(bash -O extglob -n -c "$part" 2>&1) ]]; then continue; fi
+    printf 'eval %q\n' "$part"
+    part=''
+  done
+  printf '%s' "$part"
+}
+
+bash -O extglob -n -c "$quorate_command" || { echo "the command has a syntax error" >&2; exit 2; }
+eval "$(printf '%s\n' "$quorate_command" | quorate_split)"
+exit

@@ -69,7 +69,8 @@ impl Testbed {
         };
         // If a fault was gone, the scenario has not tested what it says, unless a procedure of the user's or an interrupted step may have
         // ended it.
-        let explained = self.cancel.is_cancelled() || self.scenario.has_procedure();
+        let mut since_a_fault = self.scenario.steps.iter().skip_while(|step| step.fault().is_none());
+        let explained = self.cancel.is_cancelled() || since_a_fault.any(|step| matches!(step.action, Action::Run(_)));
         let problems = if explained { ended.failed } else { [ended.failed, ended.gone].concat() };
         end(&span, if problems.is_empty() { Ok(()) } else { Err(Failure::Broken(problems.join("; "))) })
     }

@@ -89,7 +89,7 @@ impl World for RealWorld<'_> {
 
     async fn inspections(&self) -> Vec<Inspection> {
         let fleet = &self.testbed.fleet;
-        let mut inspections = vec![Inspection::ControlPlanes, Inspection::Peers];
+        let mut inspections = vec![Inspection::Runtimes, Inspection::ControlPlanes, Inspection::Peers];
         if fleet.can(fleet.machines().map(|machine| &machine.name), Capability::OwnClock).await {
             inspections.push(Inspection::Clocks);
         }
@@ -103,6 +103,7 @@ impl World for RealWorld<'_> {
         match inspection {
             Inspection::Clocks => inspect::clocks(self.testbed).await,
             Inspection::ControlPlanes => inspect::control_planes(self.testbed).await,
+            Inspection::Runtimes => inspect::runtimes(self.testbed).await,
             Inspection::Peers => inspect::peers(self.testbed).await,
             Inspection::Dns => inspect::dns(self).await,
             Inspection::Workload => super::workload::inspect(self.testbed, self.observers.balancer()).await,

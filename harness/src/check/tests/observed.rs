@@ -267,7 +267,7 @@ fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
     assert!(message.contains("for 20.0 s (limit 20s); last error: connection reset"), "{message}");
     assert_eq!(violated(&below(20), &later, 15.0), None);
     let over = later.stream(31.0, Delivers, 21.0, 0, 0).sample(90.0, 90.1, true);
-    assert!(violated(&below(20), &over, 0.0).is_some(), "a gap still counts after it has ended");
+    assert!(below(20).violation(&over.0, 0.0).is_some(), "a gap still counts after it has ended");
     assert_eq!(violated(&below(20), &over, 40.0), None);
 }
 
