@@ -83,6 +83,26 @@ mod full {
     }
 
     #[test]
+    fn a_stopped_container_runtime_does_not_pass_the_gate() {
+        assert_verdict("runtime-stopped", Failed, &["after the last step", "containerd does not run"]);
+    }
+
+    #[test]
+    fn a_client_must_come_back_after_its_machine() {
+        assert_verdict("client-does-not-return", Failed, &["from a pod on worker1"]);
+    }
+
+    #[test]
+    fn a_paused_client_has_no_outage() {
+        assert_verdict("client-paused", Passed, &[]);
+    }
+
+    #[test]
+    fn a_watch_that_hangs_with_the_api_has_a_gap() {
+        assert_verdict("watch-frozen", Failed, &["delivered nothing for", "(limit 10s)"]);
+    }
+
+    #[test]
     fn a_frozen_quorate_is_not_blamed_on_the_cluster() {
         let bench = Bench::new(QUORATE);
         let mut run = bench.start(&fixture("evidence/frozen-observer.yaml"), &DOCKER);

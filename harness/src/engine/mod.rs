@@ -228,11 +228,11 @@ impl<'a> Engine<'a> {
         Err(if tracker.first_true.is_some() { unmet } else { self.unmet(check, &tracker) })
     }
 
-    /// Whether Quorate did not run when a time limit ended, or for a tenth of it.
+    /// Whether Quorate did not run when a time limit ended, or for a quarter of it.
     fn has_stalled_before(&self, deadline: f64, within: Duration) -> bool {
         let history = self.monitor.history();
         let within = within.as_secs_f64();
-        history.has_stalled(deadline, deadline) || history.stalled(deadline - within, deadline) > within / 10.0
+        history.has_stalled(deadline, deadline) || history.stalled(deadline - within, deadline) > within / 4.0
     }
 
     /// The failure of a check that was not seen to be true in time.

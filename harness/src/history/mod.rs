@@ -348,6 +348,10 @@ impl History {
 
     /// Forgets what clients measured while Quorate did not run.
     pub(crate) fn stall(&mut self, from: f64, to: f64) {
+        // The monitor says so before the event arrives.
+        if self.stalls.contains(&(from, to)) {
+            return;
+        }
         self.stalls.push((from, to));
         for requests in [&mut self.requests, &mut self.writes].into_iter().chain(self.apps.values_mut()) {
             requests.retain_mut(|request| request.survives(from, to));

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::Deployment;
-use kube::Api;
+use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
 use super::testbed::Testbed;
-use super::world::RealWorld;
 use crate::check::{Check, Doubt, Judgement, Obstacle};
 use crate::engine::World;
 use crate::engine::failure::{Failure, Result, broken, unseen};
@@ -58,8 +57,8 @@ pub(super) async fn peers(Testbed { fleet, .. }: &Testbed) -> Result<()> {
 }
 
 /// Fails unless the DNS works. A cluster has none if CoreDNS could not be downloaded.
-pub(super) async fn dns(world: &RealWorld<'_>) -> Result<()> {
-    let deployments: Api<Deployment> = Api::namespaced(world.observers.balancer().clone(), "kube-system");
+pub(super) async fn dns(testbed: &Testbed, api: &Client, world: &dyn World) -> Result<()> {
+    let deployments: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
     let dns = deployments.get_opt("coredns").await;
     let dns = dns.map_err(|error| Failure::Failed(format!("cannot get the Deployment coredns: {error}")))?;
     let Some(dns) = dns else { return Ok(()) };
@@ -68,8 +67,8 @@ pub(super) async fn dns(world: &RealWorld<'_>) -> Result<()> {
     if ready != wanted {
         return Err(Failure::Failed(format!("{ready} of {wanted} pods of coredns are ready")));
     }
-    let history = world.testbed.monitor.history().clone();
-    match world.test(&Check::DnsResolves, history, &world.testbed.cancel).await.0 {
+    let history = testbed.monitor.history().clone();
+    match world.test(&Check::DnsResolves, history, &testbed.cancel).await.0 {
         // A workload of the user's may have no pod that uses the DNS.
         Judgement::True | Judgement::Unknown(Doubt { obstacle: Obstacle::TooEarly, .. }) => Ok(()),
         Judgement::False(reason) => Err(Failure::Failed(reason)),

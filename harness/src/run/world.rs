@@ -105,7 +105,7 @@ impl World for RealWorld<'_> {
             Inspection::ControlPlanes => inspect::control_planes(self.testbed).await,
             Inspection::Runtimes => inspect::runtimes(self.testbed).await,
             Inspection::Peers => inspect::peers(self.testbed).await,
-            Inspection::Dns => inspect::dns(self).await,
+            Inspection::Dns => inspect::dns(self.testbed, self.observers.balancer(), self).await,
             Inspection::Workload => super::workload::inspect(self.testbed, self.observers.balancer()).await,
         }
     }

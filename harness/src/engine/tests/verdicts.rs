@@ -275,7 +275,7 @@ fn a_host_that_does_not_let_quorate_run_is_not_blamed_on_the_cluster() {
     assert_eq!(assert_verdict(&text("15s"), &timeline, Passed, "").api.unwrap().failed, 0);
     let text = "steps: [{ expect: { node: worker1, is: not-ready, within: 10s } }]";
     assert_verdict(text, &[(5.0..12.0, Stall), (8.0..EVER, NotReady("worker1"))], Broken, "for a part of this time");
-    assert_verdict(text, &[(2.0..5.0, Stall)], Failed, "worker1 is still Ready");
+    assert_verdict(text, &[(2.0..3.5, Stall)], Failed, "worker1 is still Ready");
 }
 
 #[test]
