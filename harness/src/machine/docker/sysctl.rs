@@ -77,8 +77,7 @@ async fn unrestored() -> std::io::Result<Option<Settings>> {
 }
 
 /// Restores the settings if no machine of any run is left. [`advice`] lists those that could not be written.
-pub(super) async fn restore_if_unused() -> Result<(), Error> {
-    let _lock = lock(&CancellationToken::new()).await?;
+pub(super) async fn restore_if_unused(_lock: File) -> Result<(), Error> {
     let Some(settings) = unrestored().await? else { return Ok(()) };
     for (name, value) in settings {
         if !write(&name, &value).await {
@@ -93,6 +92,10 @@ pub(super) async fn restore_if_unused() -> Result<(), Error> {
 
 /// Tells the user how to restore the settings that Quorate could not restore, if there are any.
 pub(super) async fn advice() -> Option<String> {
+    if !path().exists() {
+        return None;
+    }
+    let _lock = lock(&CancellationToken::new()).await;
     let settings = unrestored().await.ok().flatten().filter(|settings| !settings.is_empty())?;
     let arguments: String = settings.iter().map(|(name, value)| format!(" {name}={value}")).collect();
     Some(format!("kubelet changed kernel settings of this host. Restore them: sudo sysctl -w{arguments}"))
