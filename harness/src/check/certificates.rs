@@ -121,7 +121,8 @@ mod tests {
             let servers = [("API server on master2", master2), ("etcd member on master2", Ok(in_days(365)))];
             valid(days, now, &servers.map(|(server, expiry)| (server.to_owned(), expiry)))
         };
-        assert_eq!(judged(300, Ok(365)), Judgement::True);
+        assert_eq!(judged(300, Ok(300)), Judgement::True);
+        assert!(matches!(judged(1, Ok(0)), Judgement::False(reason) if reason.contains("that expires on")));
         assert_eq!(judged(0, Ok(299)), Judgement::True);
         let old = "the API server on master2 serves a certificate that expires on 2027-09-18 06:00 UTC";
         assert_eq!(judged(300, Ok(299)), Judgement::False(old.to_owned()));

@@ -15,6 +15,8 @@ use crate::model::{MachineName, Part, Service, State, Target};
 use crate::report::testing::recorded;
 use crate::scenario::{LoadOptions, load_topology};
 
+mod doubts;
+mod limits;
 mod observed;
 pub(super) mod story;
 

@@ -175,4 +175,21 @@ mod tests {
         };
         assert_eq!([first(1, 0), first(2, 0), first(3, 0), first(1, 1)], ["master2", "master3", "master1", "master2"]);
     }
+
+    #[test]
+    fn the_etcd_leader_needs_more_than_half_of_all_members() {
+        for (members, followers, expected) in [(3, 1, None), (4, 2, None), (5, 2, None), (5, 3, Some("master0"))] {
+            let mut history = History::default();
+            for index in 0..members {
+                let what = What::Etcd(crate::event::Etcd {
+                    machine: format!("master{index}"),
+                    member: Some(index.to_string()),
+                    leader: (index < followers).then(|| "0".to_owned()),
+                    ..Default::default()
+                });
+                history.apply(&crate::event::Event { at: 1.0, wall: jiff::Timestamp::UNIX_EPOCH, what });
+            }
+            assert_eq!(etcd_leader(&history, 0.0).as_deref(), expected, "{followers} of {members}");
+        }
+    }
 }

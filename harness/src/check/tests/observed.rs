@@ -12,7 +12,7 @@ use crate::history::History;
 use crate::model::{App, Service};
 
 impl Story {
-    fn write(self, seq: u64, sent: f64, done: f64, acknowledged: bool) -> Self {
+    pub(super) fn write(self, seq: u64, sent: f64, done: f64, acknowledged: bool) -> Self {
         let error = (!acknowledged).then(|| "etcdserver: request timed out".to_owned());
         let object = format!("w-{seq}");
         let revision = acknowledged.then_some(seq);
@@ -20,7 +20,7 @@ impl Story {
         self.add(done, What::Write { seq, object, acknowledged, revision, latency_ms, error })
     }
 
-    fn audit(self, at: f64, acknowledged: usize, [lost, disordered, leftover]: [usize; 3]) -> Self {
+    pub(super) fn audit(self, at: f64, acknowledged: usize, [lost, disordered, leftover]: [usize; 3]) -> Self {
         let server = "master1".to_owned();
         let last = 9;
         let examples = vec!["write 3".to_owned()];
@@ -28,7 +28,7 @@ impl Story {
         self.add(at, What::WritesAudit(audit))
     }
 
-    fn stream(self, at: f64, state: StreamState, gap: f64, missed: u64, repeated: u64) -> Self {
+    pub(super) fn stream(self, at: f64, state: StreamState, gap: f64, missed: u64, repeated: u64) -> Self {
         let error = (state == Cut).then(|| "connection reset".to_owned());
         self.add(at, What::Stream { state, gap, revision: 1, delivered: 1, missed, repeated, relisted: 0, error })
     }

@@ -1,7 +1,10 @@
 //! Tests of verdicts, without machines: the text of a scenario and a timeline of troubles go in, and the report comes out. The clock is
 //! paused, so minutes pass in milliseconds.
 
+mod language;
+mod progress;
 mod properties;
+mod time_limits;
 mod verdicts;
 mod world;
 
@@ -11,14 +14,19 @@ use tokio_util::sync::CancellationToken;
 
 use super::failure::last_event;
 use super::{Engine, Monitor, record_plan};
-use crate::event::Verdict;
+use crate::event::{Event, Verdict};
 use crate::record::Recorder;
 use crate::report::Summary;
-use crate::scenario::{LoadOptions, Rendering, Scenario, load};
+use crate::scenario::{LoadOptions, Loaded, Rendering, Scenario, load};
 use world::{Script, Timeline};
 
 /// Reads a scenario without `name`. Without `topology`, it gets `cluster.yaml`.
 fn scenario(text: &str) -> Result<Scenario, String> {
+    loaded(text).map(|loaded| loaded.scenario)
+}
+
+/// The same with its warnings.
+fn loaded(text: &str) -> Result<Loaded, String> {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
     let topology = if text.contains("topology:") { "" } else { "topology: ./cluster.yaml\n" };
@@ -26,11 +34,16 @@ fn scenario(text: &str) -> Result<Scenario, String> {
     write("workload.yaml", include_str!("workload.yaml"));
     write("scenario.yaml", &format!("name: scripted\n{topology}{}", textwrap::dedent(text)));
     let loaded = load(&folder.path().join("scenario.yaml"), &LoadOptions::default());
-    loaded.map(|loaded| loaded.scenario).map_err(|problems| problems.render(Rendering::Plain))
+    loaded.map_err(|problems| problems.render(Rendering::Plain))
 }
 
 /// Runs a scenario in the scripted world, and returns its report.
 fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
+    Summary::of(&events(scenario, timeline))
+}
+
+/// Runs a scenario in the scripted world, and returns its event log.
+fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
         let recorder = Recorder::simulated("2026-11-23T06:00:00Z".parse().unwrap());
@@ -53,7 +66,7 @@ fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
             never = world.observe() => match never {},
         };
         recorder.record(last_event(ended));
-        Summary::of(&std::iter::from_fn(|| events.try_recv().ok()).collect::<Vec<_>>())
+        std::iter::from_fn(|| events.try_recv().ok()).collect()
     })
 }
 

@@ -21,6 +21,7 @@ fn invariants_hold_from_the_first_step() {
           - expect: { api: reachable, within: 1m }";
     let reason = "the API did not answer through the balancer for 5.0 s (limit 5s); last error: connection refused; failed requests: 21 reached no server";
     let summary = assert_verdict(text, &[], Failed, reason);
+    assert_eq!(summary.reason, reason);
     assert!(summary.run.seconds < 10.0, "the run must end as soon as the limit is reached");
 }
 
@@ -360,7 +361,7 @@ fn targets_are_chosen_when_their_step_runs() {
         ("{ kill: etcd-leader }, { kill: etcd-leader }", "master1 master2"),
         ("{ isolate: master2 }, { kill: not-etcd-leader }", "master2 master3"),
         ("{ kill: scheduler-leader }, { kill: scheduler-leader }", "master3 master2"),
-        ("{ kill: controller-manager-leader }", "master1"),
+        ("{ stop-service: { service: etcd, on: master1 } }, { kill: controller-manager-leader }", "master1 master1"),
         ("{ kill: vip-holder }, { kill: vip-holder }", "balancer1 balancer2"),
         ("{ kill: worker-of web }, { kill: worker-of web }", "worker1 worker2"),
         ("{ kill: dns-master }", "master2"),

@@ -62,6 +62,12 @@ pub(super) enum Trouble {
     EtcdUnreached,
     /// Quorate's own scripts fail on the machines.
     ScriptsFail,
+    /// The injection of a fault does not end.
+    FaultsHang,
+    /// The injection of a fault fails.
+    FaultsFail,
+    /// No API server lists the writes.
+    WritesUnlisted,
     /// No observer reports anything, and no test ends.
     Silent,
     /// The host does not let Quorate run.
@@ -283,7 +289,8 @@ impl<'a> Script<'a> {
     /// Records the states that have changed, and all of them every five seconds and after a refresh.
     fn report(&self, tick: usize, reported: &mut Vec<What>) {
         let is_due = self.is_refreshed.take() || tick.is_multiple_of(20);
-        let is_changing = !self.timeline.is_empty() || !self.steps.borrow().is_empty();
+        let is_changing = self.timeline.iter().any(|(_, trouble)| *trouble != Trouble::Silent)
+            || self.steps.borrow().iter().any(|(_, verb, _)| !matches!(verb, Verb::StopUnit { .. }));
         if !is_due && !is_changing {
             return;
         }
@@ -463,6 +470,12 @@ impl World for Script<'_> {
         let begun = self.recorder.wall();
         // Steps end between two ticks of the observers.
         sleep(Duration::from_millis(10)).await;
+        if let Some(rest) = self.rest_of(Trouble::FaultsHang) {
+            sleep(Duration::from_secs_f64(rest)).await;
+        }
+        if self.has(Trouble::FaultsFail) {
+            return Err(Failure::Broken("the fault had no effect".to_owned()));
+        }
         for name in on {
             let was_off = self.is_off(name);
             let reverted = self.faults.borrow_mut().revert(name, verb);
@@ -557,7 +570,7 @@ impl World for Script<'_> {
     }
 
     async fn audit(&self) -> Result<(), Doubt> {
-        if self.leader().is_none() {
+        if self.leader().is_none() || self.has(Trouble::WritesUnlisted) {
             return Err(Doubt::new(Obstacle::Cluster, "no API server lists the writes"));
         }
         let lost = usize::from(self.has(Trouble::WriteLost));
