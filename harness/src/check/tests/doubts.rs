@@ -62,16 +62,16 @@ fn a_few_failed_requests_say_that_the_api_is_reachable_only_after_an_answer() {
 }
 
 #[test]
-fn a_master_counts_as_left_out_after_four_answers_for_each_master() {
+fn a_master_counts_as_left_out_after_ten_answers_for_each_master() {
     let check = Check::Api(ApiIs::Balanced { on: Target::Machines(MASTERS.map(name).into()) });
     let answers = |count| (0..count).fold(Story::default(), |story, _| story.served(10.0, 0.0, "master1", true));
-    assert_eq!(answers(11).obstacle(&check, 10.0), Some(TooEarly));
-    assert_eq!(answers(11).samples(11..12, false).obstacle(&check, 10.0), Some(Cluster));
-    assert_eq!(answers(12).obstacle(&check, 10.0), None);
-    assert_eq!(answers(13).obstacle(&check, 10.0), None);
+    assert_eq!(answers(29).obstacle(&check, 10.0), Some(TooEarly));
+    assert_eq!(answers(29).samples(11..12, false).obstacle(&check, 10.0), Some(Cluster));
+    assert_eq!(answers(30).obstacle(&check, 10.0), None);
+    assert_eq!(answers(31).obstacle(&check, 10.0), None);
     // An answer from an unknown server cannot be from a master that Quorate has recognized before.
     let known = MASTERS.iter().fold(Story::default(), |story, master| story.served(1.0, 0.0, master, true));
-    assert_eq!(known.samples(10..22, true).obstacle(&check, 10.0), None);
+    assert_eq!(known.samples(10..40, true).obstacle(&check, 10.0), None);
 }
 
 #[test]

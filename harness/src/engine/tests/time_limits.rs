@@ -38,7 +38,7 @@ fn expect_waits_for_evidence_for_all_its_time() {
 #[test]
 fn a_check_that_is_first_seen_to_be_true_after_a_stall_may_have_been_too_late() {
     let text = format!("steps: [{FAULT}, {{ expect: {{ api: reachable, on: master1, within: 3s }} }}]");
-    assert_verdict(&text, &[(1.0..7.0, Stall)], Broken, "did not let Quorate run when the time was up");
+    assert_verdict(&text, &[(1.0..7.0, Stall)], Broken, "did not let Quorate run");
 }
 
 #[test]
