@@ -93,9 +93,12 @@ async fn expiry(service: Service, machine: &Machine, context: &TestContext<'_>) 
     let connector = connector.map_err(|error| Doubt::new(Obstacle::Quorate, chain(&error)))?;
     let route = Route::new(connector, &machine.name, context.fleet);
     let expiry = route.ask(|connector| async move { connector.certificate_expiry().await }).await;
-    expiry.map(timestamp).map_err(|(silence, reason)| {
-        Doubt::new(if silence == Silence::Unreached { Obstacle::Quorate } else { Obstacle::Cluster }, reason)
-    })
+    expiry.map(timestamp).map_err(|(silence, reason)| Doubt::new(obstacle(silence), reason))
+}
+
+/// What is to blame if a server shows no certificate.
+fn obstacle(silence: Silence) -> Obstacle {
+    if silence == Silence::Unreached { Obstacle::Quorate } else { Obstacle::Cluster }
 }
 
 /// Some certificates never expire: they end in the last second of the year 9999, which is later than any [`Timestamp`].
@@ -130,6 +133,12 @@ mod tests {
         assert_eq!(judged(0, Ok(-1)), Judgement::False(expired.to_owned()));
         let unreached = "the certificate of the API server on master2 is unknown: connection refused";
         assert_eq!(judged(0, Err("connection refused")), Judgement::unknown(Obstacle::Cluster, unreached));
+    }
+
+    #[test]
+    fn the_cluster_is_not_to_blame_for_a_server_that_quorate_cannot_reach() {
+        assert_eq!(obstacle(Silence::Unreached), Obstacle::Quorate);
+        assert_eq!(obstacle(Silence::Down), Obstacle::Cluster);
     }
 
     /// Made with `openssl ca -enddate 20290304050607Z`.

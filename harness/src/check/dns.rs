@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use serde_json::json;
 
-use super::{Check, Definition, Facts, Judgement, Key, Obstacle, TestContext, Tested};
+use super::{Check, Definition, Doubt, Facts, Judgement, Key, Obstacle, TestContext, Tested};
 use crate::model::{MachineName, Workload};
 use crate::probe::pod::{SCRIPT, attempt, doubt};
 use crate::syntax::table::{Field, Words};
@@ -66,12 +66,16 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Option<Jud
     match script.deadline(context.fleet.timeout(TIMEOUT)).run_async(context.cancel).await {
         Ok(output) => Some(judge_lookups(machine, &output.stdout)),
         Err(error) => {
-            let doubt = doubt(machine, &error);
             // This workload has a pod on every node.
             let on_all = context.topology.recipe().is_some_and(|recipe| matches!(recipe.workload, Workload::ShCgi));
-            (on_all || doubt.obstacle == Obstacle::Quorate).then(|| doubt.into())
+            without_lookups(doubt(machine, &error), on_all)
         }
     }
+}
+
+/// The answer for a machine on which the script failed. `None` if it only lacks a pod, and needs none.
+fn without_lookups(doubt: Doubt, needs_pod: bool) -> Option<Judgement> {
+    (needs_pod || doubt.obstacle == Obstacle::Quorate).then(|| doubt.into())
 }
 
 /// Whether all lookups succeeded, from the output of the script.
@@ -96,6 +100,14 @@ mod tests {
         assert_eq!(resolves(vec![Judgement::True]), Judgement::True);
         let failed = Judgement::False("no answer".to_owned());
         assert_eq!(resolves(vec![Judgement::True, failed.clone()]), failed);
+    }
+
+    #[test]
+    fn a_machine_is_left_out_only_if_it_lacks_a_pod_and_needs_none() {
+        let counts = |obstacle, needs_pod| without_lookups(Doubt::new(obstacle, "no lookups"), needs_pod).is_some();
+        assert!(!counts(Obstacle::Cluster, false));
+        assert!(counts(Obstacle::Cluster, true));
+        assert!(counts(Obstacle::Quorate, false));
     }
 
     #[test]

@@ -73,15 +73,16 @@ impl Definition for WritesAre {
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
-        let judgement = match context.observers.audit().await {
-            Ok(audit) if audit.acknowledged == 0 => {
-                Judgement::unknown(Obstacle::TooEarly, "no write to the API has been acknowledged yet")
-            }
-            Ok(audit) => Judgement::unless(wrong(&audit)),
-            Err(doubt) => doubt.into(),
-        };
-        (judgement, Json::Null)
+        (context.observers.audit().await.map_or_else(Judgement::Unknown, |audit| present(&audit)), Json::Null)
     }
+}
+
+/// Whether an audit has found all acknowledged writes.
+fn present(audit: &WritesAudit) -> Judgement {
+    if audit.acknowledged == 0 {
+        return Judgement::unknown(Obstacle::TooEarly, "no write to the API has been acknowledged yet");
+    }
+    Judgement::unless(wrong(audit))
 }
 
 /// Whether the latest write was acknowledged.
@@ -129,4 +130,28 @@ fn wrong(audit: &WritesAudit) -> Option<String> {
     let leftover = (*leftover > 0).then(|| format!("{leftover} {writes} still there"));
     let wrong: Vec<String> = what.into_iter().chain(leftover).collect();
     (!wrong.is_empty()).then(|| format!("{} ({})", wrong.join("; "), examples.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_are_present_if_some_were_acknowledged_and_none_is_lost() {
+        let judged = |acknowledged, lost| {
+            let server = "master1".to_owned();
+            present(&WritesAudit {
+                server,
+                acknowledged,
+                last: 0,
+                lost,
+                disordered: 0,
+                leftover: 0,
+                examples: Vec::new(),
+            })
+        };
+        assert!(matches!(judged(0, 0), Judgement::Unknown(_)));
+        assert_eq!(judged(2, 0), Judgement::True);
+        assert!(matches!(judged(2, 1), Judgement::False(_)));
+    }
 }

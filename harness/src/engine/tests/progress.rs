@@ -4,7 +4,7 @@ use super::world::Timeline;
 use super::world::Trouble::*;
 use super::{events, scenario};
 use crate::engine::Inspection;
-use crate::event::{Event, What};
+use crate::event::{Event, Verdict, What};
 
 fn log(text: &str, timeline: &Timeline) -> Vec<Event> {
     events(&scenario(text).unwrap(), timeline)
@@ -49,4 +49,12 @@ fn a_stall_is_recorded_if_it_lasts_more_than_a_second() {
         let log = log("steps: [{ hold: 5s }]", &[(2.0..end, Stall)]);
         assert_eq!(log.iter().filter(|event| matches!(event.what, What::Stall { .. })).count(), expected, "{end}");
     }
+}
+
+#[test]
+fn a_fault_that_is_injected_despite_an_interrupt_is_recorded_as_done() {
+    let log = log("steps: [{ kill: master1 }]", &[(0.0..2.0, FaultsHang), (1.0..f64::MAX, Interrupt)]);
+    let mut later = log.iter().skip_while(|event| !matches!(event.what, What::Fault { .. }));
+    let end = later.find(|event| matches!(event.what, What::SpanEnded { .. })).unwrap();
+    assert!(matches!(end.what, What::SpanEnded { verdict: Verdict::Passed, .. }), "{end:?}");
 }
