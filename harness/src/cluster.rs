@@ -61,18 +61,31 @@ pub(crate) fn only_certificates(text: &str) -> Result<String, AccessError> {
             format!("the kubeconfig on the machine has the server {server:?}, which is not https://HOST:PORT");
         return Err(Problem::new(problem, OWN_KUBECONFIG).into());
     }
-    let ours = json!({
-        "apiVersion": "v1",
-        "kind": "Config",
-        "clusters": [{ "name": "cluster", "cluster": {
-            "server": server, "certificate-authority-data": take(cluster, "certificate-authority-data")? } }],
-        "users": [{ "name": "admin", "user": {
-            "client-certificate-data": take(user, "client-certificate-data")?,
-            "client-key-data": take(user, "client-key-data")? } }],
-        "contexts": [{ "name": "admin", "context": { "cluster": "cluster", "user": "admin" } }],
-        "current-context": "admin",
-    });
-    Ok(ours.to_string())
+    // Scripts expect the lines that kubeadm writes. A quoted string of JSON is one in YAML too.
+    let authority = json!(take(cluster, "certificate-authority-data")?);
+    let certificate = json!(take(user, "client-certificate-data")?);
+    let key = json!(take(user, "client-key-data")?);
+    Ok(format!(
+        "apiVersion: v1
+kind: Config
+clusters:
+- name: cluster
+  cluster:
+    certificate-authority-data: {authority}
+    server: {server}
+users:
+- name: admin
+  user:
+    client-certificate-data: {certificate}
+    client-key-data: {key}
+contexts:
+- name: admin
+  context:
+    cluster: cluster
+    user: admin
+current-context: admin
+"
+    ))
 }
 
 /// Whether a URL has a host, maybe a port, and nothing else. `quorate attach` writes it into the cluster file.
@@ -219,7 +232,7 @@ users:
     #[test]
     fn only_the_address_and_the_certificates_are_taken_from_a_machine() {
         let taken = only_certificates(ADMIN).unwrap();
-        for value in ["https://10.0.0.9:6443", "Y2E=", "Y3J0", "a2V5"] {
+        for value in [" server: https://10.0.0.9:6443\n", "Y2E=", "Y3J0", "a2V5"] {
             assert!(taken.contains(value), "{taken}");
         }
         for (after, added) in [
