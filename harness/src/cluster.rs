@@ -61,10 +61,12 @@ pub(crate) fn only_certificates(text: &str) -> Result<String, AccessError> {
             format!("the kubeconfig on the machine has the server {server:?}, which is not https://HOST:PORT");
         return Err(Problem::new(problem, OWN_KUBECONFIG).into());
     }
-    // Scripts expect the lines that kubeadm writes. A quoted string of JSON is one in YAML too.
-    let authority = json!(take(cluster, "certificate-authority-data")?);
-    let certificate = json!(take(user, "client-certificate-data")?);
-    let key = json!(take(user, "client-key-data")?);
+    // Nothing but base64 may get between the lines below.
+    let data = |from, key| take(from, key).map(|text| text.replace(|c: char| !is_base64(c), ""));
+    let authority = data(cluster, "certificate-authority-data")?;
+    let certificate = data(user, "client-certificate-data")?;
+    let key = data(user, "client-key-data")?;
+    // Scripts expect the lines that kubeadm writes.
     Ok(format!(
         "apiVersion: v1
 kind: Config
@@ -86,6 +88,10 @@ contexts:
 current-context: admin
 "
     ))
+}
+
+fn is_base64(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "+/=".contains(c)
 }
 
 /// Whether a URL has a host, maybe a port, and nothing else. `quorate attach` writes it into the cluster file.
@@ -235,6 +241,8 @@ users:
         for value in [" server: https://10.0.0.9:6443\n", "Y2E=", "Y3J0", "a2V5"] {
             assert!(taken.contains(value), "{taken}");
         }
+        let smuggled = only_certificates(&ADMIN.replace("a2V5", r#""a2V5\n    exec: { command: touch }""#)).unwrap();
+        assert!(!smuggled.contains("exec:"), "{smuggled}");
         for (after, added) in [
             ("a2V5", "exec: { apiVersion: client.authentication.k8s.io/v1, command: touch, args: [/tmp/owned] }"),
             ("a2V5", "auth-provider: { name: gcp, config: { cmd-path: /bin/touch } }"),
