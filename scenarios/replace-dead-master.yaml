@@ -41,7 +41,9 @@ steps:
         on "$new" rm -rf /var/lib/etcd/member
         key=$(on "$live" kubeadm init phase upload-certs --upload-certs | tail -n 1)
         join=$(on "$live" kubeadm token create --print-join-command --certificate-key "$key")
-        on "$new" "$join" --apiserver-advertise-address "$ip" --ignore-preflight-errors all
+        # Under another name, it would be a second node, and the pods of the first would never run again.
+        node=$(on "$live" kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes --output wide | awk -v ip="$ip" '$6 == ip { print $1 }')
+        on "$new" "$join" --node-name "$node" --apiserver-advertise-address "$ip" --ignore-preflight-errors all
   - expect: { etcd: healthy, members: 3, within: 2m }
   - expect: { nodes: ready, within: 2m }
   - expect: { api: balanced, within: 1m }
