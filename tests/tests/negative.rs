@@ -33,12 +33,6 @@ fn with_a_stopped_balancer_the_api_does_not_answer() {
 }
 
 #[test]
-fn an_unexpectedly_acknowledged_write_is_named() {
-    let run = assert_fails("writes-not-stopped.yaml", &["step 2", "no write to the API acknowledged", "sent at"]);
-    run.assert_reason(&["write ", " was acknowledged"]);
-}
-
-#[test]
 fn the_holder_of_a_lease_that_does_not_move_is_named() {
     let run = assert_fails("lease-not-moved.yaml", &["step 8", "the lease of kube-scheduler moved within 25s"]);
     // Newer schedulers give up their lease when they are stopped.
@@ -51,11 +45,6 @@ fn the_holder_of_a_lease_that_does_not_move_is_named() {
 }
 
 #[test]
-fn the_share_of_failed_requests_is_reported() {
-    assert_fails("too-many-errors.yaml", &["% of the requests to the API failed (limit 10 %)"]);
-}
-
-#[test]
 fn the_longest_gap_of_a_watch_is_reported() {
     assert_fails("watch-cut-for-long.yaml", &["the watch through the balancer delivered nothing for", "(limit 5s)"]);
 }
@@ -63,11 +52,6 @@ fn the_longest_gap_of_a_watch_is_reported() {
 #[test]
 fn the_longest_pause_between_writes_is_reported() {
     assert_fails("writes-paused.yaml", &["no write to the API was acknowledged for ", "(limit 5s); last error: "]);
-}
-
-#[test]
-fn the_last_error_of_a_write_is_reported() {
-    assert_fails("writes-without-etcd.yaml", &["step 3", "the last write to the API was not acknowledged: "]);
 }
 
 #[test]
@@ -124,6 +108,22 @@ mod full {
     use quorate_scenarios::workspace;
 
     use super::{Bench, DOCKER, QUORATE, Verdict, assert_fails, assert_fails_on, fixture, host};
+
+    #[test]
+    fn an_unexpectedly_acknowledged_write_is_named() {
+        let run = assert_fails("writes-not-stopped.yaml", &["step 2", "no write to the API acknowledged", "sent at"]);
+        run.assert_reason(&["write ", " was acknowledged"]);
+    }
+
+    #[test]
+    fn the_share_of_failed_requests_is_reported() {
+        assert_fails("too-many-errors.yaml", &["% of the requests to the API failed (limit 10 %)"]);
+    }
+
+    #[test]
+    fn the_last_error_of_a_write_is_reported() {
+        assert_fails("writes-without-etcd.yaml", &["step 3", "the last write to the API was not acknowledged: "]);
+    }
 
     #[test]
     fn controllers_must_work_after_the_last_step() {

@@ -36,7 +36,8 @@ async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error
     let fleet = &testbed.fleet;
     let relative = format!("machines/{name}");
     let cancel = CancellationToken::new();
-    let (folder, deadline) = (testbed.folder.path().join(&relative), fleet.timeout(DEADLINE));
+    let folder = testbed.folder.path().join(&relative);
+    let deadline = fleet.timeout(DEADLINE);
     std::fs::create_dir_all(&folder)?;
     let observed = fleet.state(name, &cancel).await?;
     match observed.state {
