@@ -247,7 +247,7 @@ users:
             ("a2V5", "exec: { apiVersion: client.authentication.k8s.io/v1, command: touch, args: [/tmp/owned] }"),
             ("a2V5", "auth-provider: { name: gcp, config: { cmd-path: /bin/touch } }"),
             ("a2V5", "tokenFile: /etc/shadow"),
-            ("a2V5", "client-key: /root/.ssh/id_rsa"),
+            ("a2V5", "client-key: /etc/ssh/ssh_host_rsa_key"),
             ("a2V5", "as: somebody"),
             ("Y2E=", "proxy-url: 'http://10.6.6.6'"),
             ("Y2E=", "insecure-skip-tls-verify: true"),
@@ -266,7 +266,7 @@ users:
     #[test]
     fn a_kubeconfig_from_a_machine_needs_its_own_certificates_and_a_plain_address() {
         for (from, to, problem) in [
-            ("client-key-data: a2V5", "client-key: /root/key", "has no `client-key-data`"),
+            ("client-key-data: a2V5", "client-key: /etc/key", "has no `client-key-data`"),
             (
                 "certificate-authority-data: Y2E=",
                 "insecure-skip-tls-verify: true",

@@ -83,7 +83,7 @@ fn shell_text(procedure: &Procedure) -> Result<String> {
     if procedure.cleans_up || procedure.upgrade.is_some() {
         return Ok(procedure.command.clone());
     }
-    // With `pipefail`, `head` can make a pipeline fail. Whoever writes `set -e` has decided about that.
+    // With `pipefail`, `head` can make a pipeline fail. A command with its own `set -e` has chosen its options.
     let has_decided = procedure.command.lines().any(|line| line.trim_start().starts_with("set -e"));
     let options = if has_decided { "" } else { "set -o pipefail\n" };
     let command = shlex::try_quote(&procedure.command).map_err(broken)?;
