@@ -179,7 +179,7 @@ proptest! {
             let scenario = scenario(&text(PLACES[2].1, &limit, "20s")).unwrap();
             let summary = play(&scenario, &timeline);
             let expected = if is_exceeded(&scenario.always[0].invariant, &summary) { Failed } else { Passed };
-            // There is no number for what the cluster kept Quorate from seeing.
+            // A run that fails for lack of evidence has no number to compare.
             if !(summary.verdict == Failed && summary.reason.starts_with("cannot judge")) {
                 prop_assert_eq!(summary.verdict, expected, "{}: {}", limit, summary.reason);
             }
