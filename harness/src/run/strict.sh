@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the command of a `run` step, which is in `quorate_command`. Its first error ends it, and so does a missing program, even in a condition.
-# shellcheck disable=SC2154,SC2329 # Quorate sets the variable before this text, and Bash calls the handler
+# shellcheck disable=SC2154,SC2317,SC2329 # Quorate sets the variable before this text, and Bash calls the handler
 set -e
 shopt -s inherit_errexit
 trap 'exit 127' USR1
