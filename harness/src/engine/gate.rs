@@ -16,6 +16,9 @@ use crate::scenario::format_duration;
 const LIMIT: Duration = Duration::from_secs(180);
 /// The same for a cluster that somebody else built: it should be healthy already.
 const LIMIT_ATTACHED: Duration = Duration::from_secs(60);
+/// The time limit for pods after the last step. If a container failed to start while the API was down, kubelet waits up to five minutes
+/// before it tries again.
+const LIMIT_PODS: Duration = Duration::from_secs(360);
 /// The pause before a failed attempt is repeated.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -85,7 +88,11 @@ impl Gate<'_> {
 
     /// Looks again until all is well or the time is up. The last attempt decides whether the run has failed or is broken.
     async fn inspect(&self, inspection: Inspection) -> Result<()> {
-        let limit = self.limit() * slowness();
+        let limit = match (self.phase, inspection) {
+            (Phase::Scenario, Inspection::Dns | Inspection::Workload) => LIMIT_PODS,
+            _ => self.limit(),
+        };
+        let limit = limit * slowness();
         let span = self.span(inspection.title());
         let mut last = broken("no answer");
         let attempts = async {

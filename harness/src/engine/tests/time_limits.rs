@@ -94,7 +94,7 @@ fn a_slow_host_gets_more_time_for_everything() {
         "nobody could tell for 1m30s",
     );
     let unwell = &[(0.0..EVER, Unwell(Inspection::Workload)), (8.0..EVER, Silent)];
-    assert_verdict("steps: [{ hold: 1s }]", unwell, Failed, "still failing after 9m");
+    assert_verdict("steps: [{ hold: 1s }]", unwell, Failed, "still failing after 18m");
     let too_early =
         "steps: [{ hold: 5s }, { run: { command: sleep 1, within: 1m } }, { expect: { nodes: ready, within: 1s } }]";
     assert_verdict(too_early, &[], Broken, "the time was too short to tell");

@@ -194,8 +194,9 @@ fn the_gate_includes_the_workload() {
         "the cluster is unhealthy: still failing after 3m: Workload",
     );
     assert!(summary.faults.is_empty());
-    assert_verdict(text, &[(0.0..EVER, unwell)], Failed, "after the last step: still failing after 3m");
-    assert_verdict(text, &[(0.0..100.0, unwell)], Passed, "");
+    assert_verdict(text, &[(0.0..EVER, unwell)], Failed, "after the last step: still failing after 6m");
+    // kubelet waits up to five minutes before it starts a container again.
+    assert_verdict(text, &[(0.0..310.0, unwell)], Passed, "");
     assert_verdict(
         text,
         &[(BEFORE..EVER, NotReady("worker2"))],
