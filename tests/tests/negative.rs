@@ -33,55 +33,13 @@ fn with_a_stopped_balancer_the_api_does_not_answer() {
 }
 
 #[test]
-fn the_holder_of_a_lease_that_does_not_move_is_named() {
-    let run = assert_fails("lease-not-moved.yaml", &["step 8", "the lease of kube-scheduler moved within 25s"]);
-    // Newer schedulers give up their lease when they are stopped.
-    let holders = [
-        "still holds the lease of kube-scheduler, as before `stop-service`",
-        "nobody holds the lease of kube-scheduler",
-    ];
-    assert!(holders.iter().any(|holder| run.reason().contains(holder)), "{}", run.details());
-    run.assert_reason(&["(since "]);
-}
-
-#[test]
 fn the_longest_gap_of_a_watch_is_reported() {
     assert_fails("watch-cut-for-long.yaml", &["the watch through the balancer delivered nothing for", "(limit 5s)"]);
 }
 
 #[test]
-fn the_longest_pause_between_writes_is_reported() {
-    assert_fails("writes-paused.yaml", &["no write to the API was acknowledged for ", "(limit 5s); last error: "]);
-}
-
-#[test]
-fn an_api_server_without_etcd_is_named() {
-    assert_fails("server-without-etcd.yaml", &["step 3", "the API server on master1"]);
-}
-
-#[test]
 fn an_unexpected_etcd_leader_is_named() {
     assert_fails("leader-in-spite-of-all.yaml", &["step 1", "the etcd member on master1 leads"]);
-}
-
-#[test]
-fn a_dead_node_that_stays_ready_is_named() {
-    let reason = ["step 4", "nobody has heard from master1 since ", "but the API still reports it as Ready"];
-    assert_fails("nobody-notices.yaml", &reason);
-}
-
-#[test]
-fn pods_on_a_dead_worker_are_named_and_do_not_count() {
-    let reason = ["step 3", " on worker1 since ", "the API still reports them as running"];
-    let run = assert_fails("pods-on-a-dead-worker.yaml", &reason);
-    run.assert_cause("kill worker1 (step ");
-    assert_eq!(run.reason().matches("web-").count(), 2, "{}", run.details());
-}
-
-#[test]
-fn a_controller_manager_that_ignores_new_objects_is_named() {
-    let reason = ["step 3", "the controller manager on master1 holds the lease, but ignores a new Service"];
-    assert_fails("controllers-stopped.yaml", &reason);
 }
 
 #[test]
@@ -350,5 +308,47 @@ mod full {
             &["step 2", "master3 has answered no request through the balancer"],
         );
         assert!(!run.reason().contains("master1 has") && !run.reason().contains("master2 has"), "{}", run.details());
+    }
+
+    #[test]
+    fn the_holder_of_a_lease_that_does_not_move_is_named() {
+        let run = assert_fails("lease-not-moved.yaml", &["step 8", "the lease of kube-scheduler moved within 25s"]);
+        // Newer schedulers give up their lease when they are stopped.
+        let holders = [
+            "still holds the lease of kube-scheduler, as before `stop-service`",
+            "nobody holds the lease of kube-scheduler",
+        ];
+        assert!(holders.iter().any(|holder| run.reason().contains(holder)), "{}", run.details());
+        run.assert_reason(&["(since "]);
+    }
+
+    #[test]
+    fn the_longest_pause_between_writes_is_reported() {
+        assert_fails("writes-paused.yaml", &["no write to the API was acknowledged for ", "(limit 5s); last error: "]);
+    }
+
+    #[test]
+    fn an_api_server_without_etcd_is_named() {
+        assert_fails("server-without-etcd.yaml", &["step 3", "the API server on master1"]);
+    }
+
+    #[test]
+    fn a_dead_node_that_stays_ready_is_named() {
+        let reason = ["step 4", "nobody has heard from master1 since ", "but the API still reports it as Ready"];
+        assert_fails("nobody-notices.yaml", &reason);
+    }
+
+    #[test]
+    fn pods_on_a_dead_worker_are_named_and_do_not_count() {
+        let reason = ["step 3", " on worker1 since ", "the API still reports them as running"];
+        let run = assert_fails("pods-on-a-dead-worker.yaml", &reason);
+        run.assert_cause("kill worker1 (step ");
+        assert_eq!(run.reason().matches("web-").count(), 2, "{}", run.details());
+    }
+
+    #[test]
+    fn a_controller_manager_that_ignores_new_objects_is_named() {
+        let reason = ["step 3", "the controller manager on master1 holds the lease, but ignores a new Service"];
+        assert_fails("controllers-stopped.yaml", &reason);
     }
 }
