@@ -1,9 +1,11 @@
 //! Connections to API servers and etcd members.
 //!
-//! The `kube` client pools its connections and hides the server's certificate. Observers need a new connection, like a new
-//! client, and the certificate, which shows which server behind the balancer answered.
+//! The `kube` client pools its connections and hides the server's certificate. Observers need a new
+//! connection, like a new client, and the certificate, which shows which server behind the balancer
+//! answered.
 //!
-//! This is a separate crate so that even development builds optimize it: a run spends most of its CPU time here.
+//! This is a separate crate so that even development builds optimize it: a run spends most of its
+//! CPU time here.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -71,7 +73,8 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// Whether the server is to blame: it reports an error of its own, or its certificate has expired.
+    /// Whether the server is to blame: it reports an error of its own, or its certificate has
+    /// expired.
     pub fn is_server_error(&self) -> bool {
         matches!(self, Self::Status(500..)) || self.expired().is_some()
     }
@@ -125,18 +128,24 @@ pub struct Connection {
     task: JoinHandle<()>,
 }
 
-/// Sends all requests over one HTTP/2 connection, like kubelets and controllers. Opens another one only after that has failed.
+/// Sends all requests over one HTTP/2 connection, like kubelets and controllers. Opens another one
+/// only after that has failed.
 pub struct ReusedConnection {
     connector: Connector,
     sender: Mutex<Option<http2::SendRequest<Full<Bytes>>>>,
 }
 
 impl Connector {
-    /// A connector with client credentials. The server's certificate must have `server_name`, or the host name of the address.
+    /// A connector with client credentials. The server's certificate must have `server_name`, or
+    /// the host name of the address.
     ///
     /// # Errors
     /// If the address has no valid host name.
-    pub fn new(uri: &Uri, server_name: Option<&str>, mut config: ClientConfig) -> Result<Self, InvalidAddress> {
+    pub fn new(
+        uri: &Uri,
+        server_name: Option<&str>,
+        mut config: ClientConfig,
+    ) -> Result<Self, InvalidAddress> {
         // When a TLS session is resumed, the server does not send its certificate.
         config.resumption = Resumption::disabled();
         let tls = |protocol: &str| {
@@ -146,10 +155,20 @@ impl Connector {
         };
         let host = uri.host().unwrap_or_default().to_owned();
         let server_name = server_name.unwrap_or(&host).to_owned();
-        let server_name = ServerName::try_from(server_name).map_err(|_| InvalidAddress(uri.to_string()))?;
+        let server_name =
+            ServerName::try_from(server_name).map_err(|_| InvalidAddress(uri.to_string()))?;
         let port = uri.port_u16().unwrap_or(443);
-        let tls = Tls { http1: tls("http/1.1"), http2: tls("h2"), server_name };
-        Ok(Self { host, port, tls: Some(tls), tunnel: None })
+        let tls = Tls {
+            http1: tls("http/1.1"),
+            http2: tls("h2"),
+            server_name,
+        };
+        Ok(Self {
+            host,
+            port,
+            tls: Some(tls),
+            tunnel: None,
+        })
     }
 
     /// A connector for plain HTTP/1.1.
@@ -162,10 +181,14 @@ impl Connector {
         }
     }
 
-    /// The same connector, but its connections go through a tunnel, which gets the host and the port.
+    /// The same connector, but its connections go through a tunnel, which gets the host and the
+    /// port.
     #[must_use]
     pub fn through(&self, tunnel: impl Fn(&str, u16) -> Opening + Send + Sync + 'static) -> Self {
-        Self { tunnel: Some(Arc::new(tunnel)), ..self.clone() }
+        Self {
+            tunnel: Some(Arc::new(tunnel)),
+            ..self.clone()
+        }
     }
 
     /// Opens a new HTTP/1.1 connection.
@@ -173,22 +196,39 @@ impl Connector {
     /// # Errors
     /// If there is no connection within three seconds, or the TLS handshake fails.
     pub async fn connect(&self) -> Result<Connection, RequestError> {
-        let Some(tls) = &self.tls else { return self.over(self.stream().await?, Vec::new()).await };
+        let Some(tls) = &self.tls else {
+            return self.over(self.stream().await?, Vec::new()).await;
+        };
         let stream = self.open(tls, &tls.http1).await?;
-        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let certificate = certificate.map(|certificate| certificate.to_vec()).unwrap_or_default();
+        let certificate = stream
+            .get_ref()
+            .1
+            .peer_certificates()
+            .and_then(|chain| chain.first());
+        let certificate = certificate
+            .map(|certificate| certificate.to_vec())
+            .unwrap_or_default();
         self.over(stream, certificate).await
     }
 
-    async fn over(&self, stream: impl Stream + 'static, certificate: Vec<u8>) -> Result<Connection, RequestError> {
+    async fn over(
+        &self,
+        stream: impl Stream + 'static,
+        certificate: Vec<u8>,
+    ) -> Result<Connection, RequestError> {
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         // Errors are also returned to the caller that waits for a response.
         let task = tokio::spawn(async move { _ = connection.await });
-        Ok(Connection { sender, authority: self.authority(), certificate, task })
+        Ok(Connection {
+            sender,
+            authority: self.authority(),
+            certificate,
+            task,
+        })
     }
 
-    /// Opens a new connection, and returns when the certificate expires that the server uses for it, in seconds since 1970. It may
-    /// have expired already.
+    /// Opens a new connection, and returns when the certificate expires that the server uses for
+    /// it, in seconds since 1970. It may have expired already.
     ///
     /// # Errors
     /// If there is no connection, or the certificate is invalid for another reason.
@@ -196,8 +236,14 @@ impl Connector {
         let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
         match self.open(tls, &tls.http1).await {
             Ok(stream) => {
-                let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-                certificate.and_then(|certificate| expiry(certificate)).ok_or(RequestError::NoCertificate)
+                let certificate = stream
+                    .get_ref()
+                    .1
+                    .peer_certificates()
+                    .and_then(|chain| chain.first());
+                certificate
+                    .and_then(|certificate| expiry(certificate))
+                    .ok_or(RequestError::NoCertificate)
             }
             Err(error) => error.expired().ok_or(error),
         }
@@ -207,8 +253,14 @@ impl Connector {
     ///
     /// # Errors
     /// If there is no response, or the connector is for plain HTTP.
-    pub async fn call(&self, request: Request<Full<Bytes>>) -> Result<Response<Collected>, RequestError> {
-        let tls = self.tls.as_ref().ok_or_else(|| RequestError::Grpc("needs TLS".to_owned()))?;
+    pub async fn call(
+        &self,
+        request: Request<Full<Bytes>>,
+    ) -> Result<Response<Collected>, RequestError> {
+        let tls = self
+            .tls
+            .as_ref()
+            .ok_or_else(|| RequestError::Grpc("needs TLS".to_owned()))?;
         let stream = TokioIo::new(self.open(tls, &tls.http2).await?);
         let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
         let response = async {
@@ -226,7 +278,10 @@ impl Connector {
         let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
         let stream = TokioIo::new(self.open(tls, &tls.http2).await?);
         let mut builder = http2::Builder::new(TokioExecutor::new());
-        builder.timer(TokioTimer::new()).keep_alive_interval(PING_AFTER).keep_alive_timeout(PING_TIMEOUT);
+        builder
+            .timer(TokioTimer::new())
+            .keep_alive_interval(PING_AFTER)
+            .keep_alive_timeout(PING_TIMEOUT);
         let (sender, connection) = builder.handshake(stream).await?;
         // Errors are also returned to the callers that wait for a response.
         tokio::spawn(async move { _ = connection.await });
@@ -242,16 +297,31 @@ impl Connector {
         format!("{}:{}", self.host, self.port)
     }
 
-    async fn open(&self, tls: &Tls, connector: &TlsConnector) -> Result<TlsStream<Box<dyn Stream>>, RequestError> {
-        connector.connect(tls.server_name.clone(), self.stream().await?).await.map_err(RequestError::Tls)
+    async fn open(
+        &self,
+        tls: &Tls,
+        connector: &TlsConnector,
+    ) -> Result<TlsStream<Box<dyn Stream>>, RequestError> {
+        connector
+            .connect(tls.server_name.clone(), self.stream().await?)
+            .await
+            .map_err(RequestError::Tls)
     }
 
     async fn stream(&self) -> Result<Box<dyn Stream>, RequestError> {
         if let Some(tunnel) = &self.tunnel {
-            return tunnel(&self.host, self.port).await.map_err(RequestError::Connect);
+            return tunnel(&self.host, self.port)
+                .await
+                .map_err(RequestError::Connect);
         }
-        let tcp = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect((self.host.as_str(), self.port))).await;
-        let tcp = tcp.map_err(|_| RequestError::ConnectTimeout)?.map_err(RequestError::Connect)?;
+        let tcp = tokio::time::timeout(
+            CONNECT_TIMEOUT,
+            TcpStream::connect((self.host.as_str(), self.port)),
+        )
+        .await;
+        let tcp = tcp
+            .map_err(|_| RequestError::ConnectTimeout)?
+            .map_err(RequestError::Connect)?;
         tcp.set_nodelay(true).map_err(RequestError::Connect)?;
         Ok(Box::new(tcp))
     }
@@ -280,13 +350,26 @@ impl Connection {
     ///
     /// # Errors
     /// If there is no response.
-    pub async fn post(&mut self, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), RequestError> {
+    pub async fn post(
+        &mut self,
+        path: &str,
+        body: Bytes,
+    ) -> Result<(StatusCode, Bytes), RequestError> {
         self.send(Request::post(path), body).await
     }
 
-    async fn send(&mut self, request: Builder, body: Bytes) -> Result<(StatusCode, Bytes), RequestError> {
-        let request = request.header(HOST, &self.authority).header(ACCEPT, "application/json, */*");
-        let response = self.sender.send_request(request.body(Full::new(body))?).await?;
+    async fn send(
+        &mut self,
+        request: Builder,
+        body: Bytes,
+    ) -> Result<(StatusCode, Bytes), RequestError> {
+        let request = request
+            .header(HOST, &self.authority)
+            .header(ACCEPT, "application/json, */*");
+        let response = self
+            .sender
+            .send_request(request.body(Full::new(body))?)
+            .await?;
         let status = response.status();
         Ok((status, response.into_body().collect().await?.to_bytes()))
     }
@@ -295,7 +378,10 @@ impl Connection {
 impl ReusedConnection {
     /// Connects when the first request is sent.
     pub fn new(connector: Connector) -> Self {
-        Self { connector, sender: Mutex::default() }
+        Self {
+            connector,
+            sender: Mutex::default(),
+        }
     }
 
     /// Sends a GET request, even if others are still waiting for their response.
@@ -334,17 +420,27 @@ impl Drop for Connection {
 pub fn expiry(certificate: &[u8]) -> Option<u64> {
     let certificate = CertificateDer::from(certificate);
     let certificate = ParsedCertificate::try_from(&certificate).ok()?;
-    // rustls reads the date, but reports it only for certificates that have expired. At the end of time, all have.
+    // rustls reads the date, but reports it only for certificates that have expired. At the end of
+    // time, all have.
     let end = UnixTime::since_unix_epoch(Duration::MAX);
-    expired(&verify_server_cert_signed_by_trust_anchor(&certificate, &RootCertStore::empty(), &[], end, &[]).err()?)
+    expired(
+        &verify_server_cert_signed_by_trust_anchor(
+            &certificate,
+            &RootCertStore::empty(),
+            &[],
+            end,
+            &[],
+        )
+        .err()?,
+    )
 }
 
 /// When a certificate has expired, if it was rejected for that.
 fn expired(error: &rustls::Error) -> Option<u64> {
     match error {
-        rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
-            Some(not_after.as_secs())
-        }
+        rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
+            not_after, ..
+        }) => Some(not_after.as_secs()),
         _ => None,
     }
 }

@@ -1,5 +1,5 @@
-//! Balances connections on this host, for clusters without a balancer. Their nodes do the same: agents of k3s and RKE2 connect to the
-//! API server that answers.
+//! Balances connections on this host, for clusters without a balancer. Their nodes do the same:
+//! agents of k3s and RKE2 connect to the API server that answers.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -13,7 +13,8 @@ const CONNECT: Duration = Duration::from_secs(1);
 /// The pause after a connection that could not be accepted.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Forwards connections to the first server that accepts them, until the process ends. Returns the address for clients.
+/// Forwards connections to the first server that accepts them, until the process ends. Returns the
+/// address for clients.
 pub(crate) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
@@ -36,7 +37,8 @@ pub(crate) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAdd
 
 async fn forward(mut client: TcpStream, servers: Vec<SocketAddr>) {
     for server in servers {
-        if let Ok(Ok(mut server)) = tokio::time::timeout(CONNECT, TcpStream::connect(server)).await {
+        if let Ok(Ok(mut server)) = tokio::time::timeout(CONNECT, TcpStream::connect(server)).await
+        {
             // Both sides notice if the other one ends the connection.
             let _ = copy_bidirectional(&mut client, &mut server).await;
             return;
@@ -66,7 +68,12 @@ mod tests {
         let address = start(servers).await.unwrap();
         let mut answers = String::new();
         for _ in 0..3 {
-            TcpStream::connect(address).await.unwrap().read_to_string(&mut answers).await.unwrap();
+            TcpStream::connect(address)
+                .await
+                .unwrap()
+                .read_to_string(&mut answers)
+                .await
+                .unwrap();
         }
         assert_eq!(answers, "bbc");
     }

@@ -18,7 +18,8 @@ const CONNECT: Duration = Duration::from_secs(3);
 const READ: Duration = Duration::from_secs(15);
 
 /// What to do if the kubeconfig on a machine cannot be used.
-const OWN_KUBECONFIG: &str = "name a kubeconfig of your own, with `--kubeconfig` or in the cluster file";
+const OWN_KUBECONFIG: &str =
+    "name a kubeconfig of your own, with `--kubeconfig` or in the cluster file";
 
 /// Why a client could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -40,25 +41,36 @@ pub(crate) enum AccessError {
     Address(#[from] quorate_connector::InvalidAddress),
 }
 
-/// A kubeconfig with the address and the certificates of one that comes from a machine, and nothing else. The rest could make this
-/// host run a command, read one of its files, or accept any server.
+/// A kubeconfig with the address and the certificates of one that comes from a machine, and nothing
+/// else. The rest could make this host run a command, read one of its files, or accept any server.
 pub(crate) fn only_certificates(text: &str) -> Result<String, AccessError> {
-    let theirs = serde_json::to_value(Kubeconfig::from_yaml(text)?).map_err(std::io::Error::from)?;
+    let theirs =
+        serde_json::to_value(Kubeconfig::from_yaml(text)?).map_err(std::io::Error::from)?;
     let find = |kind: &str, name: &Value| {
-        let named = theirs[format!("{kind}s")].as_array().into_iter().flatten().find(|named| named["name"] == *name);
+        let named = theirs[format!("{kind}s")]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|named| named["name"] == *name);
         named.map_or(&Value::Null, |named| &named[kind])
     };
     let context = find("context", &theirs["current-context"]);
     let cluster = find("cluster", &context["cluster"]);
     let user = find("user", &context["user"]);
     let take = |from: &Value, key: &str| {
-        let missing = || Problem::new(format!("the kubeconfig on the machine has no `{key}`"), OWN_KUBECONFIG);
+        let missing = || {
+            Problem::new(
+                format!("the kubeconfig on the machine has no `{key}`"),
+                OWN_KUBECONFIG,
+            )
+        };
         from[key].as_str().map(str::to_owned).ok_or_else(missing)
     };
     let server = take(cluster, "server")?;
     if !is_server(&server) {
-        let problem =
-            format!("the kubeconfig on the machine has the server {server:?}, which is not https://HOST:PORT");
+        let problem = format!(
+            "the kubeconfig on the machine has the server {server:?}, which is not https://HOST:PORT"
+        );
         return Err(Problem::new(problem, OWN_KUBECONFIG).into());
     }
     // Nothing but base64 may get between the lines below.
@@ -94,10 +106,17 @@ fn is_base64(c: char) -> bool {
     c.is_ascii_alphanumeric() || "+/=".contains(c)
 }
 
-/// Whether a URL has a host, maybe a port, and nothing else. `quorate attach` writes it into the cluster file.
+/// Whether a URL has a host, maybe a port, and nothing else. `quorate attach` writes it into the
+/// cluster file.
 fn is_server(url: &str) -> bool {
-    let address = url.strip_prefix("https://").unwrap_or_default().trim_end_matches('/');
-    !address.is_empty() && address.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c))
+    let address = url
+        .strip_prefix("https://")
+        .unwrap_or_default()
+        .trim_end_matches('/');
+    !address.is_empty()
+        && address
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c))
 }
 
 /// The credentials of a cluster, in a folder.
@@ -121,15 +140,27 @@ impl Access {
     /// The address of the API in a kubeconfig.
     pub(crate) fn server(path: &Path) -> Result<String, AccessError> {
         let kubeconfig = Kubeconfig::read_from(path)?;
-        let server = kubeconfig.clusters.into_iter().find_map(|named| named.cluster?.server);
-        server.ok_or(AccessError::Kubeconfig(kube::config::KubeconfigError::MissingClusterUrl))
+        let server = kubeconfig
+            .clusters
+            .into_iter()
+            .find_map(|named| named.cluster?.server);
+        server.ok_or(AccessError::Kubeconfig(
+            kube::config::KubeconfigError::MissingClusterUrl,
+        ))
     }
 
-    /// Uses a kubeconfig with another address of the API. It must be the user's own, or come from [`only_certificates`].
+    /// Uses a kubeconfig with another address of the API. It must be the user's own, or come from
+    /// [`only_certificates`].
     pub(crate) fn use_kubeconfig(&self, path: &Path, server: &str) -> Result<(), AccessError> {
         let mut kubeconfig = Kubeconfig::read_from(path)?;
-        let users = kubeconfig.auth_infos.iter().filter_map(|user| user.auth_info.as_ref());
-        if !users.into_iter().any(|user| user.client_certificate.is_some() || user.client_certificate_data.is_some()) {
+        let users = kubeconfig
+            .auth_infos
+            .iter()
+            .filter_map(|user| user.auth_info.as_ref());
+        if !users
+            .into_iter()
+            .any(|user| user.client_certificate.is_some() || user.client_certificate_data.is_some())
+        {
             return Err(Problem::new(
                 "the kubeconfig has no client certificate, and Quorate cannot use tokens and plugins",
                 "use the kubeconfig of an administrator, such as /etc/kubernetes/admin.conf",
@@ -162,13 +193,19 @@ impl Access {
     }
 
     /// Connects to the API server at an address without the `kube` client.
-    pub(crate) async fn api_server_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
+    pub(crate) async fn api_server_connector(
+        &self,
+        address: Ipv4Addr,
+    ) -> Result<Connector, AccessError> {
         connector(self.kubeconfig_of(address)?).await
     }
 
     fn kubeconfig_of(&self, address: Ipv4Addr) -> Result<Kubeconfig, AccessError> {
         let mut kubeconfig = Kubeconfig::read_from(self.kubeconfig())?;
-        set_server(&mut kubeconfig, &format!("https://{address}:{}", self.api_port));
+        set_server(
+            &mut kubeconfig,
+            &format!("https://{address}:{}", self.api_port),
+        );
         Ok(kubeconfig)
     }
 
@@ -187,7 +224,11 @@ impl Access {
 }
 
 fn set_server(kubeconfig: &mut Kubeconfig, server: &str) {
-    for cluster in kubeconfig.clusters.iter_mut().filter_map(|named| named.cluster.as_mut()) {
+    for cluster in kubeconfig
+        .clusters
+        .iter_mut()
+        .filter_map(|named| named.cluster.as_mut())
+    {
         cluster.server = Some(server.to_owned());
         if server.contains("//127.0.0.1:") {
             // The servers behind `balance` do not know this address. All of them have this name.
@@ -200,18 +241,27 @@ fn set_server(kubeconfig: &mut Kubeconfig, server: &str) {
 pub(crate) fn connector_for(url: &str) -> Result<Connector, AccessError> {
     let uri: http::Uri = url.parse().unwrap_or_default();
     if uri.scheme_str() == Some("https") {
-        return Ok(Connector::new(&uri, None, Config::new(uri.clone()).rustls_client_config()?)?);
+        return Ok(Connector::new(
+            &uri,
+            None,
+            Config::new(uri.clone()).rustls_client_config()?,
+        )?);
     }
     Ok(Connector::plain(&uri))
 }
 
 async fn connector(kubeconfig: Kubeconfig) -> Result<Connector, AccessError> {
     let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
-    Ok(Connector::new(&config.cluster_url, config.tls_server_name.as_deref(), config.rustls_client_config()?)?)
+    Ok(Connector::new(
+        &config.cluster_url,
+        config.tls_server_name.as_deref(),
+        config.rustls_client_config()?,
+    )?)
 }
 
 async fn client(kubeconfig: Kubeconfig) -> Result<Client, AccessError> {
-    let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+    let mut config =
+        Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
     config.connect_timeout = Some(CONNECT);
     config.read_timeout = Some(READ);
     config.default_retry = false;
@@ -241,11 +291,19 @@ users:
         for value in [" server: https://10.0.0.9:6443\n", "Y2E=", "Y3J0", "a2V5"] {
             assert!(taken.contains(value), "{taken}");
         }
-        let smuggled = only_certificates(&ADMIN.replace("a2V5", r#""a2V5\n    exec: { command: touch }""#)).unwrap();
+        let smuggled =
+            only_certificates(&ADMIN.replace("a2V5", r#""a2V5\n    exec: { command: touch }""#))
+                .unwrap();
         assert!(!smuggled.contains("exec:"), "{smuggled}");
         for (after, added) in [
-            ("a2V5", "exec: { apiVersion: client.authentication.k8s.io/v1, command: touch, args: [/tmp/owned] }"),
-            ("a2V5", "auth-provider: { name: gcp, config: { cmd-path: /bin/touch } }"),
+            (
+                "a2V5",
+                "exec: { apiVersion: client.authentication.k8s.io/v1, command: touch, args: [/tmp/owned] }",
+            ),
+            (
+                "a2V5",
+                "auth-provider: { name: gcp, config: { cmd-path: /bin/touch } }",
+            ),
             ("a2V5", "tokenFile: /etc/shadow"),
             ("a2V5", "client-key: /etc/ssh/ssh_host_rsa_key"),
             ("a2V5", "as: somebody"),
@@ -266,16 +324,30 @@ users:
     #[test]
     fn a_kubeconfig_from_a_machine_needs_its_own_certificates_and_a_plain_address() {
         for (from, to, problem) in [
-            ("client-key-data: a2V5", "client-key: /etc/key", "has no `client-key-data`"),
+            (
+                "client-key-data: a2V5",
+                "client-key: /etc/key",
+                "has no `client-key-data`",
+            ),
             (
                 "certificate-authority-data: Y2E=",
                 "insecure-skip-tls-verify: true",
                 "has no `certificate-authority-data`",
             ),
-            ("https://10.0.0.9", "http://10.0.0.9", "is not https://HOST:PORT"),
-            ("'https://10.0.0.9:6443'", r#""https://10.0.0.9\nvagrant: /tmp""#, "is not https://HOST:PORT"),
+            (
+                "https://10.0.0.9",
+                "http://10.0.0.9",
+                "is not https://HOST:PORT",
+            ),
+            (
+                "'https://10.0.0.9:6443'",
+                r#""https://10.0.0.9\nvagrant: /tmp""#,
+                "is not https://HOST:PORT",
+            ),
         ] {
-            let error = only_certificates(&ADMIN.replace(from, to)).unwrap_err().to_string();
+            let error = only_certificates(&ADMIN.replace(from, to))
+                .unwrap_err()
+                .to_string();
             assert!(error.contains(problem), "{error}");
         }
     }

@@ -1,7 +1,7 @@
 //! The events of a run: everything that it does and observes.
 //!
-//! Checks, reports and numbers are all computed from them. [`crate::record`] writes events, and [`crate::history`] turns them into the
-//! state of the cluster over time.
+//! Checks, reports and numbers are all computed from them. [`crate::record`] writes events, and
+//! [`crate::history`] turns them into the state of the cluster over time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -44,11 +44,16 @@ pub struct Event {
 }
 
 impl Event {
-    /// When the reported change began, in seconds since the run started. Faults and state changes are reported after they happened.
+    /// When the reported change began, in seconds since the run started. Faults and state changes
+    /// are reported after they happened.
     pub(crate) fn began(&self) -> f64 {
         let (What::Fault { begun, .. }
-        | What::Machine { since: Some(begun), .. }
-        | What::Restart { since: Some(begun), .. }
+        | What::Machine {
+            since: Some(begun), ..
+        }
+        | What::Restart {
+            since: Some(begun), ..
+        }
         | What::Crash(Crash { since: begun, .. })
         | What::Warning { since: begun, .. }) = &self.what
         else {
@@ -56,7 +61,11 @@ impl Event {
         };
         let since = self.wall.duration_since(*begun).as_secs_f64();
         // Ignored if the host's clock jumped in between.
-        rounded(if (0.0..=self.at).contains(&since) { self.at - since } else { self.at })
+        rounded(if (0.0..=self.at).contains(&since) {
+            self.at - since
+        } else {
+            self.at
+        })
     }
 }
 
@@ -94,12 +103,16 @@ impl Verdict {
 }
 
 /// The number of a span in its run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(transparent)]
 pub struct SpanId(pub u32);
 
 /// A part of a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
     /// Choosing a provider, and getting Kubernetes and the node image.
@@ -194,7 +207,8 @@ pub struct Pod {
 }
 
 impl Pod {
-    /// Whether its containers will never run again, for example after an eviction. Kubernetes keeps such pods for a long time.
+    /// Whether its containers will never run again, for example after an eviction. Kubernetes keeps
+    /// such pods for a long time.
     pub(crate) fn has_ended(&self) -> bool {
         ["Failed", "Succeeded"].contains(&self.phase.as_str())
     }
@@ -255,7 +269,8 @@ pub struct WritesAudit {
     pub lost: usize,
     /// How many of them have a different revision than the acknowledged one, or are out of order.
     pub disordered: usize,
-    /// How many of them still exist, although they are newer than the snapshot of etcd that was restored.
+    /// How many of them still exist, although they are newer than the snapshot of etcd that was
+    /// restored.
     #[serde(default)]
     pub leftover: usize,
     /// Some of the lost, disordered and leftover ones.
@@ -323,7 +338,11 @@ impl fmt::Display for Crash {
 
 /// What happened. Machines and nodes have the names of the topology.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
+#[serde(
+    tag = "kind",
+    rename_all = "kebab-case",
+    rename_all_fields = "kebab-case"
+)]
 pub enum What {
     /// Always the first event.
     RunStarted {
@@ -438,7 +457,8 @@ pub enum What {
     Procedure {
         machines: Vec<String>,
     },
-    /// The manifest of a static pod changed, or a unit was stopped or started. Only watched in scenarios with procedures.
+    /// The manifest of a static pod changed, or a unit was stopped or started. Only watched in
+    /// scenarios with procedures.
     Restart {
         machine: String,
         service: Service,
@@ -538,7 +558,8 @@ pub enum What {
         client: String,
         doubt: Doubt,
     },
-    /// Quorate did not run for a while, for example because its host was overloaded. What it measured meanwhile does not count.
+    /// Quorate did not run for a while, for example because its host was overloaded. What it
+    /// measured meanwhile does not count.
     Stall {
         /// When that began, in seconds since the run started.
         from: f64,
@@ -561,7 +582,8 @@ pub enum What {
         error: Option<String>,
     },
     WritesAudit(WritesAudit),
-    /// The watch of all writes through the balancer changed its state, or missed or repeated a write.
+    /// The watch of all writes through the balancer changed its state, or missed or repeated a
+    /// write.
     Stream {
         state: StreamState,
         /// Seconds since it had last delivered everything; 0 if it has.
@@ -629,7 +651,8 @@ pub enum What {
     RunEnded {
         verdict: Verdict,
         reason: String,
-        /// Whether the reason is a [`What::Violation`]. A step can fail for another reason although there is one.
+        /// Whether the reason is a [`What::Violation`]. A step can fail for another reason
+        /// although there is one.
         #[serde(default)]
         violated: bool,
     },

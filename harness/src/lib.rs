@@ -1,7 +1,13 @@
 //! Quorate: does failover of your highly available Kubernetes still work?
 
-#![allow(missing_docs, reason = "only tests use this library, and a comment that repeats a name helps nobody")]
-#![allow(rustdoc::private_intra_doc_links, reason = "maintainers read it with `--document-private-items`")]
+#![allow(
+    missing_docs,
+    reason = "only tests use this library, and a comment that repeats a name helps nobody"
+)]
+#![allow(
+    rustdoc::private_intra_doc_links,
+    reason = "maintainers read it with `--document-private-items`"
+)]
 
 mod artifact;
 mod attach;

@@ -1,4 +1,5 @@
-//! The folders of Quorate on this host: the cache, which can be deleted, and the state, which must be kept.
+//! The folders of Quorate on this host: the cache, which can be deleted, and the state, which must
+//! be kept.
 
 use std::path::PathBuf;
 
@@ -18,11 +19,18 @@ fn folder(variable: &str, base: Option<PathBuf>, fallback: &str) -> PathBuf {
     std::env::var_os(variable)
         .filter(|value| !value.is_empty())
         .map(PathBuf::from)
-        .unwrap_or_else(|| base.unwrap_or_else(|| PathBuf::from(fallback)).join("quorate"))
+        .unwrap_or_else(|| {
+            base.unwrap_or_else(|| PathBuf::from(fallback))
+                .join("quorate")
+        })
 }
 
 /// The message of an error in the state folder, with the fix if the disk is full.
 pub(crate) fn explain(error: &std::io::Error) -> String {
     let fix = "free some disk space, or set QUORATE_STATE to a folder on another disk";
-    if error.kind() == std::io::ErrorKind::StorageFull { Problem::new(error, fix).into() } else { error.to_string() }
+    if error.kind() == std::io::ErrorKind::StorageFull {
+        Problem::new(error, fix).into()
+    } else {
+        error.to_string()
+    }
 }

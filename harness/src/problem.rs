@@ -1,4 +1,5 @@
-//! Errors that say how to fix them. Mistakes in files also have a line and a column: see [`crate::scenario::Problems`].
+//! Errors that say how to fix them. Mistakes in files also have a line and a column: see
+//! [`crate::scenario::Problems`].
 
 use std::fmt::Display;
 
@@ -17,7 +18,10 @@ pub struct Problem {
 
 impl Problem {
     pub(crate) fn new(what: impl Display, fix: impl Display) -> Self {
-        Self { what: what.to_string(), fix: fix.to_string() }
+        Self {
+            what: what.to_string(),
+            fix: fix.to_string(),
+        }
     }
 }
 

@@ -1,6 +1,8 @@
-//! Runs programs on the host, with a deadline, cancellation and captured output. Nothing else in Quorate starts programs.
+//! Runs programs on the host, with a deadline, cancellation and captured output. Nothing else in
+//! Quorate starts programs.
 //!
-//! Each program has its own process group, so Ctrl-C in a terminal only reaches Quorate. If Quorate is killed, its programs die too.
+//! Each program has its own process group, so Ctrl-C in a terminal only reaches Quorate. If Quorate
+//! is killed, its programs die too.
 
 mod error;
 
@@ -24,10 +26,12 @@ use tokio_util::sync::CancellationToken;
 
 pub use error::ProcessError;
 
-/// How long a program may take to end after SIGTERM, and how long its leftovers may outlive it, before they are killed.
+/// How long a program may take to end after SIGTERM, and how long its leftovers may outlive it,
+/// before they are killed.
 const GRACE: Duration = Duration::from_secs(5);
 const MINUTE: Duration = Duration::from_secs(60);
-/// How often to check the deadline and cancellation. Output and the end of a program are noticed at once.
+/// How often to check the deadline and cancellation. Output and the end of a program are noticed at
+/// once.
 const POLL: Duration = Duration::from_millis(100);
 /// How many lines of output an error shows.
 const TAIL: usize = 12;
@@ -54,7 +58,8 @@ pub struct Command {
 /// The output of a program that succeeded.
 #[derive(Debug, Clone, Default)]
 pub struct Output {
-    /// Its standard output. With [`Command::log`] or [`Command::on_line`], this includes its standard error.
+    /// Its standard output. With [`Command::log`] or [`Command::on_line`], this includes its
+    /// standard error.
     pub stdout: String,
     /// Its standard error.
     pub stderr: String,
@@ -72,12 +77,20 @@ enum Input {
 impl Command {
     /// A program on the PATH, or the path of a program. Its deadline is one minute.
     pub fn new(program: impl AsRef<OsStr>) -> Self {
-        Self { program: program.as_ref().to_owned(), deadline: MINUTE, ..Self::default() }
+        Self {
+            program: program.as_ref().to_owned(),
+            deadline: MINUTE,
+            ..Self::default()
+        }
     }
 
     /// A program that needs root. Other users run it with `sudo`, without a password.
     pub(crate) fn as_root(program: impl AsRef<OsStr>) -> Self {
-        if rustix::process::geteuid().is_root() { Self::new(program) } else { Self::new("sudo").arg("-n").arg(program) }
+        if rustix::process::geteuid().is_root() {
+            Self::new(program)
+        } else {
+            Self::new("sudo").arg("-n").arg(program)
+        }
     }
 
     /// Adds an argument.
@@ -88,13 +101,15 @@ impl Command {
 
     /// Adds arguments.
     pub fn args<I: IntoIterator<Item = S>, S: AsRef<OsStr>>(mut self, args: I) -> Self {
-        self.args.extend(args.into_iter().map(|arg| arg.as_ref().to_owned()));
+        self.args
+            .extend(args.into_iter().map(|arg| arg.as_ref().to_owned()));
         self
     }
 
     /// Sets an environment variable. The program inherits all others.
     pub fn env(mut self, name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
-        self.env.push((name.as_ref().to_owned(), value.as_ref().to_owned()));
+        self.env
+            .push((name.as_ref().to_owned(), value.as_ref().to_owned()));
         self
     }
 
@@ -128,8 +143,9 @@ impl Command {
         self
     }
 
-    /// Kills background processes that still hold its output open a few seconds after it has ended. By default, they count as
-    /// part of the program. Daemons with their own session survive, but are not waited for.
+    /// Kills background processes that still hold its output open a few seconds after it has ended.
+    /// By default, they count as part of the program. Daemons with their own session survive,
+    /// but are not waited for.
     pub(crate) fn kill_leftovers(mut self) -> Self {
         self.kills_leftovers = true;
         self
@@ -164,14 +180,18 @@ impl Command {
         if let Some(label) = &self.label {
             return label.clone();
         }
-        let words = std::iter::once(&self.program).chain(&self.args).map(|word| word.to_string_lossy().into_owned());
+        let words = std::iter::once(&self.program)
+            .chain(&self.args)
+            .map(|word| word.to_string_lossy().into_owned());
         let words: Vec<String> = words.collect();
         shlex::try_join(words.iter().map(String::as_str)).unwrap_or_else(|_| words.join(" "))
     }
 
     /// Replaces Quorate with the program. Returns only if that fails.
     pub(crate) fn exec(&self) -> std::io::Error {
-        std::process::Command::new(&self.program).args(&self.args).exec()
+        std::process::Command::new(&self.program)
+            .args(&self.args)
+            .exec()
     }
 
     /// Runs it until it ends or the future is dropped.
@@ -186,7 +206,12 @@ impl Command {
         let command = self.display();
         tokio::task::spawn_blocking(move || self.run(&cancel))
             .await
-            .unwrap_or_else(|panic| Err(ProcessError::Output { command, source: std::io::Error::other(panic) }))
+            .unwrap_or_else(|panic| {
+                Err(ProcessError::Output {
+                    command,
+                    source: std::io::Error::other(panic),
+                })
+            })
     }
 
     /// Runs it and blocks until it ends.
@@ -195,7 +220,10 @@ impl Command {
         if !self.is_there() {
             return Err(self.start_error(std::io::ErrorKind::NotFound.into()));
         }
-        let failed = |source| ProcessError::Output { command: self.display(), source };
+        let failed = |source| ProcessError::Output {
+            command: self.display(),
+            source,
+        };
         let mut streams = [Stream::default(), Stream::default()];
         let mut command = self.prepare(&mut streams).map_err(failed)?;
         let mut child = command.spawn().map_err(|source| self.start_error(source))?;
@@ -209,14 +237,27 @@ impl Command {
         let status = child.wait().map_err(failed)?;
         let ended = ended.map_err(failed)?;
         let [stdout, stderr] = streams.map(Stream::close);
-        let output = Output { stdout: stdout.map_err(failed)?, stderr: stderr.map_err(failed)? };
+        let output = Output {
+            stdout: stdout.map_err(failed)?,
+            stderr: stderr.map_err(failed)?,
+        };
         let command = self.display();
         let tail = tail(&output);
         let log = self.log.clone();
         match ended {
             Ended::Itself if status.success() => Ok(output),
-            Ended::Itself => Err(ProcessError::Status { command, status, tail, log }),
-            Ended::Deadline => Err(ProcessError::Deadline { command, deadline: self.limit(), tail, log }),
+            Ended::Itself => Err(ProcessError::Status {
+                command,
+                status,
+                tail,
+                log,
+            }),
+            Ended::Deadline => Err(ProcessError::Deadline {
+                command,
+                deadline: self.limit(),
+                tail,
+                log,
+            }),
             Ended::Cancelled => Err(ProcessError::Cancelled { command }),
         }
     }
@@ -228,13 +269,24 @@ impl Command {
 
     fn is_there(&self) -> bool {
         let path = Path::new(&self.program);
-        if path.components().count() > 1 { path.is_file() } else { is_on_path(&self.program.to_string_lossy()) }
+        if path.components().count() > 1 {
+            path.is_file()
+        } else {
+            is_on_path(&self.program.to_string_lossy())
+        }
     }
 
-    fn prepare(&self, [stdout, stderr]: &mut [Stream; 2]) -> std::io::Result<std::process::Command> {
+    fn prepare(
+        &self,
+        [stdout, stderr]: &mut [Stream; 2],
+    ) -> std::io::Result<std::process::Command> {
         // setpriv makes the kernel kill the program when Quorate dies.
         let mut command = std::process::Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL", "--"]).arg(&self.program).args(&self.args).process_group(0);
+        command
+            .args(["--pdeathsig", "KILL", "--"])
+            .arg(&self.program)
+            .args(&self.args)
+            .process_group(0);
         command.envs(self.env.iter().map(|(name, value)| (name, value)));
         if let Some(dir) = &self.dir {
             command.current_dir(dir);
@@ -262,7 +314,12 @@ impl Command {
     }
 
     /// Reads the output until the program has ended and no process holds its output open.
-    fn follow(&self, child: &Child, streams: &mut [Stream], cancel: &CancellationToken) -> std::io::Result<Ended> {
+    fn follow(
+        &self,
+        child: &Child,
+        streams: &mut [Stream],
+        cancel: &CancellationToken,
+    ) -> std::io::Result<Ended> {
         let started = Instant::now();
         let process = pidfd_open(Pid::from_child(child), PidfdFlags::empty())?;
         let mut exited: Option<Instant> = None;
@@ -274,8 +331,13 @@ impl Command {
             if exited.is_some() && streams.iter().all(|stream| stream.pipe.is_none()) {
                 return Ok(asked.map_or(Ended::Itself, |(_, why)| why));
             }
-            let leftovers = self.kills_leftovers && exited.is_some_and(|exited| exited.elapsed() > GRACE);
-            if leftovers || asked.as_ref().is_some_and(|(asked, _)| asked.elapsed() > GRACE) {
+            let leftovers =
+                self.kills_leftovers && exited.is_some_and(|exited| exited.elapsed() > GRACE);
+            if leftovers
+                || asked
+                    .as_ref()
+                    .is_some_and(|(asked, _)| asked.elapsed() > GRACE)
+            {
                 signal(child, Signal::KILL);
                 // Daemons with their own session survive this.
                 return Ok(asked.map_or(Ended::Itself, |(_, why)| why));
@@ -291,7 +353,10 @@ impl Command {
     }
 
     fn start_error(&self, source: std::io::Error) -> ProcessError {
-        ProcessError::Start { program: self.program.to_string_lossy().into_owned(), source }
+        ProcessError::Start {
+            program: self.program.to_string_lossy().into_owned(),
+            source,
+        }
     }
 }
 
@@ -308,12 +373,24 @@ fn signal(child: &Child, signal: Signal) {
     let _ = kill_process_group(Pid::from_child(child), signal);
 }
 
-/// Waits for output and reads it, or waits for the end of a process. Returns whether the process has ended.
+/// Waits for output and reads it, or waits for the end of a process. Returns whether the process
+/// has ended.
 fn wait_for(process: Option<&OwnedFd>, streams: &mut [Stream]) -> std::io::Result<bool> {
-    let mut open: Vec<&mut Stream> = streams.iter_mut().filter(|stream| stream.pipe.is_some()).collect();
-    let pipes = open.iter().filter_map(|stream| stream.pipe.as_ref()).map(|pipe| PollFd::new(pipe, PollFlags::IN));
-    let mut all: Vec<PollFd<'_>> = pipes.chain(process.map(|process| PollFd::new(process, PollFlags::IN))).collect();
-    match poll(&mut all, Some(&Timespec::try_from(POLL).map_err(std::io::Error::other)?)) {
+    let mut open: Vec<&mut Stream> = streams
+        .iter_mut()
+        .filter(|stream| stream.pipe.is_some())
+        .collect();
+    let pipes = open
+        .iter()
+        .filter_map(|stream| stream.pipe.as_ref())
+        .map(|pipe| PollFd::new(pipe, PollFlags::IN));
+    let mut all: Vec<PollFd<'_>> = pipes
+        .chain(process.map(|process| PollFd::new(process, PollFlags::IN)))
+        .collect();
+    match poll(
+        &mut all,
+        Some(&Timespec::try_from(POLL).map_err(std::io::Error::other)?),
+    ) {
         Err(Errno::INTR) => return Ok(false),
         polled => polled?,
     };
@@ -345,13 +422,18 @@ impl Stream {
 
     /// Reads once and logs complete lines.
     fn read(&mut self) -> std::io::Result<()> {
-        let Some(pipe) = &mut self.pipe else { return Ok(()) };
+        let Some(pipe) = &mut self.pipe else {
+            return Ok(());
+        };
         let mut bytes = [0; 1 << 16];
         let count = pipe.read(&mut bytes)?;
         if count == 0 {
             self.pipe = None;
         }
-        let whole = bytes[..count].iter().rposition(|byte| *byte == b'\n').map(|at| self.text.len() + at + 1);
+        let whole = bytes[..count]
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map(|at| self.text.len() + at + 1);
         self.text.extend_from_slice(&bytes[..count]);
         whole.map_or(Ok(()), |whole| self.pass_on(whole))
     }
@@ -392,13 +474,27 @@ fn append(path: &Path) -> std::io::Result<File> {
     File::options().create(true).append(true).open(path)
 }
 
-/// The last lines of output. If Vagrant prints a failed tool's stderr and then its stdout, this ends with the stderr.
+/// The last lines of output. If Vagrant prints a failed tool's stderr and then its stdout, this
+/// ends with the stderr.
 fn tail(output: &Output) -> Vec<String> {
-    let lines: Vec<&str> =
-        output.stdout.lines().chain(output.stderr.lines()).filter(|line| !line.trim().is_empty()).collect();
-    let error = lines.iter().rposition(|line| line.starts_with("Stderr: ")).unwrap_or(lines.len());
-    let end = lines[error..].iter().position(|line| line.starts_with("Stdout:")).map_or(lines.len(), |at| error + at);
-    lines[end.saturating_sub(TAIL)..end].iter().map(|line| (*line).to_owned()).collect()
+    let lines: Vec<&str> = output
+        .stdout
+        .lines()
+        .chain(output.stderr.lines())
+        .filter(|line| !line.trim().is_empty())
+        .collect();
+    let error = lines
+        .iter()
+        .rposition(|line| line.starts_with("Stderr: "))
+        .unwrap_or(lines.len());
+    let end = lines[error..]
+        .iter()
+        .position(|line| line.starts_with("Stdout:"))
+        .map_or(lines.len(), |at| error + at);
+    lines[end.saturating_sub(TAIL)..end]
+        .iter()
+        .map(|line| (*line).to_owned())
+        .collect()
 }
 
 impl fmt::Debug for Command {
@@ -410,15 +506,20 @@ impl fmt::Debug for Command {
 /// How many times slower than normal this host is: the value of `QUORATE_SLOWNESS`, or 1.
 pub(crate) fn slowness() -> u32 {
     static SLOWNESS: LazyLock<u32> = LazyLock::new(|| {
-        std::env::var("QUORATE_SLOWNESS").ok().and_then(|value| value.parse().ok()).unwrap_or(1).max(1)
+        std::env::var("QUORATE_SLOWNESS")
+            .ok()
+            .and_then(|value| value.parse().ok())
+            .unwrap_or(1)
+            .max(1)
     });
     *SLOWNESS
 }
 
 /// Whether a program of this name is on the PATH.
 pub fn is_on_path(program: &str) -> bool {
-    std::env::var_os("PATH")
-        .is_some_and(|path| std::env::split_paths(&path).any(|folder| folder.join(program).is_file()))
+    std::env::var_os("PATH").is_some_and(|path| {
+        std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+    })
 }
 
 #[cfg(test)]

@@ -47,14 +47,25 @@ impl Recorder {
     /// A recorder without a log, whose time passes only on tokio's clock.
     #[cfg(test)]
     pub(crate) fn simulated(start: Timestamp) -> Self {
-        Self { simulated: Some(start), ..Self::unwritten() }
+        Self {
+            simulated: Some(start),
+            ..Self::unwritten()
+        }
     }
 
     fn with(file: Option<File>) -> Self {
-        Self { epoch: Instant::now(), simulated: None, log: Arc::new(Mutex::new(Log { file, ..Log::default() })) }
+        Self {
+            epoch: Instant::now(),
+            simulated: None,
+            log: Arc::new(Mutex::new(Log {
+                file,
+                ..Log::default()
+            })),
+        }
     }
 
-    /// Receives all events from now on. The channel closes when the last clone of the recorder is dropped.
+    /// Receives all events from now on. The channel closes when the last clone of the recorder is
+    /// dropped.
     pub(crate) fn follow(&self) -> mpsc::UnboundedReceiver<Event> {
         let (sender, receiver) = mpsc::unbounded_channel();
         self.log().followers.push(sender);
@@ -68,7 +79,8 @@ impl Recorder {
 
     /// The time by the host's clock.
     pub(crate) fn wall(&self) -> Timestamp {
-        self.simulated.map_or_else(Timestamp::now, |start| start + self.epoch.elapsed())
+        self.simulated
+            .map_or_else(Timestamp::now, |start| start + self.epoch.elapsed())
     }
 
     /// When the run started.
@@ -79,11 +91,16 @@ impl Recorder {
     /// Records an event. Errors of the log are kept for [`Recorder::failure`].
     pub fn record(&self, what: What) {
         let mut log = self.log();
-        let event = Event { at: self.now(), wall: self.wall(), what };
+        let event = Event {
+            at: self.now(),
+            wall: self.wall(),
+            what,
+        };
         if let Some(Err(error)) = log.file.as_mut().map(|file| write(file, &event)) {
             log.failure.get_or_insert(Arc::new(error));
         }
-        log.followers.retain(|follower| follower.send(event.clone()).is_ok());
+        log.followers
+            .retain(|follower| follower.send(event.clone()).is_ok());
     }
 
     /// The first error of the log.
@@ -93,19 +110,31 @@ impl Recorder {
 
     /// Records a notice.
     pub fn notice(&self, message: impl Into<String>) {
-        self.record(What::Notice { message: message.into() });
+        self.record(What::Notice {
+            message: message.into(),
+        });
     }
 
     /// Records a log file at `path` in the run's folder.
     pub(crate) fn log_file(&self, path: impl Into<String>, role: FileRole, machine: Option<&str>) {
         let (path, machine) = (path.into(), machine.map(str::to_owned));
-        self.record(What::File { path, role, machine, text: None });
+        self.record(What::File {
+            path,
+            role,
+            machine,
+            text: None,
+        });
     }
 
     /// Records a configuration file at `path` in the run's folder.
     pub(crate) fn config_file(&self, path: impl Into<String>, machine: Option<&str>, text: &str) {
         let (machine, text) = (machine.map(str::to_owned), Some(text.to_owned()));
-        self.record(What::File { path: path.into(), role: FileRole::Config, machine, text });
+        self.record(What::File {
+            path: path.into(),
+            role: FileRole::Config,
+            machine,
+            text,
+        });
     }
 
     /// Starts a span. It ends with [`Span::end`], or as interrupted when it is dropped.
@@ -114,13 +143,25 @@ impl Recorder {
     }
 
     /// Starts a span that is about a machine or a step of the scenario.
-    pub(crate) fn span_about(&self, phase: Phase, title: String, machine: Option<String>, step: Option<usize>) -> Span {
+    pub(crate) fn span_about(
+        &self,
+        phase: Phase,
+        title: String,
+        machine: Option<String>,
+        step: Option<usize>,
+    ) -> Span {
         let id = {
             let mut log = self.log();
             log.spans += 1;
             SpanId(log.spans)
         };
-        self.record(What::SpanStarted { span: id, phase, title, machine, step });
+        self.record(What::SpanStarted {
+            span: id,
+            phase,
+            title,
+            machine,
+            step,
+        });
         Span {
             id,
             recorder: self.clone(),
@@ -140,14 +181,19 @@ fn write(file: &mut File, event: &Event) -> std::io::Result<()> {
     line.push(b'\n');
     // A partial line would corrupt the next one.
     let whole = file.metadata()?.len();
-    file.write_all(&line).inspect_err(|_| drop(file.set_len(whole)))
+    file.write_all(&line)
+        .inspect_err(|_| drop(file.set_len(whole)))
 }
 
 /// Adds an event to the log of a run that has ended, and returns it.
 pub(crate) fn append(path: &Path, end: &Event, what: What) -> std::io::Result<Event> {
     let wall = Timestamp::now();
     let since = wall.duration_since(end.wall).as_secs_f64().max(0.0);
-    let event = Event { at: rounded(end.at + since), wall, what };
+    let event = Event {
+        at: rounded(end.at + since),
+        wall,
+        what,
+    };
     let mut file = File::options().append(true).open(path)?;
     write(&mut file, &event)?;
     Ok(event)
@@ -167,21 +213,47 @@ impl Span {
     /// Reports what the span is doing or waiting for.
     pub(crate) fn progress(&self, message: impl Into<String>) {
         let message = message.into();
-        *self.last_progress.lock().unwrap_or_else(PoisonError::into_inner) = Some(message.clone());
-        self.recorder.record(What::Progress { span: self.id, message, done: None, total: None, unit: None });
+        *self
+            .last_progress
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Some(message.clone());
+        self.recorder.record(What::Progress {
+            span: self.id,
+            message,
+            done: None,
+            total: None,
+            unit: None,
+        });
     }
 
     /// The message for a span that exceeded its time limit, with its last progress.
     pub(crate) fn overdue(&self, limit: Duration) -> String {
-        let progress = self.last_progress.lock().unwrap_or_else(PoisonError::into_inner);
-        let progress = progress.as_ref().map_or(String::new(), |progress| format!(": {progress}"));
+        let progress = self
+            .last_progress
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let progress = progress
+            .as_ref()
+            .map_or(String::new(), |progress| format!(": {progress}"));
         format!("not done within {}{progress}", format_duration(limit))
     }
 
     /// Reports how much is done.
-    pub(crate) fn advance(&self, message: impl Into<String>, done: u64, total: Option<u64>, unit: &str) {
+    pub(crate) fn advance(
+        &self,
+        message: impl Into<String>,
+        done: u64,
+        total: Option<u64>,
+        unit: &str,
+    ) {
         let unit = Some(unit.to_owned());
-        self.recorder.record(What::Progress { span: self.id, message: message.into(), done: Some(done), total, unit });
+        self.recorder.record(What::Progress {
+            span: self.id,
+            message: message.into(),
+            done: Some(done),
+            total,
+            unit,
+        });
     }
 
     /// Ends the span. Only the first call counts.
@@ -190,7 +262,12 @@ impl Span {
             return;
         }
         let took = self.started.elapsed().as_secs_f64();
-        self.recorder.record(What::SpanEnded { span: self.id, verdict, took, message });
+        self.recorder.record(What::SpanEnded {
+            span: self.id,
+            verdict,
+            took,
+            message,
+        });
     }
 }
 
@@ -213,9 +290,17 @@ mod tests {
         let mut followed = recorder.follow();
         for number in 1..=3 {
             recorder.notice(number.to_string());
-            assert_eq!(std::fs::read_to_string(&path).unwrap().lines().count(), number);
+            assert_eq!(
+                std::fs::read_to_string(&path).unwrap().lines().count(),
+                number
+            );
             let event = followed.try_recv().unwrap();
-            assert_eq!(event.what, What::Notice { message: number.to_string() });
+            assert_eq!(
+                event.what,
+                What::Notice {
+                    message: number.to_string()
+                }
+            );
         }
         assert!(recorder.failure().is_none());
     }
@@ -235,8 +320,16 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("events.jsonl");
         let _recorder = Recorder::create(&path).unwrap();
-        assert_eq!(Recorder::create(&path).unwrap_err().kind(), std::io::ErrorKind::AlreadyExists);
-        assert!(log::read(&path).unwrap_err().to_string().contains("has no complete event"));
+        assert_eq!(
+            Recorder::create(&path).unwrap_err().kind(),
+            std::io::ErrorKind::AlreadyExists
+        );
+        assert!(
+            log::read(&path)
+                .unwrap_err()
+                .to_string()
+                .contains("has no complete event")
+        );
     }
 
     #[test]
@@ -247,7 +340,10 @@ mod tests {
         recorder.notice("one");
         recorder.notice("two");
         for _ in 0..2 {
-            assert_eq!(recorder.failure().unwrap().kind(), std::io::ErrorKind::StorageFull);
+            assert_eq!(
+                recorder.failure().unwrap().kind(),
+                std::io::ErrorKind::StorageFull
+            );
         }
         assert!(followed.try_recv().is_ok() && followed.try_recv().is_ok());
     }
@@ -268,6 +364,9 @@ mod tests {
                 _ => None,
             })
             .collect();
-        assert_eq!(ends, [(ids.0, Verdict::Passed), (ids.1, Verdict::Interrupted)]);
+        assert_eq!(
+            ends,
+            [(ids.0, Verdict::Passed), (ids.1, Verdict::Interrupted)]
+        );
     }
 }

@@ -42,7 +42,10 @@ impl Kind {
 }
 
 fn derived<T: JsonSchema>() -> Json {
-    SchemaSettings::draft2020_12().into_generator().into_root_schema_for::<T>().to_value()
+    SchemaSettings::draft2020_12()
+        .into_generator()
+        .into_root_schema_for::<T>()
+        .to_value()
 }
 
 #[cfg(test)]
@@ -56,9 +59,13 @@ pub(crate) mod tests {
 
     fn validate(report: &Json) -> Result<(), String> {
         let (mut schemas, mut compiler) = (Schemas::new(), Compiler::new());
-        compiler.add_resource("report.json", Kind::Report.schema()).unwrap();
+        compiler
+            .add_resource("report.json", Kind::Report.schema())
+            .unwrap();
         let schema = compiler.compile("report.json", &mut schemas).unwrap();
-        schemas.validate(report, schema).map_err(|error| error.to_string())
+        schemas
+            .validate(report, schema)
+            .map_err(|error| error.to_string())
     }
 
     fn reports() -> Vec<Json> {
@@ -86,16 +93,25 @@ pub(crate) mod tests {
             return std::fs::write(path, text).unwrap();
         }
         let is_current = std::fs::read_to_string(path).is_ok_and(|there| there == text);
-        assert!(is_current, "{file} is out of date: run this test with UPDATE_DOCS=1");
+        assert!(
+            is_current,
+            "{file} is out of date: run this test with UPDATE_DOCS=1"
+        );
     }
 
     #[test]
     fn checked_in_schemas_are_current() {
         for kind in Kind::value_variants() {
-            let folder =
-                if matches!(kind, Kind::Scenario | Kind::Topology | Kind::Cluster) { "scenarios" } else { "docs" };
+            let folder = if matches!(kind, Kind::Scenario | Kind::Topology | Kind::Cluster) {
+                "scenarios"
+            } else {
+                "docs"
+            };
             let name = kind.to_possible_value().unwrap();
-            assert_current(&format!("{folder}/schema/{}.json", name.get_name()), &format!("{:#}\n", kind.schema()));
+            assert_current(
+                &format!("{folder}/schema/{}.json", name.get_name()),
+                &format!("{:#}\n", kind.schema()),
+            );
         }
     }
 

@@ -1,11 +1,15 @@
-//! What Quorate's own tests use. All other modules are private, so the compiler finds code that nobody uses.
+//! What Quorate's own tests use. All other modules are private, so the compiler finds code that
+//! nobody uses.
 //!
-//! This is not an interface for other programs: it changes without notice. They should run the command and read its JSON.
+//! This is not an interface for other programs: it changes without notice. They should run the
+//! command and read its JSON.
 
 pub use crate::artifact::{Form, Request, node_image};
 pub use crate::check::{Check, EtcdIs};
 pub use crate::cluster::Access;
-pub use crate::event::{Etcd, Event, FORMAT, FileRole, Phase, REMOVAL_LOG, Ready, SpanId, Verdict, What};
+pub use crate::event::{
+    Etcd, Event, FORMAT, FileRole, Phase, REMOVAL_LOG, Ready, SpanId, Verdict, What,
+};
 pub use crate::fault::active::Active;
 pub use crate::fault::{FaultContext, LEASE, Verb};
 pub use crate::history::History;

@@ -8,8 +8,16 @@ use std::path::Path;
 use std::process::Command;
 
 fn quorate(state: &Path, args: &[&str]) -> (Option<i32>, String) {
-    let result = Command::new(env!("CARGO_BIN_EXE_quorate")).args(args).env("QUORATE_STATE", state).output().unwrap();
-    let output = format!("{}{}", String::from_utf8_lossy(&result.stdout), String::from_utf8_lossy(&result.stderr));
+    let result = Command::new(env!("CARGO_BIN_EXE_quorate"))
+        .args(args)
+        .env("QUORATE_STATE", state)
+        .output()
+        .unwrap();
+    let output = format!(
+        "{}{}",
+        String::from_utf8_lossy(&result.stdout),
+        String::from_utf8_lossy(&result.stderr)
+    );
     (result.status.code(), output)
 }
 
@@ -17,15 +25,34 @@ fn quorate(state: &Path, args: &[&str]) -> (Option<i32>, String) {
 fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     let state = tempfile::tempdir().unwrap();
     let runs = state.path().join("runs");
-    let own = state.path().file_name().unwrap().to_str().unwrap().trim_start_matches('.');
+    let own = state
+        .path()
+        .file_name()
+        .unwrap()
+        .to_str()
+        .unwrap()
+        .trim_start_matches('.');
     let run = |name: &str, ledger: &str| {
-        DirBuilder::new().recursive(true).mode(0o700).create(runs.join(name)).unwrap();
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(runs.join(name))
+            .unwrap();
         std::fs::write(runs.join(name).join("ledger.jsonl"), ledger).unwrap();
     };
-    run("0-damaged", "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"mach\u{0}\u{0}\n");
-    run("1-away", "{\"kind\":\"kept\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n");
+    run(
+        "0-damaged",
+        "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"mach\u{0}\u{0}\n",
+    );
+    run(
+        "1-away",
+        "{\"kind\":\"kept\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n",
+    );
     let sockets = format!("/tmp/quorate-{own}");
-    run(own, &format!("{{\"kind\":\"folder\",\"path\":\"{sockets}\"}}\n"));
+    run(
+        own,
+        &format!("{{\"kind\":\"folder\",\"path\":\"{sockets}\"}}\n"),
+    );
     std::fs::create_dir(&sockets).unwrap();
     std::fs::write(runs.join("notes.txt"), "a stray file").unwrap();
 
@@ -46,7 +73,10 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
 
     let (code, output) = quorate(state.path(), &["clean", "--kept"]);
     assert_eq!(code, Some(2), "{output}");
-    assert!(output.contains("0-damaged/ledger.jsonl is damaged") && output.contains("on host node-a"), "{output}");
+    assert!(
+        output.contains("0-damaged/ledger.jsonl is damaged") && output.contains("on host node-a"),
+        "{output}"
+    );
     assert!(!Path::new(&sockets).exists());
 
     // A single run can be removed despite the damaged one.
@@ -57,5 +87,8 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     std::fs::remove_dir_all(runs.join("0-damaged")).unwrap();
     let (code, output) = quorate(state.path(), &["ls"]);
     assert_eq!(code, Some(0), "{output}");
-    assert!(output.contains("1-away") && !output.contains(own), "{output}");
+    assert!(
+        output.contains("1-away") && !output.contains(own),
+        "{output}"
+    );
 }

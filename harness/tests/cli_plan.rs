@@ -7,8 +7,16 @@ use std::process::{Command, Output};
 fn plan(step: &str) -> Output {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("scenario.yaml");
-    std::fs::write(&file, format!("name: planned\ntopology: stacked-3\nsteps:\n  - hold: 1s\n  - {step}\n")).unwrap();
-    Command::new(env!("CARGO_BIN_EXE_quorate")).args(["plan", "--provider", "docker"]).arg(file).output().unwrap()
+    std::fs::write(
+        &file,
+        format!("name: planned\ntopology: stacked-3\nsteps:\n  - hold: 1s\n  - {step}\n"),
+    )
+    .unwrap();
+    Command::new(env!("CARGO_BIN_EXE_quorate"))
+        .args(["plan", "--provider", "docker"])
+        .arg(file)
+        .output()
+        .unwrap()
 }
 
 #[test]
@@ -16,7 +24,12 @@ fn an_unsupported_fault_is_refused_with_line_reason_and_alternative() {
     let output = plan("skew-clock: { on: master1, by: 5m }");
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{printed}");
-    for text in ["scenario.yaml:5:5]", "docker cannot `skew-clock`", "share the host's clock", "fix: use virtual"] {
+    for text in [
+        "scenario.yaml:5:5]",
+        "docker cannot `skew-clock`",
+        "share the host's clock",
+        "fix: use virtual",
+    ] {
         assert!(printed.contains(text), "`{text}` is missing in {printed}");
     }
 }
@@ -25,5 +38,8 @@ fn an_unsupported_fault_is_refused_with_line_reason_and_alternative() {
 fn a_supported_fault_is_planned() {
     let output = plan("isolate: master1");
     let printed = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success() && printed.contains("2. isolate master1 (line 5"), "{printed}");
+    assert!(
+        output.status.success() && printed.contains("2. isolate master1 (line 5"),
+        "{printed}"
+    );
 }

@@ -1,5 +1,5 @@
-//! Tests the script that skews a machine's clock, with a fake `date` and a fake `systemctl`. Containers share the host's clock,
-//! so tests on real containers cannot cover it.
+//! Tests the script that skews a machine's clock, with a fake `date` and a fake `systemctl`.
+//! Containers share the host's clock, so tests on real containers cannot cover it.
 
 #![allow(clippy::unwrap_used)]
 
@@ -13,7 +13,9 @@ struct FakeMachine {
 
 impl FakeMachine {
     fn new() -> Self {
-        let machine = Self { folder: tempfile::tempdir().unwrap() };
+        let machine = Self {
+            folder: tempfile::tempdir().unwrap(),
+        };
         std::fs::write(machine.file("clock"), "0\n").unwrap();
         std::fs::write(machine.file("units"), "chrony\n").unwrap();
         machine
@@ -25,17 +27,33 @@ impl FakeMachine {
 
     fn run_script(&self, args: &[&str]) -> Output {
         let harness = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let path = format!("{}:{}", harness.join("tests/clock").display(), std::env::var("PATH").unwrap());
+        let path = format!(
+            "{}:{}",
+            harness.join("tests/clock").display(),
+            std::env::var("PATH").unwrap()
+        );
         let text = |name| std::fs::read_to_string(harness.join("src/fault").join(name)).unwrap();
         let mut command = Command::new("bash");
-        command.args(["-c", &(text("common.sh") + &text("clock.sh")), "clock.sh"]).args(args).env("PATH", path);
-        command.env("CLOCK", self.file("clock")).env("UNITS", self.file("units"));
-        command.env("RUNTIME_DIRECTORY", self.file("run")).output().unwrap()
+        command
+            .args(["-c", &(text("common.sh") + &text("clock.sh")), "clock.sh"])
+            .args(args)
+            .env("PATH", path);
+        command
+            .env("CLOCK", self.file("clock"))
+            .env("UNITS", self.file("units"));
+        command
+            .env("RUNTIME_DIRECTORY", self.file("run"))
+            .output()
+            .unwrap()
     }
 
     /// The offset of the clock in milliseconds.
     fn offset(&self) -> i64 {
-        std::fs::read_to_string(self.file("clock")).unwrap().trim().parse().unwrap()
+        std::fs::read_to_string(self.file("clock"))
+            .unwrap()
+            .trim()
+            .parse()
+            .unwrap()
     }
 
     /// The running services that synchronize the clock.
@@ -53,11 +71,23 @@ fn a_clock_can_be_skewed_and_restored() {
     for by in [300_000_i64, -90_000] {
         let machine = FakeMachine::new();
         let skewed = machine.run_script(&["skew", &by.to_string()]);
-        assert!(skewed.status.success() && text(&skewed).contains("stopped: chrony"), "{}", text(&skewed));
-        assert!((machine.offset() - by).abs() < 1000, "off by {}", machine.offset());
+        assert!(
+            skewed.status.success() && text(&skewed).contains("stopped: chrony"),
+            "{}",
+            text(&skewed)
+        );
+        assert!(
+            (machine.offset() - by).abs() < 1000,
+            "off by {}",
+            machine.offset()
+        );
         assert_eq!(machine.running_services(), "");
         let restored = machine.run_script(&["right"]);
-        assert!(restored.status.success() && text(&restored).contains("started: chrony"), "{}", text(&restored));
+        assert!(
+            restored.status.success() && text(&restored).contains("started: chrony"),
+            "{}",
+            text(&restored)
+        );
         assert!(machine.offset().abs() < 1000, "off by {}", machine.offset());
         assert_eq!(machine.running_services(), "chrony\n");
     }
@@ -69,7 +99,11 @@ fn restore_notices_if_something_else_changed_the_clock() {
     assert!(machine.run_script(&["skew", "300000"]).status.success());
     std::fs::write(machine.file("clock"), "0\n").unwrap();
     let restored = machine.run_script(&["right"]);
-    assert!(!restored.status.success() && text(&restored).contains("the fault did not last"), "{}", text(&restored));
+    assert!(
+        !restored.status.success() && text(&restored).contains("the fault did not last"),
+        "{}",
+        text(&restored)
+    );
     assert!(machine.offset().abs() < 1000, "off by {}", machine.offset());
     assert_eq!(machine.running_services(), "chrony\n");
 }

@@ -16,7 +16,12 @@ fn relative_links_work() {
             }
         }
     }
-    assert!(broken.is_empty(), "{} broken links:\n{}", broken.len(), broken.join("\n"));
+    assert!(
+        broken.is_empty(),
+        "{} broken links:\n{}",
+        broken.len(),
+        broken.join("\n")
+    );
 }
 
 #[test]
@@ -31,7 +36,10 @@ fn the_table_of_contents_lists_every_page() {
 #[test]
 fn the_guide_to_scenarios_lists_every_shipped_scenario() {
     let root = root();
-    assert_lists(&root.join("docs/how-to/choose-a-scenario.md"), &files(&root.join("scenarios"), "yaml", false));
+    assert_lists(
+        &root.join("docs/how-to/choose-a-scenario.md"),
+        &files(&root.join("scenarios"), "yaml", false),
+    );
 }
 
 #[test]
@@ -47,7 +55,10 @@ fn anchors_match_those_of_github_and_gitlab() {
 }
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .parent()
+        .unwrap()
+        .to_owned()
 }
 
 fn shown(path: &Path) -> String {
@@ -56,9 +67,20 @@ fn shown(path: &Path) -> String {
 
 #[track_caller]
 fn assert_lists(page: &Path, expected: &BTreeSet<PathBuf>) {
-    let listed: BTreeSet<_> = links(page).iter().map(|link| resolve(page, &link.target)).collect();
-    let missing: Vec<_> = expected.difference(&listed).map(|path| shown(path)).collect();
-    assert!(missing.is_empty(), "{} does not link to:\n{}", shown(page), missing.join("\n"));
+    let listed: BTreeSet<_> = links(page)
+        .iter()
+        .map(|link| resolve(page, &link.target))
+        .collect();
+    let missing: Vec<_> = expected
+        .difference(&listed)
+        .map(|path| shown(path))
+        .collect();
+    assert!(
+        missing.is_empty(),
+        "{} does not link to:\n{}",
+        shown(page),
+        missing.join("\n")
+    );
 }
 
 fn markdown(folder: &Path) -> BTreeSet<PathBuf> {
@@ -112,7 +134,9 @@ fn prose(page: &Path) -> Vec<(usize, String)> {
         code ^= fence;
         !code && !fence
     });
-    outside.map(|(index, line)| (index + 1, line.to_owned())).collect()
+    outside
+        .map(|(index, line)| (index + 1, line.to_owned()))
+        .collect()
 }
 
 fn problem(page: &Path, target: &str) -> Option<String> {
@@ -122,7 +146,12 @@ fn problem(page: &Path, target: &str) -> Option<String> {
     }
     let (_, anchor) = target.split_once('#')?;
     let known = anchors(&path);
-    (!known.contains(anchor)).then(|| format!("the heading does not exist, only: {}", Vec::from_iter(known).join(", ")))
+    (!known.contains(anchor)).then(|| {
+        format!(
+            "the heading does not exist, only: {}",
+            Vec::from_iter(known).join(", ")
+        )
+    })
 }
 
 /// The path that a link refers to.
@@ -146,14 +175,23 @@ fn resolve(page: &Path, target: &str) -> PathBuf {
 fn anchors(page: &Path) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
     for (_, line) in prose(page) {
-        anchors.extend(line.split("<a id=\"").skip(1).filter_map(|rest| rest.split('"').next()).map(str::to_owned));
-        let Some(heading) = line.strip_prefix('#').and_then(|rest| rest.trim_start_matches('#').strip_prefix(' '))
+        anchors.extend(
+            line.split("<a id=\"")
+                .skip(1)
+                .filter_map(|rest| rest.split('"').next())
+                .map(str::to_owned),
+        );
+        let Some(heading) = line
+            .strip_prefix('#')
+            .and_then(|rest| rest.trim_start_matches('#').strip_prefix(' '))
         else {
             continue;
         };
         let anchor = anchor_of(heading);
         let repeated = (1..).map(|number| format!("{anchor}-{number}"));
-        let free = std::iter::once(anchor.clone()).chain(repeated).find(|it| !anchors.contains(it));
+        let free = std::iter::once(anchor.clone())
+            .chain(repeated)
+            .find(|it| !anchors.contains(it));
         anchors.extend(free);
     }
     anchors
@@ -161,9 +199,22 @@ fn anchors(page: &Path) -> BTreeSet<String> {
 
 fn anchor_of(heading: &str) -> String {
     // The anchor of a link contains only its text.
-    let text: String = heading.split("](").enumerate().fold(String::new(), |text, (index, part)| {
-        text + if index == 0 { part } else { part.split_once(')').map_or("", |(_, rest)| rest) }
-    });
-    let kept = text.trim().chars().filter(|it| it.is_alphanumeric() || matches!(it, ' ' | '-' | '_'));
-    kept.map(|it| if it == ' ' { '-' } else { it }).collect::<String>().to_lowercase()
+    let text: String =
+        heading
+            .split("](")
+            .enumerate()
+            .fold(String::new(), |text, (index, part)| {
+                text + if index == 0 {
+                    part
+                } else {
+                    part.split_once(')').map_or("", |(_, rest)| rest)
+                }
+            });
+    let kept = text
+        .trim()
+        .chars()
+        .filter(|it| it.is_alphanumeric() || matches!(it, ' ' | '-' | '_'));
+    kept.map(|it| if it == ' ' { '-' } else { it })
+        .collect::<String>()
+        .to_lowercase()
 }

@@ -1,4 +1,5 @@
-//! Tests the script with which the gate waits for connections between etcd members, with a fake `ss`.
+//! Tests the script with which the gate waits for connections between etcd members, with a fake
+//! `ss`.
 
 #![allow(clippy::unwrap_used)]
 
@@ -14,7 +15,8 @@ const WAITING: &str = "0      41     172.27.11.20:33244 172.27.11.10:2380  timer
 /// A connection that has sent the same data seven times without an answer.
 const STUCK: &str = "0      1362   172.27.11.20:2380  172.27.11.30:39456 timer:(on,22sec,7)";
 
-/// Runs the script. The first `stuck` calls of `ss` print a stuck connection. Also returns the number of calls.
+/// Runs the script. The first `stuck` calls of `ss` print a stuck connection. Also returns the
+/// number of calls.
 fn peers(stuck: usize) -> (Output, usize) {
     let folder = tempfile::tempdir().unwrap();
     let (ss, calls) = (folder.path().join("ss"), folder.path().join("calls"));
@@ -22,16 +24,30 @@ fn peers(stuck: usize) -> (Output, usize) {
         "printf '%s\\n' '{IDLE}' '{WAITING}'\n[ $(wc -l < '{0}') -gt {stuck} ] || echo '{STUCK}'\n",
         calls.display()
     );
-    std::fs::write(&ss, format!("#!/bin/sh\necho >> '{}'\n{print_connections}", calls.display())).unwrap();
+    std::fs::write(
+        &ss,
+        format!(
+            "#!/bin/sh\necho >> '{}'\n{print_connections}",
+            calls.display()
+        ),
+    )
+    .unwrap();
     std::fs::set_permissions(&ss, std::fs::Permissions::from_mode(0o755)).unwrap();
     let output = run(folder.path());
-    (output, std::fs::read_to_string(calls).unwrap().lines().count())
+    (
+        output,
+        std::fs::read_to_string(calls).unwrap().lines().count(),
+    )
 }
 
 fn run(folder: &Path) -> Output {
     let path = format!("{}:{}", folder.display(), std::env::var("PATH").unwrap());
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/run/peers.sh");
-    Command::new("bash").arg(script).env("PATH", path).output().unwrap()
+    Command::new("bash")
+        .arg(script)
+        .env("PATH", path)
+        .output()
+        .unwrap()
 }
 
 #[test]
@@ -47,7 +63,10 @@ fn a_failing_ss_is_an_error() {
     std::fs::write(&ss, "#!/bin/sh\necho 'ss: cannot' >&2\nexit 1\n").unwrap();
     std::fs::set_permissions(&ss, std::fs::Permissions::from_mode(0o755)).unwrap();
     let output = run(folder.path());
-    assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("ss: cannot"), "{output:?}");
+    assert!(
+        !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("ss: cannot"),
+        "{output:?}"
+    );
 }
 
 #[test]

@@ -6,14 +6,19 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use quorate::testing::{Action, Check, EtcdIs, LoadOptions, Rendering, Target, load, load_topology, validate};
+use quorate::testing::{
+    Action, Check, EtcdIs, LoadOptions, Rendering, Target, load, load_topology, validate,
+};
 
 fn shipped_files() -> Vec<PathBuf> {
     ["../scenarios", "../scenarios/topologies"]
         .iter()
         .flat_map(|folder| Path::new(folder).read_dir().unwrap())
         .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "yaml"))
+        .filter(|path| {
+            path.extension()
+                .is_some_and(|extension| extension == "yaml")
+        })
         .collect()
 }
 
@@ -31,20 +36,37 @@ fn check(content: &[u8]) {
     };
     for rendering in [Rendering::Plain, Rendering::Fancy] {
         let text = problems.render(rendering);
-        assert!(problems.iter().all(|problem| problem.message().lines().count() == 1), "{text}");
-        assert!(problems.iter().all(|problem| problem.help().is_some()), "{text}");
+        assert!(
+            problems
+                .iter()
+                .all(|problem| problem.message().lines().count() == 1),
+            "{text}"
+        );
+        assert!(
+            problems.iter().all(|problem| problem.help().is_some()),
+            "{text}"
+        );
     }
 }
 
 #[test]
 fn every_shipped_file_is_valid_and_names_its_schema() {
     for path in shipped_files() {
-        let (_, warnings) =
-            validate(&path, &LoadOptions::default()).unwrap_or_else(|e| panic!("{}", e.render(Rendering::Plain)));
+        let (_, warnings) = validate(&path, &LoadOptions::default())
+            .unwrap_or_else(|e| panic!("{}", e.render(Rendering::Plain)));
         assert!(warnings.is_empty(), "{}", warnings.render(Rendering::Plain));
         let text = fs::read_to_string(&path).unwrap();
-        let schema = text.lines().next().unwrap().strip_prefix("# yaml-language-server: $schema=").unwrap();
-        assert!(path.parent().unwrap().join(schema).is_file(), "{}: {schema}", path.display());
+        let schema = text
+            .lines()
+            .next()
+            .unwrap()
+            .strip_prefix("# yaml-language-server: $schema=")
+            .unwrap();
+        assert!(
+            path.parent().unwrap().join(schema).is_file(),
+            "{}: {schema}",
+            path.display()
+        );
     }
 }
 
@@ -57,13 +79,29 @@ fn a_network_that_is_asked_for_moves_every_machine() {
         network_plugin: Some("calico:3.30.0".parse().unwrap()),
         cluster: None,
     };
-    let topology = load(Path::new("../scenarios/kill-master2.yaml"), &options).unwrap().scenario.topology;
-    let addresses: Vec<_> = topology.machines.values().map(|machine| machine.ip.to_string()).collect();
-    assert_eq!(addresses, ["10.9.8.200", "10.9.8.10", "10.9.8.20", "10.9.8.30"]);
+    let topology = load(Path::new("../scenarios/kill-master2.yaml"), &options)
+        .unwrap()
+        .scenario
+        .topology;
+    let addresses: Vec<_> = topology
+        .machines
+        .values()
+        .map(|machine| machine.ip.to_string())
+        .collect();
+    assert_eq!(
+        addresses,
+        ["10.9.8.200", "10.9.8.10", "10.9.8.20", "10.9.8.30"]
+    );
     let recipe = topology.recipe().unwrap();
     assert_eq!(recipe.kubernetes.version, "1.30.2".parse().ok());
-    assert_eq!(recipe.kubernetes.network_plugin.to_string(), "calico:3.30.0");
-    let wrong = LoadOptions { network: Some("10.9.0.0/16".parse().unwrap()), ..LoadOptions::default() };
+    assert_eq!(
+        recipe.kubernetes.network_plugin.to_string(),
+        "calico:3.30.0"
+    );
+    let wrong = LoadOptions {
+        network: Some("10.9.0.0/16".parse().unwrap()),
+        ..LoadOptions::default()
+    };
     let problems = load(Path::new("../scenarios/kill-master2.yaml"), &wrong).unwrap_err();
     insta::assert_snapshot!(problems.render(Rendering::Plain));
 }
@@ -74,12 +112,24 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
     let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
     write("repair.sh", "ssh 172.27.11.20 reboot\n");
     write("by-name.sh", "ssh \"$IP_MASTER2\" reboot\n");
-    write("fixed.cfg", "listen api\n  bind *:6443\n  server master1 172.27.11.10:6443\n");
-    write("fixed.yaml", "kind: Endpoints\nsubsets: [{ addresses: [{ ip: 172.27.11.30 }] }]\n");
-    let http = |host: &str| format!("always: [{{ http: {{ url: \"http://{host}:30080/\", outage-below: 1m }} }}]");
+    write(
+        "fixed.cfg",
+        "listen api\n  bind *:6443\n  server master1 172.27.11.10:6443\n",
+    );
+    write(
+        "fixed.yaml",
+        "kind: Endpoints\nsubsets: [{ addresses: [{ ip: 172.27.11.30 }] }]\n",
+    );
+    let http = |host: &str| {
+        format!("always: [{{ http: {{ url: \"http://{host}:30080/\", outage-below: 1m }} }}]")
+    };
     for (topology, more, may_move) in [
         ("", "", true),
-        ("machines: { w1: { role: worker, ip: 172.27.11.90, memory: 1GiB, cpus: 1 } }", "", true),
+        (
+            "machines: { w1: { role: worker, ip: 172.27.11.90, memory: 1GiB, cpus: 1 } }",
+            "",
+            true,
+        ),
         ("network: 172.27.11.0/24", "", false),
         ("", &http("master1"), true),
         ("", &http("172.27.11.10"), false),
@@ -88,25 +138,48 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
         ("workload: fixed.yaml", "", false),
         ("", "  - run: { command: ./by-name.sh 1, within: 1m }", true),
         ("", "  - run: { command: ./repair.sh 1, within: 1m }", false),
-        ("", "  - run: { command: ping 172.27.11.20, within: 1m }", false),
+        (
+            "",
+            "  - run: { command: ping 172.27.11.20, within: 1m }",
+            false,
+        ),
     ] {
         let steps = "steps:\n  - expect: { nodes: ready, within: 5m }";
-        let (before, after) = if more.starts_with("always") { (more, "") } else { ("", more) };
+        let (before, after) = if more.starts_with("always") {
+            (more, "")
+        } else {
+            ("", more)
+        };
         write(
             "x.yaml",
-            &format!("name: x\ntopology:\n  extends: stacked-3\n  {topology}\n{before}\n{steps}\n{after}\n"),
+            &format!(
+                "name: x\ntopology:\n  extends: stacked-3\n  {topology}\n{before}\n{steps}\n{after}\n"
+            ),
         );
         let load = |options| load(&folder.path().join("x.yaml"), &options).unwrap();
-        let recipe = load(LoadOptions::default()).scenario.topology.recipe().unwrap().clone();
+        let recipe = load(LoadOptions::default())
+            .scenario
+            .topology
+            .recipe()
+            .unwrap()
+            .clone();
         assert_eq!(recipe.any_network, may_move, "{topology}{more}");
-        let elsewhere = LoadOptions { network: Some("10.9.8.0/24".parse().unwrap()), ..LoadOptions::default() };
+        let elsewhere = LoadOptions {
+            network: Some("10.9.8.0/24".parse().unwrap()),
+            ..LoadOptions::default()
+        };
         let warnings = load(elsewhere).warnings.render(Rendering::Plain);
         let is_outdated = !may_move && !topology.starts_with("network");
-        assert_eq!(warnings.contains("but the address of"), is_outdated, "{topology}{more}: {warnings}");
+        assert_eq!(
+            warnings.contains("but the address of"),
+            is_outdated,
+            "{topology}{more}: {warnings}"
+        );
     }
 }
 
-/// Adds machines to a topology. Returns the machines with an etcd member, and those that the target `etcd` means.
+/// Adds machines to a topology. Returns the machines with an etcd member, and those that the target
+/// `etcd` means.
 fn etcd_members_and_targets(etcd_machines: &str) -> (Vec<String>, Vec<String>) {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("x.yaml");
@@ -116,24 +189,47 @@ fn etcd_members_and_targets(etcd_machines: &str) -> (Vec<String>, Vec<String>) {
     );
     fs::write(&path, text).unwrap();
     let scenario = load(&path, &LoadOptions::default()).unwrap().scenario;
-    let members: Vec<_> = scenario.topology.members().map(|machine| machine.name.to_string()).collect();
-    let Action::Fault(fault) = &scenario.steps[0].action else { panic!("{:?}", scenario.steps[0]) };
-    let Action::Expect { check: Check::Etcd(EtcdIs::Healthy { members: expected }), .. } = scenario.steps[1].action
+    let members: Vec<_> = scenario
+        .topology
+        .members()
+        .map(|machine| machine.name.to_string())
+        .collect();
+    let Action::Fault(fault) = &scenario.steps[0].action else {
+        panic!("{:?}", scenario.steps[0])
+    };
+    let Action::Expect {
+        check: Check::Etcd(EtcdIs::Healthy { members: expected }),
+        ..
+    } = scenario.steps[1].action
     else {
         panic!("{:?}", scenario.steps[1])
     };
     assert_eq!(expected, members.len());
-    let Target::Machines(on) = &fault.on else { panic!("{fault:?}") };
+    let Target::Machines(on) = &fault.on else {
+        panic!("{fault:?}")
+    };
     (members, on.iter().map(ToString::to_string).collect())
 }
 
 #[test]
 fn etcd_runs_on_etcd_machines_or_else_on_masters() {
-    let names = |names: [&str; 3]| (names.map(str::to_owned).to_vec(), names.map(str::to_owned).to_vec());
-    assert_eq!(etcd_members_and_targets(""), names(["master1", "master2", "master3"]));
-    let machine = |n: u8| format!("etcd{n}: {{ role: etcd, ip: 172.27.11.5{n}, memory: 1GiB, cpus: 1 }}");
+    let names = |names: [&str; 3]| {
+        (
+            names.map(str::to_owned).to_vec(),
+            names.map(str::to_owned).to_vec(),
+        )
+    };
+    assert_eq!(
+        etcd_members_and_targets(""),
+        names(["master1", "master2", "master3"])
+    );
+    let machine =
+        |n: u8| format!("etcd{n}: {{ role: etcd, ip: 172.27.11.5{n}, memory: 1GiB, cpus: 1 }}");
     let machines = [1, 2, 3].map(machine).join(", ");
-    assert_eq!(etcd_members_and_targets(&machines), names(["etcd1", "etcd2", "etcd3"]));
+    assert_eq!(
+        etcd_members_and_targets(&machines),
+        names(["etcd1", "etcd2", "etcd3"])
+    );
 }
 
 #[test]
@@ -155,8 +251,11 @@ fn a_topology_says_only_what_differs_from_the_one_that_it_extends() {
                 worker1: { role: worker, ip: 172.27.11.40, memory: 1GiB, cpus: 1 }\nload-balancer: { check: readyz }\n";
     fs::write(&path, text).unwrap();
     let topology = load_topology(Some(&path), &LoadOptions::default()).unwrap();
-    let machines: Vec<_> =
-        topology.machines.values().map(|m| format!("{} {} {}", m.name, m.ip, m.memory >> 20)).collect();
+    let machines: Vec<_> = topology
+        .machines
+        .values()
+        .map(|m| format!("{} {} {}", m.name, m.ip, m.memory >> 20))
+        .collect();
     assert_eq!(topology.name, "wider");
     assert_eq!(
         machines,
@@ -176,8 +275,13 @@ fn every_step_is_read_with_its_line() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("all.yaml");
     fs::write(&path, include_str!("good/every-step.yaml")).unwrap();
-    fs::write(folder.path().join("two-kinds.yaml"), include_str!("good/two-kinds.yaml")).unwrap();
-    let loaded = load(&path, &LoadOptions::default()).unwrap_or_else(|e| panic!("{}", e.render(Rendering::Plain)));
+    fs::write(
+        folder.path().join("two-kinds.yaml"),
+        include_str!("good/two-kinds.yaml"),
+    )
+    .unwrap();
+    let loaded = load(&path, &LoadOptions::default())
+        .unwrap_or_else(|e| panic!("{}", e.render(Rendering::Plain)));
     insta::assert_debug_snapshot!(loaded.scenario.steps);
 }
 
@@ -187,13 +291,25 @@ fn limits_on_the_api_can_be_about_another_client() {
     let path = folder.path().join("x.yaml");
     for (limit, expected) in [
         ("outage-below: 30s", "API outages stay below 30s"),
-        ("outage-below: 30s, connection: new", "API outages stay below 30s"),
-        ("outage-below: 30s, connection: reused", "outages of the API over a reused connection stay below 30s"),
-        ("latency-p99-below: 2s, from: master1", "the p99 latency of the API from a pod on master1 stays below 2s"),
+        (
+            "outage-below: 30s, connection: new",
+            "API outages stay below 30s",
+        ),
+        (
+            "outage-below: 30s, connection: reused",
+            "outages of the API over a reused connection stay below 30s",
+        ),
+        (
+            "latency-p99-below: 2s, from: master1",
+            "the p99 latency of the API from a pod on master1 stays below 2s",
+        ),
     ] {
         let steps = "steps: [{ expect: { nodes: ready, within: 5m } }]";
-        fs::write(&path, format!("name: x\ntopology: stacked-3\nalways: [{{ api: {{ {limit} }} }}]\n{steps}\n"))
-            .unwrap();
+        fs::write(
+            &path,
+            format!("name: x\ntopology: stacked-3\nalways: [{{ api: {{ {limit} }} }}]\n{steps}\n"),
+        )
+        .unwrap();
         let scenario = load(&path, &LoadOptions::default()).unwrap().scenario;
         assert_eq!(scenario.invariants()[0].to_string(), expected);
         assert!(!scenario.needs_dns(), "{limit}");

@@ -28,11 +28,26 @@ pub struct Screen {
 }
 
 /// A desktop screen.
-pub const DESKTOP: Screen = Screen { width: 1400, height: 900, phone: false, dark: false };
+pub const DESKTOP: Screen = Screen {
+    width: 1400,
+    height: 900,
+    phone: false,
+    dark: false,
+};
 /// A phone in dark mode.
-pub const PHONE: Screen = Screen { width: 390, height: 844, phone: true, dark: true };
+pub const PHONE: Screen = Screen {
+    width: 390,
+    height: 844,
+    phone: true,
+    dark: true,
+};
 /// The narrowest phone that the page supports.
-pub const NARROW_PHONE: Screen = Screen { width: 320, height: 844, phone: true, dark: false };
+pub const NARROW_PHONE: Screen = Screen {
+    width: 320,
+    height: 844,
+    phone: true,
+    dark: false,
+};
 
 /// A browser with one tab.
 #[derive(Debug)]
@@ -52,7 +67,10 @@ impl Browser {
         let profile = tempfile::tempdir().unwrap();
         let mut command = Command::new("sh");
         // Chromium reads commands from file descriptor 3 and writes answers to 4.
-        command.args(["-c", "exec chromium \"$@\" 3<&0 4>&1 0</dev/null 1>/dev/null 2>\"$0\""]);
+        command.args([
+            "-c",
+            "exec chromium \"$@\" 3<&0 4>&1 0</dev/null 1>/dev/null 2>\"$0\"",
+        ]);
         command.arg(profile.path().join("chromium.log"));
         command.args([
             "--headless",
@@ -66,15 +84,26 @@ impl Browser {
             "--hide-scrollbars",
             "--remote-debugging-pipe",
         ]);
-        command.arg(format!("--user-data-dir={}", profile.path().display())).env("TMPDIR", profile.path());
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        command
+            .arg(format!("--user-data-dir={}", profile.path().display()))
+            .env("TMPDIR", profile.path());
+        let mut child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
         let (sender, messages) = channel();
         let mut output = BufReader::new(child.stdout.take().unwrap());
         std::thread::spawn(move || {
             let mut message = Vec::new();
-            while output.read_until(0, &mut message).is_ok_and(|read| read > 0) {
+            while output
+                .read_until(0, &mut message)
+                .is_ok_and(|read| read > 0)
+            {
                 message.pop();
-                let Ok(value) = serde_json::from_slice(&message) else { break };
+                let Ok(value) = serde_json::from_slice(&message) else {
+                    break;
+                };
                 if sender.send(value).is_err() {
                     break;
                 }
@@ -82,7 +111,15 @@ impl Browser {
             }
         });
         let input = child.stdin.take().unwrap();
-        let mut browser = Self { child, input, messages, session: None, last_id: 0, console: Vec::new(), profile };
+        let mut browser = Self {
+            child,
+            input,
+            messages,
+            session: None,
+            last_id: 0,
+            console: Vec::new(),
+            profile,
+        };
         let target = browser.call("Target.createTarget", &json!({ "url": "about:blank" }));
         let attach = json!({ "targetId": target["targetId"], "flatten": true });
         let session = browser.call("Target.attachToTarget", &attach);
@@ -96,29 +133,45 @@ impl Browser {
     /// Opens a file and waits until it has loaded.
     pub fn open(&mut self, file: &Path, screen: Screen) {
         self.resize(screen);
-        self.call("Emulation.setTouchEmulationEnabled", &json!({ "enabled": screen.phone }));
+        self.call(
+            "Emulation.setTouchEmulationEnabled",
+            &json!({ "enabled": screen.phone }),
+        );
         self.emulate_media("", screen.dark);
-        let navigated = self.call("Page.navigate", &json!({ "url": format!("file://{}", file.display()) }));
+        let navigated = self.call(
+            "Page.navigate",
+            &json!({ "url": format!("file://{}", file.display()) }),
+        );
         assert_eq!(navigated.get("errorText"), None, "{}", file.display());
         while self.next()["method"] != "Page.loadEventFired" {}
     }
 
     /// Changes the screen size while the page stays open.
     pub fn resize(&mut self, screen: Screen) {
-        let Screen { width, height, phone, .. } = screen;
-        let metrics = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": phone });
+        let Screen {
+            width,
+            height,
+            phone,
+            ..
+        } = screen;
+        let metrics =
+            json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": phone });
         self.call("Emulation.setDeviceMetricsOverride", &metrics);
     }
 
     /// Emulates a CSS media type such as `print`. An empty string means the screen.
     pub fn emulate_media(&mut self, medium: &str, dark: bool) {
         let scheme = json!([{ "name": "prefers-color-scheme", "value": if dark { "dark" } else { "light" } }]);
-        self.call("Emulation.setEmulatedMedia", &json!({ "media": medium, "features": scheme }));
+        self.call(
+            "Emulation.setEmulatedMedia",
+            &json!({ "media": medium, "features": scheme }),
+        );
     }
 
     /// Evaluates a JavaScript expression and awaits promises.
     pub fn eval(&mut self, expression: &str) -> Value {
-        let request = json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });
+        let request =
+            json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });
         let answer = self.call("Runtime.evaluate", &request);
         assert_eq!(answer.get("exceptionDetails"), None, "{expression}");
         answer["result"]["value"].clone()
@@ -126,14 +179,23 @@ impl Browser {
 
     /// Moves the mouse.
     pub fn move_mouse(&mut self, x: f64, y: f64) {
-        self.call("Input.dispatchMouseEvent", &json!({ "type": "mouseMoved", "x": x, "y": y }));
+        self.call(
+            "Input.dispatchMouseEvent",
+            &json!({ "type": "mouseMoved", "x": x, "y": y }),
+        );
     }
 
     /// Taps the screen.
     pub fn tap(&mut self, x: f64, y: f64) {
         let point = json!([{ "x": x, "y": y }]);
-        self.call("Input.dispatchTouchEvent", &json!({ "type": "touchStart", "touchPoints": point }));
-        self.call("Input.dispatchTouchEvent", &json!({ "type": "touchEnd", "touchPoints": [] }));
+        self.call(
+            "Input.dispatchTouchEvent",
+            &json!({ "type": "touchStart", "touchPoints": point }),
+        );
+        self.call(
+            "Input.dispatchTouchEvent",
+            &json!({ "type": "touchEnd", "touchPoints": [] }),
+        );
     }
 
     /// Presses a key, such as `Tab` or `ArrowRight`.
@@ -148,7 +210,8 @@ impl Browser {
                 "ArrowDown" => 40,
                 _ => 0,
             };
-            let mut event = json!({ "type": kind, "key": key, "code": key, "windowsVirtualKeyCode": code });
+            let mut event =
+                json!({ "type": kind, "key": key, "code": key, "windowsVirtualKeyCode": code });
             // Buttons react to the character that Enter produces, not to the key itself.
             if (kind, key) == ("rawKeyDown", "Enter") {
                 (event["type"], event["text"]) = ("keyDown".into(), "\r".into());
@@ -163,7 +226,9 @@ impl Browser {
         let nodes = tree["nodes"].as_array().cloned().unwrap_or_default();
         let visible = nodes.iter().filter(|node| node["ignored"] == false);
         let text = |value: &Value| value["value"].as_str().unwrap_or_default().to_owned();
-        visible.map(|node| (text(&node["role"]), text(&node["name"]))).collect()
+        visible
+            .map(|node| (text(&node["role"]), text(&node["name"])))
+            .collect()
     }
 
     /// Prints the page and returns the size of the encoded PDF.
@@ -187,7 +252,10 @@ impl Browser {
         }
         let mut bytes = serde_json::to_vec(&message).unwrap();
         bytes.push(0);
-        let written = self.input.write_all(&bytes).and_then(|()| self.input.flush());
+        let written = self
+            .input
+            .write_all(&bytes)
+            .and_then(|()| self.input.flush());
         assert!(
             written.is_ok(),
             "Chromium is missing or has stopped. `./quickstart test` installs it.\n{}",
@@ -204,7 +272,10 @@ impl Browser {
 
     fn next(&mut self) -> Value {
         let message = self.messages.recv_timeout(TIMEOUT).unwrap_or_else(|error| {
-            panic!("no answer from Chromium ({error}). `./quickstart test` installs it.\n{}", self.log())
+            panic!(
+                "no answer from Chromium ({error}). `./quickstart test` installs it.\n{}",
+                self.log()
+            )
         });
         if let Some("Runtime.exceptionThrown" | "Runtime.consoleAPICalled" | "Log.entryAdded") =
             message["method"].as_str()
@@ -222,8 +293,10 @@ impl Browser {
 impl Drop for Browser {
     /// Waits until all processes have stopped, because they write to the profile folder.
     fn drop(&mut self) {
-        let closed =
-            self.input.write_all(b"{\"id\":0,\"method\":\"Browser.close\"}\0").and_then(|()| self.input.flush());
+        let closed = self
+            .input
+            .write_all(b"{\"id\":0,\"method\":\"Browser.close\"}\0")
+            .and_then(|()| self.input.flush());
         // The pipe closes when the last process exits.
         while closed.is_ok() && self.messages.recv_timeout(TIMEOUT).is_ok() {}
         let _ = self.child.kill();

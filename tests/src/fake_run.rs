@@ -1,7 +1,9 @@
 //! Made-up event logs, to test the HTML report.
 
 use jiff::{SignedDuration, Timestamp};
-use quorate::testing::{Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, State, Verb, Verdict, What};
+use quorate::testing::{
+    Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, State, Verb, Verdict, What,
+};
 
 /// Builds the event log of a run. Events can be added in any order.
 #[derive(Debug)]
@@ -19,7 +21,10 @@ pub fn wall(at: f64) -> Timestamp {
 impl FakeRun {
     /// Starts a run of a scenario.
     pub fn of(scenario: &str, text: &str) -> Self {
-        let mut log = Self { events: Vec::new(), spans: 0 };
+        let mut log = Self {
+            events: Vec::new(),
+            spans: 0,
+        };
         let scenario = scenario.to_owned();
         let path = "scenarios/example.yaml".to_owned();
         let text = text.to_owned();
@@ -43,7 +48,11 @@ impl FakeRun {
 
     /// Adds an event.
     pub fn add(&mut self, at: f64, what: What) {
-        self.events.push(Event { at, wall: wall(at), what });
+        self.events.push(Event {
+            at,
+            wall: wall(at),
+            what,
+        });
     }
 
     /// Adds a step. `times` are its start and end, and `line` is its line in the scenario.
@@ -52,11 +61,36 @@ impl FakeRun {
         self.spans += 1;
         let (span, phase) = (SpanId(self.spans), Phase::Scenario);
         let expects = title.strip_prefix("expect ").map(str::to_owned);
-        self.add(0.0, What::StepPlanned { step, title: title.clone(), line, expects });
+        self.add(
+            0.0,
+            What::StepPlanned {
+                step,
+                title: title.clone(),
+                line,
+                expects,
+            },
+        );
         let step = Some(step);
-        self.add(times.0, What::SpanStarted { span, phase, title, machine: None, step });
+        self.add(
+            times.0,
+            What::SpanStarted {
+                span,
+                phase,
+                title,
+                machine: None,
+                step,
+            },
+        );
         let message = (verdict != Verdict::Passed).then(|| "master2 is still Ready".to_owned());
-        self.add(times.1, What::SpanEnded { span, verdict, took: times.1 - times.0, message });
+        self.add(
+            times.1,
+            What::SpanEnded {
+                span,
+                verdict,
+                took: times.1 - times.0,
+                message,
+            },
+        );
     }
 
     /// Adds a fault that started half a second before `at`.
@@ -64,53 +98,111 @@ impl FakeRun {
         let machine = machine.to_owned();
         let proof = "seen".to_owned();
         let reverted = reverted.to_vec();
-        self.add(at, What::Fault { step: None, verb, machine, reverted, begun: wall(at - 0.5), proof });
+        self.add(
+            at,
+            What::Fault {
+                step: None,
+                verb,
+                machine,
+                reverted,
+                begun: wall(at - 0.5),
+                proof,
+            },
+        );
     }
 
     /// Adds a change of a machine's state.
     pub fn machine(&mut self, at: f64, machine: &str, state: State) {
         let machine = machine.to_owned();
-        self.add(at, What::Machine { machine, state, proof: "seen".to_owned(), since: None });
+        self.add(
+            at,
+            What::Machine {
+                machine,
+                state,
+                proof: "seen".to_owned(),
+                since: None,
+            },
+        );
     }
 
     /// Adds a change of a node's status.
     pub fn node(&mut self, at: f64, node: &str, ready: bool) {
-        let (ready, reason) = if ready { (Ready::True, "KubeletReady") } else { (Ready::Unknown, "NodeStatusUnknown") };
+        let (ready, reason) = if ready {
+            (Ready::True, "KubeletReady")
+        } else {
+            (Ready::Unknown, "NodeStatusUnknown")
+        };
         let (node, reason) = (node.to_owned(), reason.to_owned());
-        self.add(at, What::Node { node, ready, reason, roles: Vec::new() });
+        self.add(
+            at,
+            What::Node {
+                node,
+                ready,
+                reason,
+                roles: Vec::new(),
+            },
+        );
     }
 
     /// Adds a request to the API.
     pub fn request(&mut self, at: f64, ok: bool, latency_ms: f64) {
         let error = (!ok).then(|| "connection refused".to_owned());
-        self.add(at, What::ApiSample { ok, status: ok.then_some(200), latency_ms, server: None, error });
+        self.add(
+            at,
+            What::ApiSample {
+                ok,
+                status: ok.then_some(200),
+                latency_ms,
+                server: None,
+                error,
+            },
+        );
     }
 
     /// Adds a log file.
     pub fn log(&mut self, at: f64, path: &str, role: FileRole, machine: &str) {
         let (path, machine) = (path.to_owned(), Some(machine.to_owned()));
-        self.add(at, What::File { path, role, machine, text: None });
+        self.add(
+            at,
+            What::File {
+                path,
+                role,
+                machine,
+                text: None,
+            },
+        );
     }
 
     /// Ends the run.
     pub fn end(&mut self, at: f64, verdict: Verdict, reason: &str) {
-        self.add(at, What::RunEnded { verdict, reason: reason.to_owned(), violated: false });
+        self.add(
+            at,
+            What::RunEnded {
+                verdict,
+                reason: reason.to_owned(),
+                violated: false,
+            },
+        );
     }
 
     /// The events, ordered by time.
     pub fn events(mut self) -> Vec<Event> {
-        self.events.sort_by(|one, other| one.at.total_cmp(&other.at));
+        self.events
+            .sort_by(|one, other| one.at.total_cmp(&other.at));
         self.events
     }
 }
 
 /// Writes events as `events.jsonl`.
 pub fn jsonl(events: &[Event]) -> Vec<u8> {
-    let lines = events.iter().map(|event| serde_json::to_string(event).unwrap() + "\n");
+    let lines = events
+        .iter()
+        .map(|event| serde_json::to_string(event).unwrap() + "\n");
     lines.collect::<String>().into_bytes()
 }
 
-/// A run of 100 s: master2 is killed at 20 s and started at 60 s, and the API does not answer from 21 s to 24 s.
+/// A run of 100 s: master2 is killed at 20 s and started at 60 s, and the API does not answer from
+/// 21 s to 24 s.
 pub fn short(verdict: Verdict) -> FakeRun {
     let text = "name: example\ntopology: stacked-3\nsteps:\n  - kill: master2\n  - expect: { node: master2, is: not-ready, within: 30s }\n";
     let mut run = FakeRun::of("example", text);
@@ -123,17 +215,35 @@ pub fn short(verdict: Verdict) -> FakeRun {
     run.step(4, "kill master2", (19.0, 20.0), Verdict::Passed);
     run.fault(20.0, Verb::Kill, "master2", &[]);
     run.machine(20.0, "master2", State::Stopped);
-    run.step(5, "expect master2 NotReady within 30s", (20.0, 50.0), verdict);
+    run.step(
+        5,
+        "expect master2 NotReady within 30s",
+        (20.0, 50.0),
+        verdict,
+    );
     run.node(55.0, "master2", false);
     run.machine(60.0, "master2", State::Running);
     run.fault(60.0, Verb::Start, "master2", &[Verb::Kill]);
     run.node(70.0, "master2", true);
     for quarter in 48..400_u32 {
         let at = f64::from(quarter) / 4.0;
-        run.request(at, !(21.0..24.0).contains(&at), if at < 30.0 { 8.0 } else { 20.0 });
+        run.request(
+            at,
+            !(21.0..24.0).contains(&at),
+            if at < 30.0 { 8.0 } else { 20.0 },
+        );
     }
-    run.log(98.0, "machines/master2/journal.txt", FileRole::Journal, "master2");
-    let reason = if verdict == Verdict::Passed { "everything held" } else { "step 2 (line 5): master2 is still Ready" };
+    run.log(
+        98.0,
+        "machines/master2/journal.txt",
+        FileRole::Journal,
+        "master2",
+    );
+    let reason = if verdict == Verdict::Passed {
+        "everything held"
+    } else {
+        "step 2 (line 5): master2 is still Ready"
+    };
     run.end(100.0, verdict, reason);
     run
 }
@@ -141,23 +251,49 @@ pub fn short(verdict: Verdict) -> FakeRun {
 /// An hour-long run with 100,000 events and many changes in the cluster.
 pub fn hour() -> Vec<Event> {
     let mut run = short(Verdict::Failed);
-    run.events.retain(|event| !matches!(event.what, What::RunEnded { .. } | What::ApiSample { .. }));
+    run.events
+        .retain(|event| !matches!(event.what, What::RunEnded { .. } | What::ApiSample { .. }));
     for n in 0..50_000_u32 {
         let (at, spread) = (12.0 + f64::from(n) * 0.0714, f64::from(n * 7919 % 97));
-        run.request(at, n % 400 > 3, if n % 1000 == 7 { 2500.0 } else { 3.0 + spread });
+        run.request(
+            at,
+            n % 400 > 3,
+            if n % 1000 == 7 { 2500.0 } else { 3.0 + spread },
+        );
     }
     for n in 0..10_000_u32 {
         let (at, node) = (12.0 + f64::from(n) * 0.357, format!("master{}", n % 3 + 1));
-        run.add(at, What::NodeLease { node, renewed: wall(at) });
+        run.add(
+            at,
+            What::NodeLease {
+                node,
+                renewed: wall(at),
+            },
+        );
     }
     for n in 0..6_000_u32 {
         let (at, machine) = (13.0 + f64::from(n) * 0.59, format!("master{}", n % 3 + 1));
         run.node(at, &machine, n / 3 % 2 == 0);
-        let (member, leader) = (Some(machine.clone()), Some(format!("master{}", n / 50 % 3 + 1)));
+        let (member, leader) = (
+            Some(machine.clone()),
+            Some(format!("master{}", n / 50 % 3 + 1)),
+        );
         let (healthy, members) = (n % 7 != 0, Some(3));
         let term = Some(2);
         let revision = Some(u64::from(n));
-        run.add(at, What::Etcd(Etcd { machine, healthy, member, leader, members, term, revision, ..Etcd::default() }));
+        run.add(
+            at,
+            What::Etcd(Etcd {
+                machine,
+                healthy,
+                member,
+                leader,
+                members,
+                term,
+                revision,
+                ..Etcd::default()
+            }),
+        );
     }
     for n in 0..100_u32 {
         let (at, machine) = (100.0 + f64::from(n) * 34.0, format!("master{}", n % 3 + 1));
@@ -170,8 +306,21 @@ pub fn hour() -> Vec<Event> {
     for n in 0..missing {
         let (span, message) = (SpanId(2), format!("master2 is still Ready, {n}"));
         let at = 20.0 + f64::from(n) * 0.0001;
-        run.add(at, What::Progress { span, message, done: None, total: None, unit: None });
+        run.add(
+            at,
+            What::Progress {
+                span,
+                message,
+                done: None,
+                total: None,
+                unit: None,
+            },
+        );
     }
-    run.end(3600.0, Verdict::Failed, "step 2 (line 5): master2 is still Ready");
+    run.end(
+        3600.0,
+        Verdict::Failed,
+        "step 2 (line 5): master2 is still Ready",
+    );
     run.events()
 }

@@ -1,4 +1,5 @@
-//! Inspects and changes the host without Quorate: containers, networks, processes, the PATH and disks.
+//! Inspects and changes the host without Quorate: containers, networks, processes, the PATH and
+//! disks.
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
@@ -9,33 +10,59 @@ use rustix::process::Pid;
 /// Runs a program that must succeed, and returns its output.
 pub fn output(program: &str, args: &[&str]) -> String {
     let output = Command::new(program).args(args).output();
-    let output = output.unwrap_or_else(|error| panic!("cannot start {program}, which this test needs: {error}"));
+    let output = output
+        .unwrap_or_else(|error| panic!("cannot start {program}, which this test needs: {error}"));
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{program} {args:?}: {}\n{stderr}", output.status);
+    assert!(
+        output.status.success(),
+        "{program} {args:?}: {}\n{stderr}",
+        output.status
+    );
     String::from_utf8(output.stdout).unwrap()
 }
 
 /// The Docker containers and networks with the label of a run.
 pub fn containers_and_networks(label: &str) -> Vec<String> {
     let filter = format!("label=quorate.run={label}");
-    let networks = output("docker", &["network", "ls", "--filter", &filter, "--format", "{{.Name}}"]);
-    containers(label).into_iter().chain(networks.lines().map(str::to_owned)).collect()
+    let networks = output(
+        "docker",
+        &[
+            "network",
+            "ls",
+            "--filter",
+            &filter,
+            "--format",
+            "{{.Name}}",
+        ],
+    );
+    containers(label)
+        .into_iter()
+        .chain(networks.lines().map(str::to_owned))
+        .collect()
 }
 
 /// The Docker containers with the label of a run.
 pub fn containers(label: &str) -> Vec<String> {
     let filter = format!("label=quorate.run={label}");
-    let names = output("docker", &["ps", "--all", "--filter", &filter, "--format", "{{.Names}}"]);
+    let names = output(
+        "docker",
+        &["ps", "--all", "--filter", &filter, "--format", "{{.Names}}"],
+    );
     names.lines().map(str::to_owned).collect()
 }
 
-/// This user's processes with the environment variable `NAME=VALUE`, and their command lines. Child processes inherit
-/// the variable.
+/// This user's processes with the environment variable `NAME=VALUE`, and their command lines. Child
+/// processes inherit the variable.
 pub fn processes_with(variable: &str) -> Vec<(Pid, String)> {
-    let processes = std::fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
+    let processes = std::fs::read_dir("/proc")
+        .unwrap()
+        .flatten()
+        .map(|entry| entry.path());
     let found = processes.filter(|process| {
         let environment = std::fs::read(process.join("environ")).unwrap_or_default();
-        environment.split(|byte| *byte == 0).any(|entry| entry == variable.as_bytes())
+        environment
+            .split(|byte| *byte == 0)
+            .any(|entry| entry == variable.as_bytes())
     });
     let command_line = |process: PathBuf| {
         let line = std::fs::read(process.join("cmdline")).unwrap_or_default();
@@ -58,8 +85,16 @@ pub struct Resources {
 impl Resources {
     /// The resources of the run with this prefix.
     pub fn of(provider: &str, prefix: &str) -> Self {
-        let volumes = if provider == "docker" { volumes(prefix) } else { Vec::new() };
-        Self { provider: provider.to_owned(), prefix: prefix.to_owned(), volumes }
+        let volumes = if provider == "docker" {
+            volumes(prefix)
+        } else {
+            Vec::new()
+        };
+        Self {
+            provider: provider.to_owned(),
+            prefix: prefix.to_owned(),
+            volumes,
+        }
     }
 
     /// The kinds of resources, for messages.
@@ -79,19 +114,38 @@ impl Resources {
                 output("docker", &["network", "ls", "--format", "{{.Name}}"]),
             ]
             .concat(),
-            "libvirt" => {
-                [["list", "--all", "--name"].as_slice(), &["net-list", "--all", "--name"], &["vol-list", "default"]]
-                    .map(|list| output("virsh", &[&["--connect", quorate::testing::LIBVIRT_URI], list].concat()))
-                    .concat()
-            }
-            _ => [["list", "vms"], ["list", "hdds"]].map(|list| output("VBoxManage", &list)).concat(),
+            "libvirt" => [
+                ["list", "--all", "--name"].as_slice(),
+                &["net-list", "--all", "--name"],
+                &["vol-list", "default"],
+            ]
+            .map(|list| {
+                output(
+                    "virsh",
+                    &[&["--connect", quorate::testing::LIBVIRT_URI], list].concat(),
+                )
+            })
+            .concat(),
+            _ => [["list", "vms"], ["list", "hdds"]]
+                .map(|list| output("VBoxManage", &list))
+                .concat(),
         };
-        // VBoxManage quotes the names of machines, and keeps their disks in folders with these names.
-        let name = |line: &str| line.split([' ', '"', '/']).find(|word| word.contains(&self.prefix)).map(str::to_owned);
+        // VBoxManage quotes the names of machines, and keeps their disks in folders with these
+        // names.
+        let name = |line: &str| {
+            line.split([' ', '"', '/'])
+                .find(|word| word.contains(&self.prefix))
+                .map(str::to_owned)
+        };
         let mut found: Vec<String> = output_of_tool.lines().filter_map(name).collect();
         if !self.volumes.is_empty() {
             let existing = output("docker", &["volume", "ls", "--quiet"]);
-            found.extend(self.volumes.iter().filter(|ours| existing.lines().any(|volume| volume == *ours)).cloned());
+            found.extend(
+                self.volumes
+                    .iter()
+                    .filter(|ours| existing.lines().any(|volume| volume == *ours))
+                    .cloned(),
+            );
         }
         found
     }
@@ -105,14 +159,23 @@ fn volumes(label: &str) -> Vec<String> {
     }
     let format = "{{range .Mounts}}{{.Name}}\n{{end}}";
     let containers: Vec<&str> = containers.iter().map(String::as_str).collect();
-    let mounts = output("docker", &[["inspect", "--format", format].as_slice(), &containers].concat());
-    mounts.lines().filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    let mounts = output(
+        "docker",
+        &[["inspect", "--format", format].as_slice(), &containers].concat(),
+    );
+    mounts
+        .lines()
+        .filter(|name| !name.is_empty())
+        .map(str::to_owned)
+        .collect()
 }
 
 /// The path of a program, which must be on the PATH.
 pub fn which(program: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).map(|folder| folder.join(program)).find(|file| file.is_file());
+    let found = std::env::split_paths(&path)
+        .map(|folder| folder.join(program))
+        .find(|file| file.is_file());
     found.unwrap_or_else(|| panic!("this test needs {program}, which is not on the PATH"))
 }
 
@@ -154,19 +217,28 @@ impl Foreign {
     pub fn network(subnet: &str) -> Self {
         let name = format!("quorate-test-{}", std::process::id());
         output("docker", &["network", "create", "--subnet", subnet, &name]);
-        Self { kind: "network", name }
+        Self {
+            kind: "network",
+            name,
+        }
     }
 
     /// Creates a container without starting it.
     pub fn container(image: &str) -> Self {
         let name = format!("quorate-test-{}", std::process::id());
         output("docker", &["create", "--name", &name, image, "true"]);
-        Self { kind: "container", name }
+        Self {
+            kind: "container",
+            name,
+        }
     }
 
     /// A container that a fixture creates under this name.
     pub fn container_named(name: String) -> Self {
-        Self { kind: "container", name }
+        Self {
+            kind: "container",
+            name,
+        }
     }
 
     /// Whether it exists.
@@ -180,7 +252,9 @@ impl Foreign {
 
 impl Drop for Foreign {
     fn drop(&mut self) {
-        let _ = Command::new("docker").args([self.kind, "rm", &self.name]).output();
+        let _ = Command::new("docker")
+            .args([self.kind, "rm", &self.name])
+            .output();
     }
 }
 
@@ -193,9 +267,22 @@ pub struct SmallDisk {
 impl SmallDisk {
     /// Mounts it, which needs root.
     pub fn mount(mebibytes: u32) -> Self {
-        let folder = tempfile::Builder::new().prefix("quorate-disk-").tempdir().unwrap();
+        let folder = tempfile::Builder::new()
+            .prefix("quorate-disk-")
+            .tempdir()
+            .unwrap();
         let size = format!("size={mebibytes}m");
-        output("mount", &["-t", "tmpfs", "-o", &size, "quorate-test", folder.path().to_str().unwrap()]);
+        output(
+            "mount",
+            &[
+                "-t",
+                "tmpfs",
+                "-o",
+                &size,
+                "quorate-test",
+                folder.path().to_str().unwrap(),
+            ],
+        );
         Self { folder }
     }
 
@@ -218,6 +305,9 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        let _ = Command::new("umount").arg("--lazy").arg(self.folder.path()).output();
+        let _ = Command::new("umount")
+            .arg("--lazy")
+            .arg(self.folder.path())
+            .output();
     }
 }

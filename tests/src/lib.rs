@@ -1,7 +1,7 @@
 //! Helpers for end-to-end tests, which run the real `quorate` command.
 //!
-//! Each [`Bench`] has its own state folder, so a test only sees its own runs. If the test fails, the folder is kept. Tests
-//! do not sleep until a run reaches a phase: they follow its event log.
+//! Each [`Bench`] has its own state folder, so a test only sees its own runs. If the test fails,
+//! the folder is kept. Tests do not sleep until a run reaches a phase: they follow its event log.
 
 #![allow(clippy::unwrap_used, clippy::print_stderr)]
 
@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 
 use ipnet::Ipv4Net;
 use quorate::testing::{
-    Event, Host, LoadOptions, Reservation, Summary, Verdict, What, load_topology, providers, read_log, reserve_network,
+    Event, Host, LoadOptions, Reservation, Summary, Verdict, What, load_topology, providers,
+    read_log, reserve_network,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -34,7 +35,8 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// The root of the repository.
 pub fn workspace() -> PathBuf {
-    let tests = std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
+    let tests = std::env::var_os("CARGO_MANIFEST_DIR")
+        .map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
     tests.parent().unwrap().to_owned()
 }
 
@@ -47,7 +49,10 @@ pub fn fixture(name: &str) -> PathBuf {
 pub fn free_network() -> (Ipv4Net, Reservation) {
     let mut topology = load_topology(None, &LoadOptions::default()).unwrap();
     let (host, docker) = (Host::here(), providers::by_name("docker").unwrap());
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let reservation = runtime.block_on(reserve_network(&host, docker.as_ref(), &mut topology));
     (topology.network, reservation.expect("a free network"))
 }
@@ -63,29 +68,53 @@ pub struct Bench {
     _lock: MutexGuard<'static, ()>,
 }
 
-/// Lets only one test thread use a cluster at a time, for small hosts. nextest limits the number of processes.
+/// Lets only one test thread use a cluster at a time, for small hosts. nextest limits the number of
+/// processes.
 static LOCK: Mutex<()> = Mutex::new(());
 
 impl Bench {
-    /// Creates a bench. Tests pass `env!("CARGO_BIN_EXE_quorate-under-test")`, which Cargo only sets for them.
+    /// Creates a bench. Tests pass `env!("CARGO_BIN_EXE_quorate-under-test")`, which Cargo only
+    /// sets for them.
     pub fn new(binary: &str) -> Self {
         let lock = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         // nextest sets this if the tests were built on another host.
-        let binary =
-            std::env::var_os("NEXTEST_BIN_EXE_quorate-under-test").map_or_else(|| binary.into(), PathBuf::from);
-        assert!(binary.is_file(), "the binary under test does not exist: {}", binary.display());
-        // Not in /tmp: `./quickstart test` cleans all state folders that it finds, and in /tmp any user could create one.
-        let benches = workspace().join(quorate::testing::state_folder()).join("tests");
-        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&benches).unwrap();
-        let temp = tempfile::Builder::new().prefix("test-").tempdir_in(benches).unwrap();
+        let binary = std::env::var_os("NEXTEST_BIN_EXE_quorate-under-test")
+            .map_or_else(|| binary.into(), PathBuf::from);
+        assert!(
+            binary.is_file(),
+            "the binary under test does not exist: {}",
+            binary.display()
+        );
+        // Not in /tmp: `./quickstart test` cleans all state folders that it finds, and in /tmp any
+        // user could create one.
+        let benches = workspace()
+            .join(quorate::testing::state_folder())
+            .join("tests");
+        std::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&benches)
+            .unwrap();
+        let temp = tempfile::Builder::new()
+            .prefix("test-")
+            .tempdir_in(benches)
+            .unwrap();
         let state = temp.path().join("state");
-        Self { binary, temp: Some(temp), state, env: Vec::new(), reuses_cluster: false, _lock: lock }
+        Self {
+            binary,
+            temp: Some(temp),
+            state,
+            env: Vec::new(),
+            reuses_cluster: false,
+            _lock: lock,
+        }
     }
 
     /// Sets an environment variable for all commands.
     #[must_use]
     pub fn env(mut self, name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
-        self.env.push((name.as_ref().to_owned(), value.as_ref().to_owned()));
+        self.env
+            .push((name.as_ref().to_owned(), value.as_ref().to_owned()));
         self
     }
 
@@ -96,14 +125,22 @@ impl Bench {
         self
     }
 
-    /// Reuses the cluster of an earlier test, and keeps it for the next one, if `QUORATE_TEST_REUSE` is set.
+    /// Reuses the cluster of an earlier test, and keeps it for the next one, if
+    /// `QUORATE_TEST_REUSE` is set.
     ///
-    /// The variable is a path prefix: each slot of nextest's test group has its own state folder there. After the last test, the
-    /// clusters must be removed, as `./quickstart test` does.
+    /// The variable is a path prefix: each slot of nextest's test group has its own state folder
+    /// there. After the last test, the clusters must be removed, as `./quickstart test` does.
     #[must_use]
     pub fn reusing_cluster(mut self) -> Self {
-        let variable = |name| std::env::var(name).ok().filter(|value: &String| !value.is_empty());
-        let (Some(prefix), Some(slot)) = (variable("QUORATE_TEST_REUSE"), variable("NEXTEST_TEST_GROUP_SLOT")) else {
+        let variable = |name| {
+            std::env::var(name)
+                .ok()
+                .filter(|value: &String| !value.is_empty())
+        };
+        let (Some(prefix), Some(slot)) = (
+            variable("QUORATE_TEST_REUSE"),
+            variable("NEXTEST_TEST_GROUP_SLOT"),
+        ) else {
             return self;
         };
         self.state = PathBuf::from(format!("{prefix}-{slot}")).join("state");
@@ -142,7 +179,10 @@ impl Bench {
     /// The processes that this bench started and that still run, including their child processes.
     pub fn processes(&self) -> Vec<String> {
         let processes = host::processes_with(&format!("QUORATE_STATE={}", self.state.display()));
-        processes.into_iter().map(|(process, command_line)| format!("{process}: {command_line}")).collect()
+        processes
+            .into_iter()
+            .map(|(process, command_line)| format!("{process}: {command_line}"))
+            .collect()
     }
 
     /// Waits until all processes of this bench have ended.
@@ -151,7 +191,10 @@ impl Bench {
         while let processes = self.processes()
             && !processes.is_empty()
         {
-            assert!(started.elapsed() < timeout, "these processes still run after {timeout:?}: {processes:?}");
+            assert!(
+                started.elapsed() < timeout,
+                "these processes still run after {timeout:?}: {processes:?}"
+            );
             std::thread::sleep(POLL);
         }
     }
@@ -174,24 +217,63 @@ impl Bench {
     }
 
     /// Starts a scenario with additional environment variables.
-    pub fn start_with(&self, scenario: &Path, args: &[&str], env: &[(OsString, OsString)]) -> Running<'_> {
-        self.spawn(scenario, &workspace(), &args.iter().map(OsStr::new).collect::<Vec<_>>(), env)
+    pub fn start_with(
+        &self,
+        scenario: &Path,
+        args: &[&str],
+        env: &[(OsString, OsString)],
+    ) -> Running<'_> {
+        self.spawn(
+            scenario,
+            &workspace(),
+            &args.iter().map(OsStr::new).collect::<Vec<_>>(),
+            env,
+        )
     }
 
-    fn spawn(&self, scenario: &Path, folder: &Path, args: &[&OsStr], env: &[(OsString, OsString)]) -> Running<'_> {
+    fn spawn(
+        &self,
+        scenario: &Path,
+        folder: &Path,
+        args: &[&OsStr],
+        env: &[(OsString, OsString)],
+    ) -> Running<'_> {
         let before = runs(&self.state);
-        let output = tempfile::Builder::new().prefix("output-").suffix(".log").tempfile_in(self.folder()).unwrap();
+        let output = tempfile::Builder::new()
+            .prefix("output-")
+            .suffix(".log")
+            .tempfile_in(self.folder())
+            .unwrap();
         let (file, output_file) = output.keep().unwrap();
         let mut command = self.command(&self.env);
-        command.current_dir(folder).envs(env.iter().cloned()).arg("run").arg(scenario).arg("--verbose").args(args);
-        command.stdout(file.try_clone().unwrap()).stderr(file).stdin(Stdio::null());
+        command
+            .current_dir(folder)
+            .envs(env.iter().cloned())
+            .arg("run")
+            .arg(scenario)
+            .arg("--verbose")
+            .args(args);
+        command
+            .stdout(file.try_clone().unwrap())
+            .stderr(file)
+            .stdin(Stdio::null());
         let child = command.spawn().unwrap();
-        Running { bench: self, child: Some(child), before, folder: None, output_file, started: Instant::now() }
+        Running {
+            bench: self,
+            child: Some(child),
+            before,
+            folder: None,
+            output_file,
+            started: Instant::now(),
+        }
     }
 
     fn command(&self, env: &[(OsString, OsString)]) -> Command {
         let mut command = Command::new(&self.binary);
-        command.current_dir(workspace()).env_remove("QUORATE_PROVIDER").envs(env.iter().cloned());
+        command
+            .current_dir(workspace())
+            .env_remove("QUORATE_PROVIDER")
+            .envs(env.iter().cloned());
         command.env("QUORATE_STATE", &self.state);
         command
     }
@@ -205,9 +287,16 @@ impl Drop for Bench {
         // Remove the machines, so that they do not affect other tests. The evidence stays.
         let cleaned = self.command(&[]).args(["clean", "--kept"]).output();
         let folder = self.temp.take().map(TempDir::keep).unwrap_or_default();
-        eprintln!("kept the files of this test in {} (state: {})", folder.display(), self.state.display());
+        eprintln!(
+            "kept the files of this test in {} (state: {})",
+            folder.display(),
+            self.state.display()
+        );
         if !cleaned.is_ok_and(|output| output.status.success()) {
-            eprintln!("`quorate clean` failed: to try again, set QUORATE_STATE={}", self.state.display());
+            eprintln!(
+                "`quorate clean` failed: to try again, set QUORATE_STATE={}",
+                self.state.display()
+            );
         }
     }
 }
@@ -245,7 +334,10 @@ impl Running<'_> {
         let log = self.folder().join("events.jsonl");
         self.wait_for(description, move || {
             let log = read_log(&log).ok()?;
-            log.events.iter().any(|event| matches(&event.what)).then_some(())
+            log.events
+                .iter()
+                .any(|event| matches(&event.what))
+                .then_some(())
         });
     }
 
@@ -264,9 +356,16 @@ impl Running<'_> {
                 return found;
             }
             if let Some(status) = self.child.as_mut().unwrap().try_wait().unwrap() {
-                panic!("the run ended ({status}) before {description}:\n{}", self.output());
+                panic!(
+                    "the run ended ({status}) before {description}:\n{}",
+                    self.output()
+                );
             }
-            assert!(self.started.elapsed() < RUN_TIMEOUT, "timed out before {description}:\n{}", self.output());
+            assert!(
+                self.started.elapsed() < RUN_TIMEOUT,
+                "timed out before {description}:\n{}",
+                self.output()
+            );
             std::thread::sleep(POLL);
         }
     }
@@ -291,10 +390,22 @@ impl Running<'_> {
             std::thread::sleep(POLL);
         };
         self.child = None;
-        let found = || runs(&self.bench.state).difference(&self.before).next().cloned();
+        let found = || {
+            runs(&self.bench.state)
+                .difference(&self.before)
+                .next()
+                .cloned()
+        };
         let folder = self.folder.clone().or_else(found);
-        let events = folder.as_ref().and_then(|folder| read_log(&folder.join("events.jsonl")).ok());
-        Finished { status, output: self.output(), folder, events: events.map_or_else(Vec::new, |log| log.events) }
+        let events = folder
+            .as_ref()
+            .and_then(|folder| read_log(&folder.join("events.jsonl")).ok());
+        Finished {
+            status,
+            output: self.output(),
+            folder,
+            events: events.map_or_else(Vec::new, |log| log.events),
+        }
     }
 
     fn output(&self) -> String {
@@ -304,7 +415,9 @@ impl Running<'_> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        let Some(mut child) = self.child.take() else { return };
+        let Some(mut child) = self.child.take() else {
+            return;
+        };
         // `Bench` removes the machines.
         let _ = child.kill();
         let _ = child.wait();
@@ -325,7 +438,9 @@ pub struct Finished {
 impl Finished {
     /// The run's folder.
     pub fn folder(&self) -> &Path {
-        self.folder.as_deref().unwrap_or_else(|| panic!("the run created no folder:\n{}", self.output))
+        self.folder
+            .as_deref()
+            .unwrap_or_else(|| panic!("the run created no folder:\n{}", self.output))
     }
 
     /// The summary of its events.
@@ -338,37 +453,69 @@ impl Finished {
         self.summary().reason
     }
 
-    /// Details for the message of a failed assertion: verdict, reason, last failed step, evidence and output.
+    /// Details for the message of a failed assertion: verdict, reason, last failed step, evidence
+    /// and output.
     pub fn details(&self) -> String {
         let summary = Summary::of(&self.events);
-        let failed_step = self.events.iter().rev().find_map(|event| match &event.what {
-            What::SpanEnded { span, verdict, message, .. } if *verdict != Verdict::Passed => {
-                let span = summary.spans.iter().find(|started| started.id == *span)?;
-                Some(format!("{}: {}", span.title, message.as_deref().unwrap_or("no message")))
-            }
-            _ => None,
-        });
+        let failed_step = self
+            .events
+            .iter()
+            .rev()
+            .find_map(|event| match &event.what {
+                What::SpanEnded {
+                    span,
+                    verdict,
+                    message,
+                    ..
+                } if *verdict != Verdict::Passed => {
+                    let span = summary.spans.iter().find(|started| started.id == *span)?;
+                    Some(format!(
+                        "{}: {}",
+                        span.title,
+                        message.as_deref().unwrap_or("no message")
+                    ))
+                }
+                _ => None,
+            });
         format!(
             "\nverdict:  {} ({})\nreason:   {}\nfailed:   {}\nevidence: {}\n\n{}",
             summary.verdict,
             self.status,
             summary.reason,
             failed_step.as_deref().unwrap_or("nothing"),
-            self.folder.as_deref().map_or_else(|| "none".into(), Path::to_string_lossy),
+            self.folder
+                .as_deref()
+                .map_or_else(|| "none".into(), Path::to_string_lossy),
             self.output
         )
     }
 
     /// Asserts the verdict in the exit code, the event log and the report.
     pub fn assert(&self, verdict: Verdict) -> &Self {
-        assert_eq!(self.status.code(), Some(i32::from(verdict.exit_code())), "exit code{}", self.details());
+        assert_eq!(
+            self.status.code(),
+            Some(i32::from(verdict.exit_code())),
+            "exit code{}",
+            self.details()
+        );
         match self.events.last().map(|event| &event.what) {
-            Some(What::RunEnded { verdict: logged, .. }) => assert_eq!(*logged, verdict, "event log{}", self.details()),
-            last => panic!("the event log ends with {last:?}, not with run-ended{}", self.details()),
+            Some(What::RunEnded {
+                verdict: logged, ..
+            }) => assert_eq!(*logged, verdict, "event log{}", self.details()),
+            last => panic!(
+                "the event log ends with {last:?}, not with run-ended{}",
+                self.details()
+            ),
         }
-        let report = std::fs::read(self.folder().join("report.json")).expect("report.json must exist");
+        let report =
+            std::fs::read(self.folder().join("report.json")).expect("report.json must exist");
         let report: serde_json::Value = serde_json::from_slice(&report).unwrap();
-        assert_eq!(report["summary"]["verdict"], verdict.to_string(), "report.json{}", self.details());
+        assert_eq!(
+            report["summary"]["verdict"],
+            verdict.to_string(),
+            "report.json{}",
+            self.details()
+        );
         self
     }
 
@@ -376,15 +523,27 @@ impl Finished {
     pub fn assert_reason(&self, texts: &[&str]) -> &Self {
         let reason = self.reason();
         for text in texts {
-            assert!(reason.contains(text), "the reason does not contain `{text}`{}", self.details());
+            assert!(
+                reason.contains(text),
+                "the reason does not contain `{text}`{}",
+                self.details()
+            );
         }
         self
     }
 
     /// Asserts that the report names this as the likely cause.
     pub fn assert_cause(&self, text: &str) {
-        let cause = self.summary().failure.and_then(|failure| failure.cause).unwrap_or_default();
-        assert!(cause.contains(text), "the cause is not `{text}` but `{cause}`{}", self.details());
+        let cause = self
+            .summary()
+            .failure
+            .and_then(|failure| failure.cause)
+            .unwrap_or_default();
+        assert!(
+            cause.contains(text),
+            "the cause is not `{text}` but `{cause}`{}",
+            self.details()
+        );
     }
 
     /// Another run of the same command.
@@ -402,11 +561,25 @@ impl Finished {
     pub fn assert_clean(&self, bench: &Bench) {
         self.assert_no_processes(bench);
         let label = label(self.folder());
-        assert_eq!(host::containers_and_networks(&label), Vec::<String>::new(), "left behind{}", self.details());
+        assert_eq!(
+            host::containers_and_networks(&label),
+            Vec::<String>::new(),
+            "left behind{}",
+            self.details()
+        );
         let sockets = PathBuf::from("/tmp").join(&label);
-        assert!(!sockets.exists(), "{} still exists{}", sockets.display(), self.details());
+        assert!(
+            !sockets.exists(),
+            "{} still exists{}",
+            sockets.display(),
+            self.details()
+        );
         let listed = bench.ls();
-        assert!(listed.starts_with("nothing"), "quorate ls lists\n{listed}{}", self.details());
+        assert!(
+            listed.starts_with("nothing"),
+            "quorate ls lists\n{listed}{}",
+            self.details()
+        );
     }
 
     /// Asserts that the run left only its evidence and a cluster for the next run.
@@ -418,11 +591,21 @@ impl Finished {
             .filter(|line| !line.starts_with(' '))
             .filter_map(|line| line.split_whitespace().nth(1))
             .collect();
-        assert_eq!(owners, ["left"], "quorate ls lists\n{listed}{}", self.details());
+        assert_eq!(
+            owners,
+            ["left"],
+            "quorate ls lists\n{listed}{}",
+            self.details()
+        );
     }
 
     fn assert_no_processes(&self, bench: &Bench) {
-        assert_eq!(bench.processes(), Vec::<String>::new(), "these processes still run{}", self.details());
+        assert_eq!(
+            bench.processes(),
+            Vec::<String>::new(),
+            "these processes still run{}",
+            self.details()
+        );
     }
 
     /// The exit code, unless a signal ended the process.
@@ -443,6 +626,12 @@ pub fn label(folder: &Path) -> String {
 
 /// The folders of all runs that have an event log.
 fn runs(state: &Path) -> BTreeSet<PathBuf> {
-    let entries = std::fs::read_dir(state.join("runs")).into_iter().flatten().flatten().map(|entry| entry.path());
-    entries.filter(|path| path.join("events.jsonl").is_file()).collect()
+    let entries = std::fs::read_dir(state.join("runs"))
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
+    entries
+        .filter(|path| path.join("events.jsonl").is_file())
+        .collect()
 }

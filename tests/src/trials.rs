@@ -11,7 +11,10 @@ pub async fn problem(provider: &dyn Provider) -> Option<String> {
         return Some("vagrant is not on the PATH".into());
     }
     let findings = provider.findings(&Host::here(), None).await;
-    findings.into_iter().find(Finding::blocks).map(|finding| finding.found)
+    findings
+        .into_iter()
+        .find(Finding::blocks)
+        .map(|finding| finding.found)
 }
 
 /// The tests of a binary, one for each provider.
@@ -28,12 +31,19 @@ impl ProviderTests {
     pub fn from_env() -> Self {
         let mut arguments = Arguments::from_args();
         arguments.test_threads.get_or_insert(1);
-        let requested = std::env::var("QUORATE_PROVIDER").ok().filter(|name| !name.is_empty());
-        Self { arguments, requested, trials: Vec::new(), ignored_because: BTreeSet::new() }
+        let requested = std::env::var("QUORATE_PROVIDER")
+            .ok()
+            .filter(|name| !name.is_empty());
+        Self {
+            arguments,
+            requested,
+            trials: Vec::new(),
+            ignored_because: BTreeSet::new(),
+        }
     }
 
-    /// Adds the test `PROVIDER::NAME`. If it cannot run because of a `problem`, it is ignored, or fails if
-    /// `QUORATE_PROVIDER` requests this provider.
+    /// Adds the test `PROVIDER::NAME`. If it cannot run because of a `problem`, it is ignored, or
+    /// fails if `QUORATE_PROVIDER` requests this provider.
     pub fn add(
         &mut self,
         provider: &str,
@@ -43,30 +53,49 @@ impl ProviderTests {
     ) {
         let name = format!("{provider}::{name}");
         let reason = match (problem, &self.requested) {
-            (_, Some(requested)) if requested != provider => "QUORATE_PROVIDER requests another provider",
+            (_, Some(requested)) if requested != provider => {
+                "QUORATE_PROVIDER requests another provider"
+            }
             (None, _) => return self.trials.push(Trial::test(name, test)),
             (Some(problem), Some(_)) => {
-                return self.trials.push(failing(name, format!("QUORATE_PROVIDER requests {provider}: {problem}")));
+                return self.trials.push(failing(
+                    name,
+                    format!("QUORATE_PROVIDER requests {provider}: {problem}"),
+                ));
             }
             (Some(problem), None) => problem,
         };
         let reason = format!("{provider}: {reason}");
-        self.trials.push(failing(name, reason.clone()).with_kind(&reason).with_ignored_flag(true));
+        self.trials.push(
+            failing(name, reason.clone())
+                .with_kind(&reason)
+                .with_ignored_flag(true),
+        );
         self.ignored_because.insert(reason);
     }
 
     /// Runs the tests and exits. Fails if `QUORATE_PROVIDER` is unknown, or if no test can run.
     pub async fn run(mut self) {
-        if let Some(unknown) = self.requested.as_ref().filter(|name| providers::by_name(name).is_err()) {
+        if let Some(unknown) = self
+            .requested
+            .as_ref()
+            .filter(|name| providers::by_name(name).is_err())
+        {
             let reason = format!("QUORATE_PROVIDER: there is no provider `{unknown}`");
-            self.trials.push(failing(format!("provider {unknown}"), reason));
+            self.trials
+                .push(failing(format!("provider {unknown}"), reason));
         } else if self.trials.iter().all(Trial::has_ignored_flag) {
             let reasons = Vec::from_iter(self.ignored_because).join("\n  ");
             let reason = format!("no test can run on this host:\n  {reasons}");
-            self.trials.push(failing("at least one test can run".to_owned(), reason));
+            self.trials
+                .push(failing("at least one test can run".to_owned(), reason));
         }
         // Some tests start their own runtime, which must not happen on a worker thread of this one.
-        tokio::task::spawn_blocking(move || libtest_mimic::run(&self.arguments, self.trials).exit()).await.unwrap();
+        tokio::task::spawn_blocking(move || {
+            libtest_mimic::run(&self.arguments, self.trials).exit()
+        })
+        .await
+        .unwrap();
     }
 }
 

@@ -25,13 +25,27 @@ struct Tutorial {
 impl Tutorial {
     /// Brings the cluster up as a reader of the tutorial would.
     fn up() -> Self {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
         let request = Request::default();
-        let image = runtime.block_on(node_image(Form::Image, &request, &recorder, &cancel)).unwrap().reference;
+        let image = runtime
+            .block_on(node_image(Form::Image, &request, &recorder, &cancel))
+            .unwrap()
+            .reference;
         let (network, reservation) = free_network();
-        let prefix = network.network().to_string().strip_suffix(".0").unwrap().to_owned();
-        let folder = tempfile::Builder::new().prefix("tutorial-").tempdir().unwrap();
+        let prefix = network
+            .network()
+            .to_string()
+            .strip_suffix(".0")
+            .unwrap()
+            .to_owned();
+        let folder = tempfile::Builder::new()
+            .prefix("tutorial-")
+            .tempdir()
+            .unwrap();
         let copy = ["-r", "Vagrantfile", "provision"].map(str::to_owned);
         let copied = Command::new("cp")
             .current_dir(workspace().join("examples/tutorial"))
@@ -40,15 +54,30 @@ impl Tutorial {
             .status()
             .unwrap();
         assert!(copied.success());
-        let settings = ["vm.overcommit_memory", "kernel.panic", "kernel.panic_on_oops"];
-        let kernel = settings.map(|name| format!("{name}={}", host::output("sysctl", &["-n", name]).trim())).to_vec();
+        let settings = [
+            "vm.overcommit_memory",
+            "kernel.panic",
+            "kernel.panic_on_oops",
+        ];
+        let kernel = settings
+            .map(|name| format!("{name}={}", host::output("sysctl", &["-n", name]).trim()))
+            .to_vec();
         let env = [("IMAGE", image), ("NETWORK", prefix)];
-        let tutorial = Self { folder, kernel, env, _reservation: reservation };
-        // Vagrant looks at all containers of this host, and fails if another test removes one of them meanwhile.
+        let tutorial = Self {
+            folder,
+            kernel,
+            env,
+            _reservation: reservation,
+        };
+        // Vagrant looks at all containers of this host, and fails if another test removes one of
+        // them meanwhile.
         let up = || tutorial.try_vagrant(&["up", "--provider", "docker"]);
         let mut result = up();
         for _ in 0..5 {
-            if !result.as_ref().is_err_and(|output| output.contains("No such") || output.contains("not found")) {
+            if !result
+                .as_ref()
+                .is_err_and(|output| output.contains("No such") || output.contains("not found"))
+            {
                 break;
             }
             result = up();
@@ -62,31 +91,56 @@ impl Tutorial {
     }
 
     fn vagrant(&self, args: &[&str]) -> String {
-        self.try_vagrant(args).unwrap_or_else(|output| panic!("vagrant {args:?}:\n{output}"))
+        self.try_vagrant(args)
+            .unwrap_or_else(|output| panic!("vagrant {args:?}:\n{output}"))
     }
 
     /// Returns the output of Vagrant, as an error if it failed.
     fn try_vagrant(&self, args: &[&str]) -> Result<String, String> {
-        let output =
-            Command::new("vagrant").args(args).envs(self.env.clone()).current_dir(self.path()).output().unwrap();
-        if output.status.success() { Ok(text(&output)) } else { Err(text(&output)) }
+        let output = Command::new("vagrant")
+            .args(args)
+            .envs(self.env.clone())
+            .current_dir(self.path())
+            .output()
+            .unwrap();
+        if output.status.success() {
+            Ok(text(&output))
+        } else {
+            Err(text(&output))
+        }
     }
 
     /// Runs a command on a machine as root.
     fn on(&self, machine: &str, command: &str) -> String {
-        self.vagrant(&["ssh", machine, "--command", &format!("sudo sh -c '{command}'")])
+        self.vagrant(&[
+            "ssh",
+            machine,
+            "--command",
+            &format!("sudo sh -c '{command}'"),
+        ])
     }
 
     /// The ids of the containers that Vagrant created.
     fn ids(&self) -> Vec<String> {
         let machines = ["balancer", "master1", "master2", "master3"];
-        let id = |machine| self.path().join(format!(".vagrant/machines/{machine}/docker/id"));
-        machines.into_iter().filter_map(|machine| std::fs::read_to_string(id(machine)).ok()).collect()
+        let id = |machine| {
+            self.path()
+                .join(format!(".vagrant/machines/{machine}/docker/id"))
+        };
+        machines
+            .into_iter()
+            .filter_map(|machine| std::fs::read_to_string(id(machine)).ok())
+            .collect()
     }
 
     /// The ids of the containers, and whether they run.
     fn containers(&self) -> Vec<String> {
-        let inspect = |id: &String| host::output("docker", &["inspect", "--format", "{{.Id}} {{.State.Running}}", id]);
+        let inspect = |id: &String| {
+            host::output(
+                "docker",
+                &["inspect", "--format", "{{.Id}} {{.State.Running}}", id],
+            )
+        };
         self.ids().iter().map(inspect).collect()
     }
 }
@@ -96,11 +150,23 @@ impl Drop for Tutorial {
         // Vagrant would shut them down first.
         let _ = Command::new("docker").arg("kill").args(self.ids()).output();
         let destroy = ["destroy", "--force"];
-        let _ = Command::new("vagrant").args(destroy).envs(self.env.clone()).current_dir(self.path()).output();
+        let _ = Command::new("vagrant")
+            .args(destroy)
+            .envs(self.env.clone())
+            .current_dir(self.path())
+            .output();
         let network = format!("vagrant_network_{}.0/24", self.env[1].1);
-        let _ = Command::new("docker").args(["network", "rm", &network]).output();
+        let _ = Command::new("docker")
+            .args(["network", "rm", &network])
+            .output();
         // Otherwise, Quorate restores them with its own last cluster.
-        if host::output("docker", &["ps", "--quiet", "--filter", "label=quorate.run"]).trim().is_empty() {
+        if host::output(
+            "docker",
+            &["ps", "--quiet", "--filter", "label=quorate.run"],
+        )
+        .trim()
+        .is_empty()
+        {
             let _ = Command::new("sysctl").arg("-w").args(&self.kernel).output();
         }
     }
@@ -113,21 +179,47 @@ fn text(output: &Output) -> String {
 #[test]
 fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
     let tutorial = Tutorial::up();
-    let bench = tutorial.env.iter().fold(Bench::new(QUORATE), |bench, (name, value)| bench.env(name, value));
+    let bench = tutorial
+        .env
+        .iter()
+        .fold(Bench::new(QUORATE), |bench, (name, value)| {
+            bench.env(name, value)
+        });
     let containers = tutorial.containers();
     let file = tutorial.path().join("cluster.yaml");
     let (folder, cluster) = (tutorial.path().to_str().unwrap(), file.to_str().unwrap());
 
     // A master asks for a command to be run on this host.
     let owned = tutorial.path().join("owned");
-    let exec =
-        format!("exec: {{ apiVersion: client.authentication.k8s.io/v1, command: touch, args: [{}] }}", owned.display());
+    let exec = format!(
+        "exec: {{ apiVersion: client.authentication.k8s.io/v1, command: touch, args: [{}] }}",
+        owned.display()
+    );
     let add = format!("/client-key-data:/a\\    {exec}");
     let master1 = &tutorial.ids()[1];
-    host::output("docker", &["exec", master1, "sed", "--in-place=.before", &add, "/etc/kubernetes/admin.conf"]);
+    host::output(
+        "docker",
+        &[
+            "exec",
+            master1,
+            "sed",
+            "--in-place=.before",
+            &add,
+            "/etc/kubernetes/admin.conf",
+        ],
+    );
     let attached = bench.quorate(&["attach", folder, "--output", cluster]);
     assert!(!owned.exists(), "the command in admin.conf was run");
-    host::output("docker", &["exec", master1, "mv", "/etc/kubernetes/admin.conf.before", "/etc/kubernetes/admin.conf"]);
+    host::output(
+        "docker",
+        &[
+            "exec",
+            master1,
+            "mv",
+            "/etc/kubernetes/admin.conf.before",
+            "/etc/kubernetes/admin.conf",
+        ],
+    );
     assert!(attached.status.success(), "{}", text(&attached));
     let found = std::fs::read_to_string(&file).unwrap();
     let prefix = &tutorial.env[1].1;
@@ -137,16 +229,31 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
         format!("  balancer: {{ role: balancer, ip: {prefix}.200, vagrant: balancer }}"),
         format!("  master3: {{ role: master, ip: {prefix}.30, vagrant: master3 }}"),
     ] {
-        assert!(found.lines().any(|found| found == line), "{line} is missing in\n{found}");
+        assert!(
+            found.lines().any(|found| found == line),
+            "{line} is missing in\n{found}"
+        );
     }
 
     // Nothing is broken before the file allows it.
     let refused = bench.run_on(&fixture("portable.yaml"), &file).finish();
     assert_eq!(refused.exit_code(), Some(2));
-    assert!(refused.output.contains("write `may-be-broken: true`"), "{}", refused.output);
-    std::fs::write(&file, found.replace("may-be-broken: false", "may-be-broken: true")).unwrap();
+    assert!(
+        refused.output.contains("write `may-be-broken: true`"),
+        "{}",
+        refused.output
+    );
+    std::fs::write(
+        &file,
+        found.replace("may-be-broken: false", "may-be-broken: true"),
+    )
+    .unwrap();
 
-    bench.run_on(&fixture("portable.yaml"), &file).finish().assert(Verdict::Passed).assert_clean(&bench);
+    bench
+        .run_on(&fixture("portable.yaml"), &file)
+        .finish()
+        .assert(Verdict::Passed)
+        .assert_clean(&bench);
 
     // A killed run leaves a record of its faults.
     let mut killed = bench.run_on(&fixture("portable-fault.yaml"), &file);
@@ -154,16 +261,26 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
         "a machine was killed",
         |what| matches!(what, What::Fault { machine, .. } if machine == "master3"),
     );
-    // Until then, a second run keeps its hands off the cluster, even with a cluster file of its own.
+    // Until then, a second run keeps its hands off the cluster, even with a cluster file of its
+    // own.
     let copy = tutorial.path().join("copy.yaml");
     std::fs::copy(&file, &copy).unwrap();
     let second = bench.run_on(&fixture("portable.yaml"), &copy).finish();
-    second.assert(Verdict::Broken).assert_reason(&["another run is using the cluster"]);
-    assert!(!second.output.contains("restore the cluster"), "{}", second.output);
+    second
+        .assert(Verdict::Broken)
+        .assert_reason(&["another run is using the cluster"]);
+    assert!(
+        !second.output.contains("restore the cluster"),
+        "{}",
+        second.output
+    );
     killed.signal(Signal::KILL);
     killed.finish();
     let listed = bench.ls();
-    for fault in ["active fault: stop-service etcd on master2", "active fault: kill master3"] {
+    for fault in [
+        "active fault: stop-service etcd on master2",
+        "active fault: kill master3",
+    ] {
         assert!(listed.contains(fault), "{listed}");
     }
     let cleaned = bench.quorate(&["clean"]);
@@ -175,19 +292,36 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
     interrupted.wait_for_start("attach to the cluster");
     interrupted.signal(Signal::INT);
     let interrupted = interrupted.finish();
-    interrupted.assert(Verdict::Interrupted).assert_clean(&bench);
-    assert!(interrupted.output.contains("collecting the evidence and restoring the cluster"), "{}", interrupted.output);
+    interrupted
+        .assert(Verdict::Interrupted)
+        .assert_clean(&bench);
+    assert!(
+        interrupted
+            .output
+            .contains("collecting the evidence and restoring the cluster"),
+        "{}",
+        interrupted.output
+    );
 
     // The same containers run, and nothing of Quorate is left in them.
     assert_eq!(tutorial.containers(), containers);
     let traces = tutorial
         .on("master2", "ls -d /etc/kubernetes/*quorate* /run/quorate /var/lib/quorate* 2> /dev/null; kubectl get ns");
-    assert!(traces.contains("kube-system") && !traces.contains("quorate"), "{traces}");
+    assert!(
+        traces.contains("kube-system") && !traces.contains("quorate"),
+        "{traces}"
+    );
 
     // A balancer that knows only two of three masters is noticed.
-    tutorial.on("balancer", "sed -i /k8s-master-2/d /etc/haproxy/haproxy.cfg && systemctl restart haproxy");
-    let run = bench.run_on(&fixture("portable-balanced.yaml"), &file).finish();
-    run.assert(Verdict::Failed).assert_reason(&["master3 has answered no request through the balancer"]);
+    tutorial.on(
+        "balancer",
+        "sed -i /k8s-master-2/d /etc/haproxy/haproxy.cfg && systemctl restart haproxy",
+    );
+    let run = bench
+        .run_on(&fixture("portable-balanced.yaml"), &file)
+        .finish();
+    run.assert(Verdict::Failed)
+        .assert_reason(&["master3 has answered no request through the balancer"]);
 
     // So are credentials that the API rejects, and a machine that is off.
     let anonymous = tutorial.on(
@@ -196,12 +330,22 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
     );
     std::fs::write(tutorial.path().join("anonymous.conf"), anonymous).unwrap();
     let described = std::fs::read_to_string(&file).unwrap();
-    std::fs::write(&file, described.replace("\nnetwork:", "\nkubeconfig: anonymous.conf\nnetwork:")).unwrap();
-    let run = bench.run_on(&fixture("portable-balanced.yaml"), &file).finish();
-    run.assert(Verdict::Broken).assert_reason(&["the kubeconfig has no client certificate"]);
+    std::fs::write(
+        &file,
+        described.replace("\nnetwork:", "\nkubeconfig: anonymous.conf\nnetwork:"),
+    )
+    .unwrap();
+    let run = bench
+        .run_on(&fixture("portable-balanced.yaml"), &file)
+        .finish();
+    run.assert(Verdict::Broken)
+        .assert_reason(&["the kubeconfig has no client certificate"]);
     host::output("docker", &["kill", &tutorial.ids()[3]]);
-    let run = bench.run_on(&fixture("portable-balanced.yaml"), &file).finish();
-    run.assert(Verdict::Broken).assert_reason(&["master3 is stopped", "start it"]);
+    let run = bench
+        .run_on(&fixture("portable-balanced.yaml"), &file)
+        .finish();
+    run.assert(Verdict::Broken)
+        .assert_reason(&["master3 is stopped", "start it"]);
 }
 
 /// Only `--profile full` runs these tests.
@@ -224,16 +368,28 @@ mod full {
     impl Agent {
         fn of(tutorial: &Tutorial) -> Self {
             let socket = tutorial.path().join("agent");
-            let process =
-                Command::new("ssh-agent").arg("-D").arg("-a").arg(&socket).stdout(Stdio::null()).spawn().unwrap();
+            let process = Command::new("ssh-agent")
+                .arg("-D")
+                .arg("-a")
+                .arg(&socket)
+                .stdout(Stdio::null())
+                .spawn()
+                .unwrap();
             let agent = Self { process, socket };
             let config = tutorial.vagrant(&["ssh-config", "master1"]);
-            let key =
-                config.lines().find_map(|line| line.trim().strip_prefix("IdentityFile ")).unwrap().trim_matches('"');
+            let key = config
+                .lines()
+                .find_map(|line| line.trim().strip_prefix("IdentityFile "))
+                .unwrap()
+                .trim_matches('"');
             while !agent.socket.exists() {
                 std::thread::sleep(Duration::from_millis(20));
             }
-            let added = Command::new("ssh-add").arg(key).env("SSH_AUTH_SOCK", &agent.socket).output().unwrap();
+            let added = Command::new("ssh-add")
+                .arg(key)
+                .env("SSH_AUTH_SOCK", &agent.socket)
+                .output()
+                .unwrap();
             assert!(added.status.success(), "{}", text(&added));
             agent
         }
@@ -246,41 +402,79 @@ mod full {
         }
     }
 
-    /// A PATH on which `ssh` reads the known hosts from the tutorial's folder. It ignores HOME, and a later `-F` wins.
+    /// A PATH on which `ssh` reads the known hosts from the tutorial's folder. It ignores HOME, and
+    /// a later `-F` wins.
     fn path_with_own_known_hosts(tutorial: &Tutorial) -> String {
         let folder = tutorial.path().display();
-        std::fs::write(tutorial.path().join("ssh_config"), format!("UserKnownHostsFile {folder}/known_hosts\n"))
-            .unwrap();
+        std::fs::write(
+            tutorial.path().join("ssh_config"),
+            format!("UserKnownHostsFile {folder}/known_hosts\n"),
+        )
+        .unwrap();
         let ssh = tutorial.path().join("ssh");
-        std::fs::write(&ssh, format!("#!/bin/sh\nexec /usr/bin/ssh -F {folder}/ssh_config \"$@\"\n")).unwrap();
+        std::fs::write(
+            &ssh,
+            format!("#!/bin/sh\nexec /usr/bin/ssh -F {folder}/ssh_config \"$@\"\n"),
+        )
+        .unwrap();
         std::fs::set_permissions(&ssh, Permissions::from_mode(0o755)).unwrap();
         format!("{folder}:{}", std::env::var("PATH").unwrap())
     }
 
-    /// The cluster file for the same machines, but Quorate knows nothing of Vagrant: the user logs in by ssh, and switches the machines.
+    /// The cluster file for the same machines, but Quorate knows nothing of Vagrant: the user logs
+    /// in by ssh, and switches the machines.
     fn attach_by_ssh(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
         let file = tutorial.path().join("by-ssh.yaml");
         let ips = [200, 10, 20, 30].map(|last| format!("vagrant@{}.{last}", tutorial.env[1].1));
-        let attach = || bench.quorate(&["attach", "--ssh", &ips.join(","), "--output", file.to_str().unwrap()]);
+        let attach = || {
+            bench.quorate(&[
+                "attach",
+                "--ssh",
+                &ips.join(","),
+                "--output",
+                file.to_str().unwrap(),
+            ])
+        };
         let unknown = text(&attach());
-        assert!(unknown.contains("its host key is unknown or has changed"), "{unknown}");
-        let addresses = ips.each_ref().map(|destination| destination.trim_start_matches("vagrant@"));
-        std::fs::write(tutorial.path().join("known_hosts"), host::output("ssh-keyscan", &addresses)).unwrap();
+        assert!(
+            unknown.contains("its host key is unknown or has changed"),
+            "{unknown}"
+        );
+        let addresses = ips
+            .each_ref()
+            .map(|destination| destination.trim_start_matches("vagrant@"));
+        std::fs::write(
+            tutorial.path().join("known_hosts"),
+            host::output("ssh-keyscan", &addresses),
+        )
+        .unwrap();
         let attached = attach();
         assert!(attached.status.success(), "{}", text(&attached));
-        let mut found = std::fs::read_to_string(&file).unwrap().replace("may-be-broken: false", "may-be-broken: true");
+        let mut found = std::fs::read_to_string(&file)
+            .unwrap()
+            .replace("may-be-broken: false", "may-be-broken: true");
         for container in tutorial.containers() {
             let (id, _) = container.split_once(' ').unwrap();
-            let name = host::output("docker", &["inspect", "--format", "{{.Config.Hostname}}", id]);
+            let name = host::output(
+                "docker",
+                &["inspect", "--format", "{{.Config.Hostname}}", id],
+            );
             let power = format!(
                 "power: {{ off: docker kill {id}, on: docker start {id}, state: 'docker inspect --format {{{{.State.Status}}}} {id}' }}"
             );
-            let line =
-                found.lines().find(|line| line.starts_with(&format!("  {}: {{", name.trim()))).unwrap().to_owned();
+            let line = found
+                .lines()
+                .find(|line| line.starts_with(&format!("  {}: {{", name.trim())))
+                .unwrap()
+                .to_owned();
             found = found.replace(&line, &line.replace(" }", &format!(", {power} }}")));
         }
         // Clients need no balancer if they know all masters.
-        let api = found.lines().find(|line| line.starts_with("api: ")).unwrap().to_owned();
+        let api = found
+            .lines()
+            .find(|line| line.starts_with("api: "))
+            .unwrap()
+            .to_owned();
         std::fs::write(&file, found.replace(&api, "api: masters")).unwrap();
         file
     }
@@ -289,23 +483,50 @@ mod full {
     fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands() {
         let tutorial = Tutorial::up();
         let agent = Agent::of(&tutorial);
-        let bench =
-            Bench::new(QUORATE).env("SSH_AUTH_SOCK", &agent.socket).env("PATH", path_with_own_known_hosts(&tutorial));
+        let bench = Bench::new(QUORATE)
+            .env("SSH_AUTH_SOCK", &agent.socket)
+            .env("PATH", path_with_own_known_hosts(&tutorial));
         let by_ssh = attach_by_ssh(&tutorial, &bench);
-        bench.run_on(&fixture("portable-kill.yaml"), &by_ssh).finish().assert(Verdict::Passed).assert_clean(&bench);
+        bench
+            .run_on(&fixture("portable-kill.yaml"), &by_ssh)
+            .finish()
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
 
-        // Without these commands, machines restart themselves. These containers come back like real machines.
+        // Without these commands, machines restart themselves. These containers come back like real
+        // machines.
         let only_ssh = std::fs::read_to_string(&by_ssh).unwrap();
-        let only_ssh: Vec<&str> = only_ssh.lines().map(|line| line.split(", power:").next().unwrap()).collect();
-        let only_ssh =
-            only_ssh.iter().map(|line| if line.contains("ssh:") { format!("{line} }}") } else { line.to_string() });
+        let only_ssh: Vec<&str> = only_ssh
+            .lines()
+            .map(|line| line.split(", power:").next().unwrap())
+            .collect();
+        let only_ssh = only_ssh.iter().map(|line| {
+            if line.contains("ssh:") {
+                format!("{line} }}")
+            } else {
+                line.to_string()
+            }
+        });
         let file = tutorial.path().join("only-ssh.yaml");
         std::fs::write(&file, only_ssh.collect::<Vec<_>>().join("\n")).unwrap();
         let refused = bench.run_on(&fixture("portable-kill.yaml"), &file).finish();
-        refused.assert(Verdict::Broken).assert_reason(&["without `power`, Quorate cannot switch a machine off and on"]);
+        refused
+            .assert(Verdict::Broken)
+            .assert_reason(&["without `power`, Quorate cannot switch a machine off and on"]);
         let always = ["update", "--restart", "always"].map(str::to_owned);
-        host::output("docker", &always.iter().chain(&tutorial.ids()).map(String::as_str).collect::<Vec<_>>());
-        bench.run_on(&fixture("portable-restart.yaml"), &file).finish().assert(Verdict::Passed).assert_clean(&bench);
+        host::output(
+            "docker",
+            &always
+                .iter()
+                .chain(&tutorial.ids())
+                .map(String::as_str)
+                .collect::<Vec<_>>(),
+        );
+        bench
+            .run_on(&fixture("portable-restart.yaml"), &file)
+            .finish()
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
 
         // A cluster that is unhealthy before the first fault is left alone.
         tutorial.on(
@@ -313,16 +534,23 @@ mod full {
             "E=\"etcdctl --cacert /etc/kubernetes/pki/etcd/ca.crt --cert /etc/kubernetes/pki/etcd/server.crt \
          --key /etc/kubernetes/pki/etcd/server.key\"; $E member remove $($E member list | sed -n s/,.*master3.*//p)",
         );
-        let run = bench.run_on(&fixture("portable-kill.yaml"), &by_ssh).finish();
-        run.assert(Verdict::Broken).assert_reason(&["etcd", "2 members"]);
+        let run = bench
+            .run_on(&fixture("portable-kill.yaml"), &by_ssh)
+            .finish();
+        run.assert(Verdict::Broken)
+            .assert_reason(&["etcd", "2 members"]);
     }
 
-    /// Runs a script in `tests/fixtures` on all masters, one after the other. Returns what it prints on each.
+    /// Runs a script in `tests/fixtures` on all masters, one after the other. Returns what it
+    /// prints on each.
     fn on_masters(tutorial: &Tutorial, script: &str) -> Vec<String> {
         let run = |container: &String| {
             let (id, _) = container.split_once(' ').unwrap();
             let script = File::open(fixture(script)).unwrap();
-            let run = Command::new("docker").args(["exec", "--interactive", id, "bash", "-s"]).stdin(script).output();
+            let run = Command::new("docker")
+                .args(["exec", "--interactive", id, "bash", "-s"])
+                .stdin(script)
+                .output();
             let run = run.unwrap();
             assert!(run.status.success(), "{}", text(&run));
             text(&run)
@@ -337,47 +565,83 @@ mod full {
         let attached = bench.quorate(&["attach", folder, "--output", cluster]);
         assert!(attached.status.success(), "{}", text(&attached));
         let found = std::fs::read_to_string(&file).unwrap();
-        std::fs::write(&file, found.replace("may-be-broken: false", "may-be-broken: true")).unwrap();
+        std::fs::write(
+            &file,
+            found.replace("may-be-broken: false", "may-be-broken: true"),
+        )
+        .unwrap();
         file
     }
 
-    /// A cluster in which etcd keeps its data elsewhere and has a quota, and the masters have neither curl nor jq.
+    /// A cluster in which etcd keeps its data elsewhere and has a quota, and the masters have
+    /// neither curl nor jq.
     #[test]
     fn an_unusual_cluster_is_as_it_was_after_every_fault() {
         let tutorial = Tutorial::up();
-        let bench = tutorial.env.iter().fold(Bench::new(QUORATE), |bench, (name, value)| bench.env(name, value));
+        let bench = tutorial
+            .env
+            .iter()
+            .fold(Bench::new(QUORATE), |bench, (name, value)| {
+                bench.env(name, value)
+            });
         on_masters(&tutorial, "unusual-master.sh");
         let file = attach(&tutorial, &bench);
         let before = on_masters(&tutorial, "master-state.sh");
         let assert_unchanged = || assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
 
         // What cannot be reverted there is not injected.
-        let full = bench.run_on(&workspace().join("scenarios/full-disk.yaml"), &file).finish();
-        full.assert(Verdict::Broken).assert_reason(&["/data/etcd is not a file system of its own"]);
+        let full = bench
+            .run_on(&workspace().join("scenarios/full-disk.yaml"), &file)
+            .finish();
+        full.assert(Verdict::Broken)
+            .assert_reason(&["/data/etcd is not a file system of its own"]);
         assert_unchanged();
 
-        bench.run_on(&fixture("portable-etcd.yaml"), &file).finish().assert(Verdict::Passed).assert_clean(&bench);
+        bench
+            .run_on(&fixture("portable-etcd.yaml"), &file)
+            .finish()
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
         assert_unchanged();
 
         // The second procedure of this scenario repairs nothing.
-        let repair = bench.run_on(&fixture("portable-repair.yaml"), &file).finish();
-        repair.assert(Verdict::Failed).assert_reason(&["step 5", "not repaired: `stop-service kubelet on master3`"]);
+        let repair = bench
+            .run_on(&fixture("portable-repair.yaml"), &file)
+            .finish();
+        repair
+            .assert(Verdict::Failed)
+            .assert_reason(&["step 5", "not repaired: `stop-service kubelet on master3`"]);
         assert_unchanged();
 
-        // Somebody repairs one of two faults of a killed run. `quorate clean` finds the other, and keeps its hands off a cluster in use.
-        let partitioned = |what: &What| matches!(what, What::Fault { machine, .. } if machine == "master2");
+        // Somebody repairs one of two faults of a killed run. `quorate clean` finds the other, and
+        // keeps its hands off a cluster in use.
+        let partitioned =
+            |what: &What| matches!(what, What::Fault { machine, .. } if machine == "master2");
         let mut killed = bench.run_on(&fixture("portable-partition.yaml"), &file);
         killed.wait_for_event("master2 is cut off", partitioned);
         killed.signal(Signal::KILL);
         killed.finish();
-        tutorial.on("master1", "sed --in-place=.before s/run.*/another/ /var/lib/quorate.lock");
+        tutorial.on(
+            "master1",
+            "sed --in-place=.before s/run.*/another/ /var/lib/quorate.lock",
+        );
         let refused = bench.quorate(&["clean"]);
-        assert!(text(&refused).contains("another run is using the cluster"), "{}", text(&refused));
-        tutorial.on("master1", "mv /var/lib/quorate.lock.before /var/lib/quorate.lock");
+        assert!(
+            text(&refused).contains("another run is using the cluster"),
+            "{}",
+            text(&refused)
+        );
+        tutorial.on(
+            "master1",
+            "mv /var/lib/quorate.lock.before /var/lib/quorate.lock",
+        );
         tutorial.on("master3", "systemctl start kubelet");
         let cleaned = text(&bench.quorate(&["clean"]));
         assert!(cleaned.contains("reverted `partition master2"), "{cleaned}");
-        assert!(cleaned.contains("nothing to do for `stop-service kubelet on master3`"), "{cleaned}");
+        assert!(
+            cleaned.contains("nothing to do for `stop-service kubelet on master3`"),
+            "{cleaned}"
+        );
         assert_unchanged();
     }
 
@@ -385,17 +649,31 @@ mod full {
     #[test]
     fn faults_end_by_themselves_if_this_host_loses_its_network() {
         let tutorial = Tutorial::up();
-        let bench = tutorial.env.iter().fold(Bench::new(QUORATE), |bench, (name, value)| bench.env(name, value));
+        let bench = tutorial
+            .env
+            .iter()
+            .fold(Bench::new(QUORATE), |bench, (name, value)| {
+                bench.env(name, value)
+            });
         let file = attach(&tutorial, &bench);
         let before = on_masters(&tutorial, "master-state.sh");
         let mut run = bench.run_on(&fixture("portable-partition.yaml"), &file);
-        let partitioned = |what: &What| matches!(what, What::Fault { machine, .. } if machine == "master2");
+        let partitioned =
+            |what: &What| matches!(what, What::Fault { machine, .. } if machine == "master2");
         run.wait_for_event("master2 is cut off", partitioned);
         let unplugged = Unplugged::from(&tutorial);
         std::thread::sleep(LEASE + Duration::from_secs(20));
-        // Only Quorate removes its namespace, its lock, which has expired, and the folder that knows what to revert.
-        let left = ["namespace/quorate-writes\n", "/run/quorate\n", "/var/lib/quorate.lock\n"];
-        let without = |state: String| left.iter().fold(state, |state, line| state.replace(line, ""));
+        // Only Quorate removes its namespace, its lock, which has expired, and the folder that
+        // knows what to revert.
+        let left = [
+            "namespace/quorate-writes\n",
+            "/run/quorate\n",
+            "/var/lib/quorate.lock\n",
+        ];
+        let without = |state: String| {
+            left.iter()
+                .fold(state, |state, line| state.replace(line, ""))
+        };
         let states = on_masters(&tutorial, "master-state.sh");
         assert_eq!(states.into_iter().map(without).collect::<Vec<_>>(), before);
         drop(unplugged);
@@ -420,7 +698,18 @@ mod full {
 
         fn rules(&self, change: &str) {
             for address in &self.0 {
-                host::output("iptables", &["--wait", change, "OUTPUT", "--destination", address, "--jump", "DROP"]);
+                host::output(
+                    "iptables",
+                    &[
+                        "--wait",
+                        change,
+                        "OUTPUT",
+                        "--destination",
+                        address,
+                        "--jump",
+                        "DROP",
+                    ],
+                );
             }
         }
     }
@@ -431,30 +720,79 @@ mod full {
         }
     }
 
-    /// A fault for each way to revert one. None of the second kind takes an etcd member away, so that the quorum survives.
+    /// A fault for each way to revert one. None of the second kind takes an etcd member away, so
+    /// that the quorum survives.
     const FAULTS: [[&str; 2]; 14] = [
-        ["partition: { on: one-master, from: others }", "stop-service: { service: kubelet, on: one-master }"],
-        ["stop-service: { service: etcd, on: one-master }", "slow: { on: one-master, rate: 10mbit }"],
-        ["wipe: one-master", "block: { on: one-master, ports: [10250] }"],
-        ["kill: one-master", "stop-service: { service: kubelet, on: one-master }"],
-        ["fill-etcd: one-master", "stop-service: { service: kube-scheduler, on: one-master }"],
-        ["block: { on: one-master, ports: [2380] }", "slow: { on: one-master, rate: 10mbit }"],
-        ["stop-service: { service: containerd, on: one-master }", "block: { on: one-master, ports: [10250] }"],
-        ["pause: one-master", "stop-service: { service: kube-controller-manager, on: one-master }"],
-        ["stop-service: { service: kube-apiserver, on: one-master }", "slow: { on: one-master, rate: 10mbit }"],
-        ["isolate: one-master", "stop-service: { service: kubelet, on: one-master }"],
-        ["slow-disk: { on: one-master, rate: 1MiB }", "block: { on: one-master, ports: [10250] }"],
-        ["stop: one-master", "stop-service: { service: kube-scheduler, on: one-master }"],
-        ["expire: { on: one-master, certificate: apiserver }", "stop-unit: { on: one-master, unit: kubelet }"],
-        ["change-address: one-master", "stop-service: { service: kubelet, on: one-master }"],
+        [
+            "partition: { on: one-master, from: others }",
+            "stop-service: { service: kubelet, on: one-master }",
+        ],
+        [
+            "stop-service: { service: etcd, on: one-master }",
+            "slow: { on: one-master, rate: 10mbit }",
+        ],
+        [
+            "wipe: one-master",
+            "block: { on: one-master, ports: [10250] }",
+        ],
+        [
+            "kill: one-master",
+            "stop-service: { service: kubelet, on: one-master }",
+        ],
+        [
+            "fill-etcd: one-master",
+            "stop-service: { service: kube-scheduler, on: one-master }",
+        ],
+        [
+            "block: { on: one-master, ports: [2380] }",
+            "slow: { on: one-master, rate: 10mbit }",
+        ],
+        [
+            "stop-service: { service: containerd, on: one-master }",
+            "block: { on: one-master, ports: [10250] }",
+        ],
+        [
+            "pause: one-master",
+            "stop-service: { service: kube-controller-manager, on: one-master }",
+        ],
+        [
+            "stop-service: { service: kube-apiserver, on: one-master }",
+            "slow: { on: one-master, rate: 10mbit }",
+        ],
+        [
+            "isolate: one-master",
+            "stop-service: { service: kubelet, on: one-master }",
+        ],
+        [
+            "slow-disk: { on: one-master, rate: 1MiB }",
+            "block: { on: one-master, ports: [10250] }",
+        ],
+        [
+            "stop: one-master",
+            "stop-service: { service: kube-scheduler, on: one-master }",
+        ],
+        [
+            "expire: { on: one-master, certificate: apiserver }",
+            "stop-unit: { on: one-master, unit: kubelet }",
+        ],
+        [
+            "change-address: one-master",
+            "stop-service: { service: kubelet, on: one-master }",
+        ],
     ];
 
-    /// Kills runs at random moments. Then somebody reboots or repairs a master, or does nothing, before `quorate clean`.
+    /// Kills runs at random moments. Then somebody reboots or repairs a master, or does nothing,
+    /// before `quorate clean`.
     #[test]
     fn a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment() {
         let runs = std::env::var("QUORATE_KILLED_RUNS").map_or(4, |runs| runs.parse().unwrap());
         let tutorial = Tutorial::up();
-        let bench = tutorial.env.iter().fold(Bench::new(QUORATE), |bench, (name, value)| bench.env(name, value));
+        let bench = tutorial
+            .env
+            .iter()
+            .fold(Bench::new(QUORATE), |bench, (name, value)| {
+                bench.env(name, value)
+            });
         let file = attach(&tutorial, &bench);
         on_masters(&tutorial, "wait-for-health.sh");
         let before = on_masters(&tutorial, "master-state.sh");
@@ -464,7 +802,11 @@ mod full {
             let [first, second] = FAULTS[run % FAULTS.len()];
             let scenario = tutorial.path().join("killed.yaml");
             let steps = format!("- {first}\n- {second}\n- hold: 10m\n");
-            std::fs::write(&scenario, format!("name: killed\ntopology: stacked-3\nsteps:\n{steps}")).unwrap();
+            std::fs::write(
+                &scenario,
+                format!("name: killed\ntopology: stacked-3\nsteps:\n{steps}"),
+            )
+            .unwrap();
             let mut killed = bench.run_on(&scenario, &file);
             killed.wait_for_start(first.split(':').next().unwrap());
             std::thread::sleep(Duration::from_millis(random));
@@ -480,8 +822,10 @@ mod full {
             // This may fail, for example because the master is off.
             let _ = Command::new("docker").args(meddling).output();
             let cleaned = bench.quorate(&["clean"]);
-            let story =
-                format!("run {run}, killed {random} ms after `{first}`, then {meddling:?}:\n{}", text(&cleaned));
+            let story = format!(
+                "run {run}, killed {random} ms after `{first}`, then {meddling:?}:\n{}",
+                text(&cleaned)
+            );
             assert!(cleaned.status.success(), "{story}");
             on_masters(&tutorial, "wait-for-health.sh");
             assert_eq!(on_masters(&tutorial, "master-state.sh"), before, "{story}");
@@ -493,19 +837,39 @@ mod full {
     #[test]
     fn services_are_found_where_other_distributions_have_them() {
         let tutorial = Tutorial::up();
-        let bench = tutorial.env.iter().fold(Bench::new(QUORATE), |bench, (name, value)| bench.env(name, value));
-        for (script, distribution) in [("like-rke2.sh", "rke2"), ("like-kubespray.sh", "kubespray")] {
+        let bench = tutorial
+            .env
+            .iter()
+            .fold(Bench::new(QUORATE), |bench, (name, value)| {
+                bench.env(name, value)
+            });
+        for (script, distribution) in [("like-rke2.sh", "rke2"), ("like-kubespray.sh", "kubespray")]
+        {
             on_masters(&tutorial, script);
             let file = tutorial.path().join(format!("{distribution}.yaml"));
-            let attached =
-                bench.quorate(&["attach", tutorial.path().to_str().unwrap(), "--output", file.to_str().unwrap()]);
+            let attached = bench.quorate(&[
+                "attach",
+                tutorial.path().to_str().unwrap(),
+                "--output",
+                file.to_str().unwrap(),
+            ]);
             assert!(attached.status.success(), "{}", text(&attached));
             let found = std::fs::read_to_string(&file).unwrap();
             // Nothing but its own services tells RKE2 from kubeadm, and these do not run here.
             let found = found.replace("distribution: kubeadm", "distribution: rke2");
-            assert!(found.contains(&format!("distribution: {distribution}\n")), "{found}");
-            std::fs::write(&file, found.replace("may-be-broken: false", "may-be-broken: true")).unwrap();
-            bench.run_on(&fixture("portable-services.yaml"), &file).finish().assert(Verdict::Passed);
+            assert!(
+                found.contains(&format!("distribution: {distribution}\n")),
+                "{found}"
+            );
+            std::fs::write(
+                &file,
+                found.replace("may-be-broken: false", "may-be-broken: true"),
+            )
+            .unwrap();
+            bench
+                .run_on(&fixture("portable-services.yaml"), &file)
+                .finish()
+                .assert(Verdict::Passed);
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Tests each provider on real machines: `contract` checks what every provider must do. `docker::lies` checks that this test notices
-//! a provider that breaks its promises.
+//! Tests each provider on real machines: `contract` checks what every provider must do.
+//! `docker::lies` checks that this test notices a provider that breaks its promises.
 //!
-//! If a provider does not work on this host, its tests are ignored, or fail if `QUORATE_PROVIDER` requests it.
+//! If a provider does not work on this host, its tests are ignored, or fail if `QUORATE_PROVIDER`
+//! requests it.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
@@ -20,9 +21,13 @@ async fn main() {
     for provider in providers::all() {
         let name = provider.name();
         let problem = trials::problem(provider.as_ref()).await;
-        tests.add(name, "contract", problem.as_deref(), move || block_on(keeps_the_contract(name)));
+        tests.add(name, "contract", problem.as_deref(), move || {
+            block_on(keeps_the_contract(name))
+        });
         if name == "docker" {
-            tests.add(name, "lies", problem.as_deref(), || block_on(lies_are_noticed()));
+            tests.add(name, "lies", problem.as_deref(), || {
+                block_on(lies_are_noticed())
+            });
         }
     }
     tests.run().await;

@@ -1,5 +1,5 @@
-//! Scenarios that tempt Quorate to give a verdict without evidence. The logic is tested without machines, in `engine/tests`. These
-//! tests show that the real observers tell it the truth.
+//! Scenarios that tempt Quorate to give a verdict without evidence. The logic is tested without
+//! machines, in `engine/tests`. These tests show that the real observers tell it the truth.
 
 #![allow(clippy::unwrap_used)]
 
@@ -21,7 +21,11 @@ fn assert_verdict(name: &str, verdict: Verdict, reason: &[&str]) {
 
 #[test]
 fn quorate_looks_past_its_own_faults_and_its_own_errors_prove_nothing() {
-    assert_verdict("past-the-faults", Broken, &["step 10", "nobody could tell", "nsenter"]);
+    assert_verdict(
+        "past-the-faults",
+        Broken,
+        &["step 10", "nobody could tell", "nsenter"],
+    );
 }
 
 /// Only `--profile full` runs these tests.
@@ -30,12 +34,20 @@ mod full {
 
     #[test]
     fn invariants_hold_before_the_first_expect() {
-        assert_verdict("fault-before-the-first-expect", Failed, &["the API did not answer", "(limit 5s)"]);
+        assert_verdict(
+            "fault-before-the-first-expect",
+            Failed,
+            &["the API did not answer", "(limit 5s)"],
+        );
     }
 
     #[test]
     fn nodes_are_not_known_to_be_ready_without_masters() {
-        assert_verdict("nodes-ready-without-masters", Failed, &["at all times, but nobody could tell for 30s"]);
+        assert_verdict(
+            "nodes-ready-without-masters",
+            Failed,
+            &["at all times, but nobody could tell for 30s"],
+        );
     }
 
     #[test]
@@ -45,7 +57,11 @@ mod full {
 
     #[test]
     fn an_error_of_quorates_script_is_no_proof() {
-        assert_verdict("own-error-as-proof", Broken, &["step 3", "master2", "nsenter"]);
+        assert_verdict(
+            "own-error-as-proof",
+            Broken,
+            &["step 3", "master2", "nsenter"],
+        );
     }
 
     #[test]
@@ -55,7 +71,11 @@ mod full {
 
     #[test]
     fn the_first_line_of_a_command_counts() {
-        assert_verdict("first-line-fails", Failed, &["step 1", "no-such-deployment"]);
+        assert_verdict(
+            "first-line-fails",
+            Failed,
+            &["step 1", "no-such-deployment"],
+        );
     }
 
     #[test]
@@ -63,7 +83,10 @@ mod full {
         assert_verdict(
             "workload-never-starts",
             Broken,
-            &["the Deployment `shop` has 0 of 1 pods ready", "registry.invalid"],
+            &[
+                "the Deployment `shop` has 0 of 1 pods ready",
+                "registry.invalid",
+            ],
         );
     }
 
@@ -79,12 +102,20 @@ mod full {
 
     #[test]
     fn a_missing_program_is_not_blamed_on_the_cluster() {
-        assert_verdict("missing-program", Broken, &["step 2", "no-such-program: command not found"]);
+        assert_verdict(
+            "missing-program",
+            Broken,
+            &["step 2", "no-such-program: command not found"],
+        );
     }
 
     #[test]
     fn a_stopped_container_runtime_does_not_pass_the_gate() {
-        assert_verdict("runtime-stopped", Failed, &["after the last step", "containerd does not run"]);
+        assert_verdict(
+            "runtime-stopped",
+            Failed,
+            &["after the last step", "containerd does not run"],
+        );
     }
 
     #[test]
@@ -99,7 +130,11 @@ mod full {
 
     #[test]
     fn a_watch_that_hangs_with_the_api_has_a_gap() {
-        assert_verdict("watch-frozen", Failed, &["delivered nothing for", "(limit 10s)"]);
+        assert_verdict(
+            "watch-frozen",
+            Failed,
+            &["delivered nothing for", "(limit 10s)"],
+        );
     }
 
     #[test]
@@ -110,6 +145,9 @@ mod full {
         run.signal(Signal::STOP);
         std::thread::sleep(std::time::Duration::from_secs(6));
         run.signal(Signal::CONT);
-        run.finish().assert(Broken).assert_reason(&["the host did not let Quorate run"]).assert_clean(&bench);
+        run.finish()
+            .assert(Broken)
+            .assert_reason(&["the host did not let Quorate run"])
+            .assert_clean(&bench);
     }
 }

@@ -8,7 +8,8 @@ use rustix::process::Signal;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
-/// Runs a scenario twice with one command, and returns the events of the second run. `disturb` acts on the first run.
+/// Runs a scenario twice with one command, and returns the events of the second run. `disturb` acts
+/// on the first run.
 fn run_twice(disturb: impl FnOnce(&mut Running<'_>)) -> Vec<Event> {
     let bench = Bench::new(QUORATE);
     let file = fixture("no-write-is-lost.yaml");
@@ -24,7 +25,9 @@ fn run_twice(disturb: impl FnOnce(&mut Running<'_>)) -> Vec<Event> {
 }
 
 fn has_span(events: &[Event], wanted: &str) -> bool {
-    events.iter().any(|event| matches!(&event.what, What::SpanStarted { title, .. } if title == wanted))
+    events
+        .iter()
+        .any(|event| matches!(&event.what, What::SpanStarted { title, .. } if title == wanted))
 }
 
 #[test]
@@ -35,10 +38,24 @@ fn a_kept_cluster_is_reused_and_becomes_orphaned_if_that_run_is_killed() {
     let first = bench.run(&file, &args);
     first.assert(Verdict::Passed);
     let numbers = Summary::of(&first.events).numbers;
-    assert!(numbers.iter().any(|number| number.name == Name::AllWellAgain), "{}", first.details());
+    assert!(
+        numbers
+            .iter()
+            .any(|number| number.name == Name::AllWellAgain),
+        "{}",
+        first.details()
+    );
     let assert_owner = |owner: &str| {
-        let line = format!("{}  {owner} ", first.folder().file_name().unwrap().to_string_lossy());
-        assert!(bench.ls().contains(&line), "not {owner}: {}{}", bench.ls(), first.details());
+        let line = format!(
+            "{}  {owner} ",
+            first.folder().file_name().unwrap().to_string_lossy()
+        );
+        assert!(
+            bench.ls().contains(&line),
+            "not {owner}: {}{}",
+            bench.ls(),
+            first.details()
+        );
     };
     assert_owner("left");
 
@@ -54,7 +71,11 @@ fn a_kept_cluster_is_reused_and_becomes_orphaned_if_that_run_is_killed() {
     third.wait_for_start("hold for");
     third.signal(Signal::KILL);
     let third = third.finish();
-    assert!(has_span(&third.events, "reuse the cluster"), "{}", third.details());
+    assert!(
+        has_span(&third.events, "reuse the cluster"),
+        "{}",
+        third.details()
+    );
     assert_owner("orphaned");
     bench.quorate(&["clean"]);
     for run in [&first, &second, &third] {
@@ -79,10 +100,22 @@ mod full {
     fn an_unhealthy_cluster_is_replaced() {
         let second = run_twice(|run| {
             run.wait_for_start("collect logs");
-            host::output("docker", &["exec", &format!("{}-balancer", run.label()), "systemctl", "stop", "haproxy"]);
+            host::output(
+                "docker",
+                &[
+                    "exec",
+                    &format!("{}-balancer", run.label()),
+                    "systemctl",
+                    "stop",
+                    "haproxy",
+                ],
+            );
         });
         assert!(has_span(&second, "reuse the cluster") && has_span(&second, "start the machines"));
         let explains = |event: &Event| matches!(&event.what, What::Notice { message } if message.contains("the old one is unhealthy"));
-        assert!(second.iter().any(explains), "no event explains why the cluster was replaced");
+        assert!(
+            second.iter().any(explains),
+            "no event explains why the cluster was replaced"
+        );
     }
 }

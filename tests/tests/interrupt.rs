@@ -20,14 +20,22 @@ fn assert_interrupted(signal: Signal, reach_phase: impl FnOnce(&mut Running<'_>)
     reach_phase(&mut run);
     run.signal(signal);
     let run = run.finish();
-    run.assert(Verdict::Interrupted).assert_reason(&["the run was interrupted"]).assert_clean(&bench);
-    assert!(run.folder().join("vagrant/Vagrantfile").is_file(), "the evidence is missing{}", run.details());
+    run.assert(Verdict::Interrupted)
+        .assert_reason(&["the run was interrupted"])
+        .assert_clean(&bench);
+    assert!(
+        run.folder().join("vagrant/Vagrantfile").is_file(),
+        "the evidence is missing{}",
+        run.details()
+    );
 }
 
 fn wait_for_first_machine(run: &mut Running<'_>) {
     run.wait_for_start("start the machines");
     let label = run.label();
-    run.wait_for("it created a machine", || (!host::containers(&label).is_empty()).then_some(()));
+    run.wait_for("it created a machine", || {
+        (!host::containers(&label).is_empty()).then_some(())
+    });
 }
 
 #[test]
@@ -37,7 +45,9 @@ fn sigint_while_machines_start_leaves_nothing() {
 
 #[test]
 fn sigterm_while_kubeadm_runs_leaves_nothing() {
-    assert_interrupted(Signal::TERM, |run| run.wait_for_start("initialize the cluster"));
+    assert_interrupted(Signal::TERM, |run| {
+        run.wait_for_start("initialize the cluster")
+    });
 }
 
 #[test]
@@ -51,11 +61,22 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded() {
     let mut run = bench.start(&fixture("started-again.yaml"), &["--provider", "docker"]);
     run.wait_for_start("start master1");
     let name = format!("{}-master1", run.label());
-    let running = || host::output("docker", &["inspect", "--format", "{{.State.Running}}", &name]).trim() == "true";
-    run.wait_for("the container of master1 was running", || running().then_some(()));
+    let running = || {
+        host::output(
+            "docker",
+            &["inspect", "--format", "{{.State.Running}}", &name],
+        )
+        .trim()
+            == "true"
+    };
+    run.wait_for("the container of master1 was running", || {
+        running().then_some(())
+    });
     run.signal(Signal::INT);
     let run = run.finish();
-    run.assert(Verdict::Interrupted).assert_reason(&["the run was interrupted"]).assert_clean(&bench);
+    run.assert(Verdict::Interrupted)
+        .assert_reason(&["the run was interrupted"])
+        .assert_clean(&bench);
 
     let log = read_log(&run.folder().join("events.jsonl")).unwrap();
     let last_state = log.events.iter().rev().find_map(|event| match &event.what {
@@ -69,10 +90,18 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded() {
         "the fault was reverted, so there must be no caveats{}",
         run.details()
     );
-    assert!(run.folder().join("machines/master1/journal.txt").is_file(), "the journal is missing{}", run.details());
+    assert!(
+        run.folder().join("machines/master1/journal.txt").is_file(),
+        "the journal is missing{}",
+        run.details()
+    );
     // Requests without an answer must count as failed.
     let api = log.summary().api.unwrap();
-    assert!(api.failed > 0 && api.longest_outage >= 1.0, "{api:?}{}", run.details());
+    assert!(
+        api.failed > 0 && api.longest_outage >= 1.0,
+        "{api:?}{}",
+        run.details()
+    );
 }
 
 #[test]
@@ -81,7 +110,13 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else() {
 
     // This run stays in progress: the fixture hangs after the first machine.
     let path = host::path_with_script(bench.folder(), "vagrant", "vagrant-stands-still.sh");
-    let env = [("PATH".into(), path), ("QUORATE_TEST_VAGRANT".into(), host::which("vagrant").into_os_string())];
+    let env = [
+        ("PATH".into(), path),
+        (
+            "QUORATE_TEST_VAGRANT".into(),
+            host::which("vagrant").into_os_string(),
+        ),
+    ];
     let file = fixture("hold.yaml");
     let mut alive = bench.start_with(&file, &["--provider", "docker"], &env);
     wait_for_first_machine(&mut alive);
@@ -91,18 +126,33 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else() {
     let (label, folder) = (killed.label(), killed.folder());
     killed.signal(Signal::KILL);
     let killed = killed.finish();
-    assert_eq!(killed.killed_by(), Some(Signal::KILL.as_raw()), "{}", killed.details());
+    assert_eq!(
+        killed.killed_by(),
+        Some(Signal::KILL.as_raw()),
+        "{}",
+        killed.details()
+    );
 
     let vagrantfile = std::fs::read_to_string(folder.join("vagrant/Vagrantfile")).unwrap();
-    let image = vagrantfile.lines().find_map(|line| line.trim().strip_prefix("p.image = '")?.strip_suffix('\''));
+    let image = vagrantfile
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("p.image = '")?.strip_suffix('\''));
     let foreign = Foreign::container(image.unwrap());
 
     let listed = bench.ls();
     let id = folder.file_name().unwrap().to_string_lossy();
-    let (line, resources) = listed.split_once(id.as_ref()).unwrap().1.split_once('\n').unwrap();
+    let (line, resources) = listed
+        .split_once(id.as_ref())
+        .unwrap()
+        .1
+        .split_once('\n')
+        .unwrap();
     assert!(line.contains("orphaned"), "{listed}");
     for machine in ["balancer", "master1", "master2", "master3"] {
-        assert!(resources.contains(&format!("container {label}-{machine}")), "{machine} is not listed:\n{listed}");
+        assert!(
+            resources.contains(&format!("container {label}-{machine}")),
+            "{machine} is not listed:\n{listed}"
+        );
     }
     assert!(resources.contains(&format!("network {label}")), "{listed}");
     assert_eq!(listed.matches("alive").count(), 1, "{listed}");
@@ -110,9 +160,19 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else() {
     let cleaned = bench.quorate(&["clean"]);
     assert!(cleaned.status.success(), "{cleaned:?}");
     assert_eq!(host::containers_and_networks(&label), Vec::<String>::new());
-    assert!(foreign.exists(), "`clean` removed a container that is not Quorate's");
-    assert_eq!(host::containers(&alive.label()).len(), 1, "`clean` removed the machine of a run that is alive");
-    assert!(folder.join("events.jsonl").is_file(), "`clean` removed the evidence");
+    assert!(
+        foreign.exists(),
+        "`clean` removed a container that is not Quorate's"
+    );
+    assert_eq!(
+        host::containers(&alive.label()).len(),
+        1,
+        "`clean` removed the machine of a run that is alive"
+    );
+    assert!(
+        folder.join("events.jsonl").is_file(),
+        "`clean` removed the evidence"
+    );
 
     alive.signal(Signal::INT);
     let alive = alive.finish();

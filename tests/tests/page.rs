@@ -1,4 +1,5 @@
-//! Tests `report.html` in a real browser: on desktops and phones, with a keyboard, for screen readers, and on paper.
+//! Tests `report.html` in a real browser: on desktops and phones, with a keyboard, for screen
+//! readers, and on paper.
 
 #![allow(clippy::unwrap_used)]
 
@@ -18,7 +19,12 @@ fn write_report(log: &[u8]) -> (TempDir, PathBuf) {
     std::fs::write(&events, log).unwrap();
     let quorate = std::env::var_os("NEXTEST_BIN_EXE_quorate-under-test");
     let quorate = quorate.unwrap_or_else(|| env!("CARGO_BIN_EXE_quorate-under-test").into());
-    let output = Command::new(quorate).arg("report").arg(&events).args(["--format", "html"]).output().unwrap();
+    let output = Command::new(quorate)
+        .arg("report")
+        .arg(&events)
+        .args(["--format", "html"])
+        .output()
+        .unwrap();
     assert!(output.status.success(), "{output:?}");
     let page = folder.path().join("report.html");
     std::fs::write(&page, output.stdout).unwrap();
@@ -42,13 +48,19 @@ fn positions(browser: &mut Browser, selector: &str) -> Vec<(f64, f64)> {
                 .map((it) => [at(it.left), at(it.right)]); }})()"
     );
     let pairs = browser.eval(&script);
-    pairs.as_array().unwrap().iter().map(|it| (it[0].as_f64().unwrap(), it[1].as_f64().unwrap())).collect()
+    pairs
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| (it[0].as_f64().unwrap(), it[1].as_f64().unwrap()))
+        .collect()
 }
 
 fn assert_positions(browser: &mut Browser, selector: &str, expected: &[(f64, f64)]) {
     let actual = positions(browser, selector);
-    let near =
-        |(one, other): (&(f64, f64), &(f64, f64))| (one.0 - other.0).abs() < 0.2 && (one.1 - other.1).abs() < 0.2;
+    let near = |(one, other): (&(f64, f64), &(f64, f64))| {
+        (one.0 - other.0).abs() < 0.2 && (one.1 - other.1).abs() < 0.2
+    };
     let all = actual.len() == expected.len() && actual.iter().zip(expected).all(near);
     assert!(all, "{selector} is at {actual:?}, not at {expected:?}");
 }
@@ -57,8 +69,16 @@ fn assert_positions(browser: &mut Browser, selector: &str, expected: &[(f64, f64
 fn bars_are_where_the_events_say() {
     let (_folder, mut browser) = open_report();
     let lane = |row: &str| format!(".lane[data-machine=master2] .row.{row} .bar");
-    assert_positions(&mut browser, &lane("machine"), &[(5.0, 20.0), (20.0, 60.0), (60.0, 99.75)]);
-    assert_positions(&mut browser, &lane("node"), &[(10.0, 20.0), (20.0, 55.0), (55.0, 70.0), (70.0, 99.75)]);
+    assert_positions(
+        &mut browser,
+        &lane("machine"),
+        &[(5.0, 20.0), (20.0, 60.0), (60.0, 99.75)],
+    );
+    assert_positions(
+        &mut browser,
+        &lane("node"),
+        &[(10.0, 20.0), (20.0, 55.0), (55.0, 70.0), (70.0, 99.75)],
+    );
     assert_positions(&mut browser, ".bands .band.fault", &[(19.5, 60.0)]);
     assert_positions(&mut browser, ".chart .outage", &[(20.992, 24.0)]);
     assert_positions(&mut browser, ".steps .bar", &[(19.0, 20.0), (20.0, 50.0)]);
@@ -84,7 +104,10 @@ fn the_timeline_starts_with_the_scenario() {
         let zoom = |browser: &mut Browser| {
             browser.eval("Number(document.querySelector('.plot').style.getPropertyValue('--zoom'))")
         };
-        assert!((zoom(&mut browser).as_f64().unwrap() - 100.0 / 31.0).abs() < 0.01, "{screen:?}");
+        assert!(
+            (zoom(&mut browser).as_f64().unwrap() - 100.0 / 31.0).abs() < 0.01,
+            "{screen:?}"
+        );
         browser.eval("document.querySelector('[data-zoom=all]').click()");
         assert_eq!(zoom(&mut browser), 1, "{screen:?}");
     }
@@ -108,14 +131,27 @@ fn mouse_touch_and_keyboard_show_details() {
     let (x, y) = place(&mut browser, stopped);
     browser.move_mouse(x, y);
     let text = panel(&mut browser);
-    assert!(text.contains("master2 is stopped") && text.contains("20.000 s (06:00:20.000 UTC) to 60.000 s"), "{text}");
+    assert!(
+        text.contains("master2 is stopped")
+            && text.contains("20.000 s (06:00:20.000 UTC) to 60.000 s"),
+        "{text}"
+    );
     let journal = browser.eval("document.querySelector('.panel a').getAttribute('href')");
-    assert!(journal.as_str().unwrap().starts_with("./machines/master2/journal.txt#:~:text=2026%2D11%2D23T06:00"));
+    assert!(
+        journal
+            .as_str()
+            .unwrap()
+            .starts_with("./machines/master2/journal.txt#:~:text=2026%2D11%2D23T06:00")
+    );
 
     let (x, y) = place(&mut browser, ".chart .outage");
     browser.move_mouse(x, y);
     let text = panel(&mut browser);
-    assert!(text.contains("outage of 3.008 s") && text.contains("failed after 8 ms: connection refused"), "{text}");
+    assert!(
+        text.contains("outage of 3.008 s")
+            && text.contains("failed after 8 ms: connection refused"),
+        "{text}"
+    );
 
     browser.eval("document.querySelector('.lane[data-machine=master2] .node .bar').focus()");
     for text in ["but the machine is stopped", "node master2 is NotReady"] {
@@ -126,22 +162,39 @@ fn mouse_touch_and_keyboard_show_details() {
     assert!(panel(&mut browser).contains("55.000 s"));
     browser.press("ArrowUp");
     let focused = browser.eval("document.activeElement.getAttribute('aria-label')");
-    assert!(focused.as_str().unwrap().contains("machine master2 is stopped"), "{focused}");
+    assert!(
+        focused
+            .as_str()
+            .unwrap()
+            .contains("machine master2 is stopped"),
+        "{focused}"
+    );
 
     browser.open(&folder.path().join("report.html"), PHONE);
     let (x, y) = place(&mut browser, stopped);
     browser.tap(x, y);
     assert!(panel(&mut browser).contains("master2 is stopped"));
-    // The panel can be closed by touch and by keyboard. The keyboard then continues on the timeline.
+    // The panel can be closed by touch and by keyboard. The keyboard then continues on the
+    // timeline.
     let hidden = "document.querySelector('.panel').hidden";
     let size = browser.eval(
         "(() => { const it = document.querySelector('.close').getBoundingClientRect();
             return [it.width, it.height, it.left + it.width / 2, it.top + it.height / 2]; })()",
     );
-    let size: Vec<f64> = size.as_array().unwrap().iter().map(|it| it.as_f64().unwrap()).collect();
+    let size: Vec<f64> = size
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| it.as_f64().unwrap())
+        .collect();
     assert!(size[0] >= 44.0 && size[1] >= 44.0, "{size:?}");
     browser.tap(size[2], size[3]);
-    assert_eq!(browser.eval(&format!("new Promise((done) => setTimeout(() => done({hidden}), 500))")), true);
+    assert_eq!(
+        browser.eval(&format!(
+            "new Promise((done) => setTimeout(() => done({hidden}), 500))"
+        )),
+        true
+    );
     browser.eval("document.querySelector('.lane[data-machine=master2] .node .bar').focus()");
     assert_eq!(browser.eval(hidden), false);
     browser.eval("document.querySelector('.close').focus()");
@@ -155,20 +208,44 @@ fn mouse_touch_and_keyboard_show_details() {
 fn the_verdict_fits_on_every_screen() {
     let mut browser = Browser::start();
     let log = jsonl(&short(Verdict::Failed).events());
-    let logs = [Verdict::Passed, Verdict::Failed, Verdict::Broken, Verdict::Interrupted]
-        .map(|verdict| (verdict.to_string(), jsonl(&short(verdict).events())));
-    let killed = ("was killed or is still running".to_owned(), log[..log.len() / 2].to_vec());
+    let logs = [
+        Verdict::Passed,
+        Verdict::Failed,
+        Verdict::Broken,
+        Verdict::Interrupted,
+    ]
+    .map(|verdict| (verdict.to_string(), jsonl(&short(verdict).events())));
+    let killed = (
+        "was killed or is still running".to_owned(),
+        log[..log.len() / 2].to_vec(),
+    );
     for (expected, log) in logs.into_iter().chain([killed]) {
         let (_folder, page) = write_report(&log);
         for screen in [DESKTOP, PHONE, NARROW_PHONE] {
             browser.open(&page, screen);
             let header = "document.querySelector('header')";
-            let text = browser.eval(&format!("{header}.innerText")).as_str().unwrap().to_lowercase();
+            let text = browser
+                .eval(&format!("{header}.innerText"))
+                .as_str()
+                .unwrap()
+                .to_lowercase();
             assert!(text.contains(&expected), "{expected}: {text}");
-            let bottom = browser.eval(&format!("{header}.getBoundingClientRect().bottom")).as_f64().unwrap();
-            assert!(bottom < f64::from(screen.height), "{expected}: the header ends at {bottom}");
-            let wide = browser.eval("document.documentElement.scrollWidth").as_f64().unwrap();
-            assert!(wide <= f64::from(screen.width), "{expected}: the page is {wide} wide on {screen:?}");
+            let bottom = browser
+                .eval(&format!("{header}.getBoundingClientRect().bottom"))
+                .as_f64()
+                .unwrap();
+            assert!(
+                bottom < f64::from(screen.height),
+                "{expected}: the header ends at {bottom}"
+            );
+            let wide = browser
+                .eval("document.documentElement.scrollWidth")
+                .as_f64()
+                .unwrap();
+            assert!(
+                wide <= f64::from(screen.width),
+                "{expected}: the page is {wide} wide on {screen:?}"
+            );
             assert_eq!(browser.console(), Vec::<String>::new(), "{expected}");
         }
     }
@@ -191,9 +268,20 @@ fn a_click_on_a_time_shows_it_on_the_timeline() {
         browser.press("Enter");
         wait_for_frame(&mut browser);
         let focused = browser.eval("document.activeElement.getAttribute('aria-label')");
-        assert!(focused.as_str().unwrap().contains("node master2 is NotReady"), "{screen:?}: {focused}");
+        assert!(
+            focused
+                .as_str()
+                .unwrap()
+                .contains("node master2 is NotReady"),
+            "{screen:?}: {focused}"
+        );
         let text = browser.eval("document.querySelector('.details').textContent");
-        assert!(text.as_str().unwrap().starts_with("Closest to 55.0 s: node master2"), "{screen:?}: {text}");
+        assert!(
+            text.as_str()
+                .unwrap()
+                .starts_with("Closest to 55.0 s: node master2"),
+            "{screen:?}: {text}"
+        );
         let seen = browser.eval(
             "(() => { const [bar, panel, cursor, scroller] = [document.activeElement, ...['.panel', '.cursor', '.scroller']
                     .map((it) => document.querySelector(it))].map((it) => it.getBoundingClientRect());
@@ -213,8 +301,9 @@ fn labels_are_never_cut() {
     for screen in [DESKTOP, PHONE, NARROW_PHONE] {
         browser.open(&folder.path().join("report.html"), screen);
         browser.eval("document.querySelector('[data-zoom=all]').click()");
-        let cut = browser
-            .eval(&format!("{LABELS}.filter(([, label, bar]) => label.right > bar.right + 0.5).map(([it]) => it)"));
+        let cut = browser.eval(&format!(
+            "{LABELS}.filter(([, label, bar]) => label.right > bar.right + 0.5).map(([it]) => it)"
+        ));
         assert_eq!(cut, Value::Array(vec![]), "{screen:?}");
         let there = browser.eval(&format!("{LABELS}.length"));
         assert!(there.as_u64().unwrap() > 5, "{there} on {screen:?}");
@@ -235,13 +324,27 @@ fn a_rotated_phone_shows_the_same_seconds() {
                 const from = track.top < names.bottom - 1 ? names.right : view.left;
                 return [from, view.right].map((x) => 100 * (x - track.left) / track.width); })()",
         );
-        view.as_array().unwrap().iter().map(|it| it.as_f64().unwrap()).collect()
+        view.as_array()
+            .unwrap()
+            .iter()
+            .map(|it| it.as_f64().unwrap())
+            .collect()
     };
     let before = in_view(&mut browser);
-    for screen in [Screen { width: 844, height: 390, ..PHONE }, PHONE] {
+    for screen in [
+        Screen {
+            width: 844,
+            height: 390,
+            ..PHONE
+        },
+        PHONE,
+    ] {
         browser.resize(screen);
         let after = in_view(&mut browser);
-        let near = before.iter().zip(&after).all(|(one, other)| (one - other).abs() < 1.0);
+        let near = before
+            .iter()
+            .zip(&after)
+            .all(|(one, other)| (one - other).abs() < 1.0);
         assert!(near, "{before:?} became {after:?} on {screen:?}");
     }
 }
@@ -251,7 +354,10 @@ fn the_panel_never_covers_the_focused_bar() {
     let (_folder, mut browser) = open_report();
     browser.press("Tab");
     browser.press("Tab");
-    assert_eq!(browser.eval("document.activeElement.textContent"), "Skip to the timeline");
+    assert_eq!(
+        browser.eval("document.activeElement.textContent"),
+        "Skip to the timeline"
+    );
     browser.press("Enter");
     wait_for_frame(&mut browser);
     assert_eq!(browser.eval("document.activeElement.id"), "tracks");
@@ -279,7 +385,11 @@ fn times_on_the_axis_do_not_overlap() {
                 .map(([text]) => text) }; })()";
         let axis = browser.eval(cut);
         assert_eq!(axis["last"], last, "{axis}");
-        assert_eq!((&axis["cut"], &axis["over"]), (&Value::Array(vec![]), &Value::Array(vec![])), "{screen:?}");
+        assert_eq!(
+            (&axis["cut"], &axis["over"]),
+            (&Value::Array(vec![]), &Value::Array(vec![])),
+            "{screen:?}"
+        );
     }
 }
 
@@ -287,16 +397,38 @@ fn times_on_the_axis_do_not_overlap() {
 fn a_screen_reader_gets_names_and_roles() {
     let (_folder, mut browser) = open_report();
     let elements = browser.accessible_elements();
-    let named = |role: &'static str| elements.iter().filter(move |it| it.0 == role).map(|it| it.1.as_str());
-    for role in ["link", "button", "region", "list", "searchbox", "heading", "navigation"] {
+    let named = |role: &'static str| {
+        elements
+            .iter()
+            .filter(move |it| it.0 == role)
+            .map(|it| it.1.as_str())
+    };
+    for role in [
+        "link",
+        "button",
+        "region",
+        "list",
+        "searchbox",
+        "heading",
+        "navigation",
+    ] {
         assert!(named(role).count() > 0, "there is no {role}");
         let unnamed = named(role).filter(|name| name.is_empty()).count();
         // Lists of links need no name.
-        assert!(unnamed == 0 || role == "list", "{unnamed} of {role} have no name");
+        assert!(
+            unnamed == 0 || role == "list",
+            "{unnamed} of {role} have no name"
+        );
     }
     assert!(named("heading").any(|name| name == "FAILED example"));
-    let bars: Vec<&str> = named("listitem").filter(|name| name.contains("UTC)")).collect();
-    assert!(bars.iter().any(|name| name.contains("machine master2 is stopped")), "{bars:?}");
+    let bars: Vec<&str> = named("listitem")
+        .filter(|name| name.contains("UTC)"))
+        .collect();
+    assert!(
+        bars.iter()
+            .any(|name| name.contains("machine master2 is stopped")),
+        "{bars:?}"
+    );
     assert!(named("list").any(|name| name == "master2, node"));
 }
 
@@ -306,7 +438,11 @@ fn the_page_works_on_paper_and_without_its_script() {
     assert!(browser.print() > 10_000);
     browser.emulate_media("print", true);
     let background = "getComputedStyle(document.body).backgroundColor";
-    assert_eq!(browser.eval(background), Value::from("rgb(255, 255, 255)"), "paper is not white");
+    assert_eq!(
+        browser.eval(background),
+        Value::from("rgb(255, 255, 255)"),
+        "paper is not white"
+    );
     let hidden = "getComputedStyle(document.querySelector('nav')).display";
     assert_eq!(browser.eval(hidden), Value::from("none"));
     let folder = tempfile::tempdir().unwrap();
@@ -317,8 +453,14 @@ fn the_page_works_on_paper_and_without_its_script() {
     std::fs::write(&without_script, before).unwrap();
     browser.open(&without_script, DESKTOP);
     assert_positions(&mut browser, ".bands .band.fault", &[(19.5, 60.0)]);
-    let title = browser.eval("document.querySelector('.lane[data-machine=master2] .machine .down').title");
-    assert!(title.as_str().unwrap().contains("machine master2 is stopped"));
+    let title =
+        browser.eval("document.querySelector('.lane[data-machine=master2] .machine .down').title");
+    assert!(
+        title
+            .as_str()
+            .unwrap()
+            .contains("machine master2 is stopped")
+    );
 }
 
 #[test]
@@ -341,13 +483,21 @@ fn a_hundred_thousand_events_fit_on_a_page() {
 #[test]
 fn a_link_opens_a_log_at_the_right_time() {
     let mut run = short(Verdict::Failed);
-    run.add(1.0, quorate::testing::What::Notice { message: "the logs of this run are made up".to_owned() });
+    run.add(
+        1.0,
+        quorate::testing::What::Notice {
+            message: "the logs of this run are made up".to_owned(),
+        },
+    );
     let (folder, page) = write_report(&jsonl(&run.events()));
     let log = folder.path().join("machines/master2/journal.txt");
     std::fs::create_dir_all(log.parent().unwrap()).unwrap();
     let lines = (0..2000).map(|n| {
         let at = fake_run::wall(f64::from(n) / 10.0 - 100.0);
-        format!("{} master2 systemd[1]: line {n}\n", at.strftime("%Y-%m-%dT%H:%M:%S.%6f+0000"))
+        format!(
+            "{} master2 systemd[1]: line {n}\n",
+            at.strftime("%Y-%m-%dT%H:%M:%S.%6f+0000")
+        )
     });
     std::fs::write(&log, lines.collect::<String>()).unwrap();
     let mut browser = Browser::start();
@@ -355,6 +505,9 @@ fn a_link_opens_a_log_at_the_right_time() {
     let href = browser.eval("document.querySelector('#files .logs a').href");
     let target = Path::new(href.as_str().unwrap().strip_prefix("file://").unwrap()).to_owned();
     browser.open(&target, DESKTOP);
-    let scrolled = browser.eval("new Promise((done) => setTimeout(() => done(scrollY), 500))").as_f64().unwrap();
+    let scrolled = browser
+        .eval("new Promise((done) => setTimeout(() => done(scrollY), 500))")
+        .as_f64()
+        .unwrap();
     assert!(scrolled > 1000.0, "the log opened at the top ({scrolled})");
 }

@@ -1,7 +1,8 @@
-//! Runs every scenario that ships with Quorate on every provider. The tests have names such as `docker::kill-master2`.
+//! Runs every scenario that ships with Quorate on every provider. The tests have names such as
+//! `docker::kill-master2`.
 //!
-//! If a provider does not work on this host, its tests are ignored, or fail if `QUORATE_PROVIDER` requests it. If no provider
-//! works, a test fails.
+//! If a provider does not work on this host, its tests are ignored, or fail if `QUORATE_PROVIDER`
+//! requests it. If no provider works, a test fails.
 
 #![allow(clippy::unwrap_used)]
 
@@ -36,8 +37,12 @@ async fn main() {
 }
 
 fn scenarios() -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(workspace().join("scenarios")).unwrap().map(|entry| entry.unwrap().path());
-    let mut files: Vec<PathBuf> = entries.filter(|path| path.extension().is_some_and(|end| end == "yaml")).collect();
+    let entries = std::fs::read_dir(workspace().join("scenarios"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let mut files: Vec<PathBuf> = entries
+        .filter(|path| path.extension().is_some_and(|end| end == "yaml"))
+        .collect();
     files.sort();
     assert!(!files.is_empty(), "there are no scenarios");
     files
@@ -47,15 +52,25 @@ fn scenarios() -> Vec<PathBuf> {
 async fn unsupported(provider: &dyn Provider, file: &Path) -> Option<String> {
     // An invalid file must fail its test instead of being ignored.
     let loaded = load(file, &LoadOptions::default()).ok()?;
-    let problems = unsupported_steps(&loaded.scenario, Some(provider), &CancellationToken::new()).await.unwrap();
-    problems.iter().next().map(|problem| problem.message().to_owned())
+    let problems = unsupported_steps(&loaded.scenario, Some(provider), &CancellationToken::new())
+        .await
+        .unwrap();
+    problems
+        .iter()
+        .next()
+        .map(|problem| problem.message().to_owned())
 }
 
 fn assert_passes(file: &Path, provider: &str) {
     let mut bench = Bench::new(QUORATE);
-    // ci/nightly keeps the runs. Each scenario needs its own state folder, because scenarios run in parallel.
+    // ci/nightly keeps the runs. Each scenario needs its own state folder, because scenarios run in
+    // parallel.
     if let Some(state) = std::env::var_os("QUORATE_TEST_STATE").filter(|state| !state.is_empty()) {
-        bench = bench.state_in(Path::new(&state).join(provider).join(file.file_stem().unwrap()));
+        bench = bench.state_in(
+            Path::new(&state)
+                .join(provider)
+                .join(file.file_stem().unwrap()),
+        );
     } else {
         bench = bench.reusing_cluster();
     }
@@ -63,5 +78,9 @@ fn assert_passes(file: &Path, provider: &str) {
     args.extend(bench.reuses_cluster().then_some("--reuse"));
     let run = bench.run(file, &args);
     run.assert(Verdict::Passed);
-    if bench.reuses_cluster() { run.assert_only_cluster_left(&bench) } else { run.assert_clean(&bench) }
+    if bench.reuses_cluster() {
+        run.assert_only_cluster_left(&bench)
+    } else {
+        run.assert_clean(&bench)
+    }
 }

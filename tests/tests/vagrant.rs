@@ -1,11 +1,13 @@
-//! Checks the Vagrantfile of every shipped topology and provider with the real Vagrant. No machine starts.
+//! Checks the Vagrantfile of every shipped topology and provider with the real Vagrant. No machine
+//! starts.
 
 #![allow(clippy::unwrap_used)]
 
 use std::path::{Path, PathBuf};
 
 use quorate::testing::{
-    LoadOptions, Provider, Rendering, Site, Topology, Vagrant, VmBox, load_topology, providers, render_vagrantfile,
+    LoadOptions, Provider, Rendering, Site, Topology, Vagrant, VmBox, load_topology, providers,
+    render_vagrantfile,
 };
 use quorate_scenarios::{host, workspace};
 use tokio_util::sync::CancellationToken;
@@ -13,31 +15,50 @@ use tokio_util::sync::CancellationToken;
 /// All pairs of a topology and a provider.
 fn combinations() -> Vec<(Topology, Box<dyn Provider>)> {
     let folder = workspace().join("scenarios/topologies");
-    let mut files: Vec<PathBuf> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut files: Vec<PathBuf> = std::fs::read_dir(folder)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
     files.sort();
     let topology = |file: &PathBuf| {
         let loaded = load_topology(Some(file), &LoadOptions::default());
         loaded.unwrap_or_else(|problems| panic!("{}", problems.render(Rendering::Plain)))
     };
-    let each = |topology: Topology| providers::all().into_iter().map(move |provider| (topology.clone(), provider));
+    let each = |topology: Topology| {
+        providers::all()
+            .into_iter()
+            .map(move |provider| (topology.clone(), provider))
+    };
     let all: Vec<_> = files.iter().map(topology).flat_map(each).collect();
     assert!(!all.is_empty());
     all
 }
 
 fn site(topology: &Topology, provider: &str, folder: &Path) -> Site {
-    let name = if provider == "docker" { "quorate/node:not-built" } else { "quorate-node" };
+    let name = if provider == "docker" {
+        "quorate/node:not-built"
+    } else {
+        "quorate-node"
+    };
     Site {
         run: "20260102-030405-abcd".into(),
         folder: folder.to_owned(),
         log: folder.join("vagrant.log"),
         network: topology.network,
-        vm_box: VmBox { name: name.into(), file: None },
+        vm_box: VmBox {
+            name: name.into(),
+            file: None,
+        },
     }
 }
 
 fn vagrantfile(topology: &Topology, provider: &dyn Provider, folder: &Path) -> String {
-    render_vagrantfile(topology, &site(topology, provider.name(), folder), provider.name()).unwrap()
+    render_vagrantfile(
+        topology,
+        &site(topology, provider.name(), folder),
+        provider.name(),
+    )
+    .unwrap()
 }
 
 async fn assert_valid(topology: &Topology, provider: &dyn Provider) {
@@ -49,7 +70,11 @@ async fn assert_valid(topology: &Topology, provider: &dyn Provider) {
     std::fs::write(run.path().join("ssh/id_ed25519"), "").unwrap();
     let text = vagrantfile(topology, provider, run.path());
     std::fs::write(run.path().join("vagrant/Vagrantfile"), &text).unwrap();
-    let vagrant = Vagrant::new(run.path().join("vagrant"), provider.name(), run.path().join("vagrant.log"));
+    let vagrant = Vagrant::new(
+        run.path().join("vagrant"),
+        provider.name(),
+        run.path().join("vagrant.log"),
+    );
     if let Err(error) = vagrant.validate(&CancellationToken::new()).await {
         panic!("{} on {}: {error}\n{text}", topology.name, provider.name());
     }
@@ -67,6 +92,9 @@ async fn every_vagrantfile_is_valid() {
 fn vagrantfiles_match_their_snapshots() {
     for (topology, provider) in combinations() {
         let name = format!("{}-{}", topology.name, provider.name());
-        insta::assert_snapshot!(name, vagrantfile(&topology, provider.as_ref(), Path::new("/the-run")));
+        insta::assert_snapshot!(
+            name,
+            vagrantfile(&topology, provider.as_ref(), Path::new("/the-run"))
+        );
     }
 }

@@ -1,5 +1,6 @@
-//! Tests the VirtualBox provider with the real `VBoxManage` and a virtual machine that never starts: the tool must accept
-//! every call, and Quorate must understand its output. `ci/real-vboxmanage exec` installs the tool.
+//! Tests the VirtualBox provider with the real `VBoxManage` and a virtual machine that never
+//! starts: the tool must accept every call, and Quorate must understand its output.
+//! `ci/real-vboxmanage exec` installs the tool.
 
 #![allow(clippy::unwrap_used)]
 
@@ -16,20 +17,31 @@ const TOOL: &str = "VBoxManage";
 /// The maximum age of a state that has just changed. The tool's clock may differ from ours.
 const JUST_NOW: Duration = Duration::from_secs(60);
 /// What the tool prints if it does not understand a command line.
-const USAGE_ERRORS: [&str; 5] = ["Syntax error", "Usage", "Invalid parameter", "Unknown option", "Unknown subcommand"];
+const USAGE_ERRORS: [&str; 5] = [
+    "Syntax error",
+    "Usage",
+    "Invalid parameter",
+    "Unknown option",
+    "Unknown subcommand",
+];
 
 fn main() {
     let name = "vboxmanage_accepts_all_calls_and_quorate_understands_its_output";
     let trial = if is_on_path(TOOL) {
-        Trial::test(name, || tokio::runtime::Runtime::new().unwrap().block_on(test()))
+        Trial::test(name, || {
+            tokio::runtime::Runtime::new().unwrap().block_on(test())
+        })
     } else {
         let reason = "VBoxManage is not on the PATH: install it with ci/real-vboxmanage exec";
-        Trial::test(name, move || Err(reason.into())).with_kind(reason).with_ignored_flag(true)
+        Trial::test(name, move || Err(reason.into()))
+            .with_kind(reason)
+            .with_ignored_flag(true)
     };
     libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit();
 }
 
-/// A virtual machine that is off, with two network interfaces like those that Vagrant creates. Dropping it removes it.
+/// A virtual machine that is off, with two network interfaces like those that Vagrant creates.
+/// Dropping it removes it.
 struct Vm {
     name: String,
     site: Site,
@@ -48,9 +60,17 @@ impl Vm {
         };
         let name = format!("{}-master1", site.prefix());
         host::output(TOOL, &["createvm", "--name", &name, "--register"]);
-        let vm = Self { name, site, _folder: folder };
-        // Host-only networks need the kernel module. An internal network is enough to test the cable.
-        host::output(TOOL, &["modifyvm", &vm.name, "--nic1", "nat", "--nic2", "intnet"]);
+        let vm = Self {
+            name,
+            site,
+            _folder: folder,
+        };
+        // Host-only networks need the kernel module. An internal network is enough to test the
+        // cable.
+        host::output(
+            TOOL,
+            &["modifyvm", &vm.name, "--nic1", "nat", "--nic2", "intnet"],
+        );
         vm
     }
 }
@@ -58,7 +78,9 @@ impl Vm {
 impl Drop for Vm {
     fn drop(&mut self) {
         // This fails after a successful test, which removes the machine itself.
-        let _ = Command::new(TOOL).args(["unregistervm", &self.name, "--delete"]).output();
+        let _ = Command::new(TOOL)
+            .args(["unregistervm", &self.name, "--delete"])
+            .output();
     }
 }
 
@@ -72,27 +94,51 @@ async fn test() -> Result<(), Failed> {
 
 async fn test_state_and_cable(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
     let observed = provider.state(&vm.name).await?;
-    check(observed.state == State::Stopped, &format!("the machine must be stopped: {observed:?}"))?;
-    let age = observed.since.map(|since| Timestamp::now().duration_since(since).unsigned_abs());
-    check(age.is_some_and(|age| age < JUST_NOW), &format!("it must have stopped just now: {observed:?}"))?;
+    check(
+        observed.state == State::Stopped,
+        &format!("the machine must be stopped: {observed:?}"),
+    )?;
+    let age = observed
+        .since
+        .map(|since| Timestamp::now().duration_since(since).unsigned_abs());
+    check(
+        age.is_some_and(|age| age < JUST_NOW),
+        &format!("it must have stopped just now: {observed:?}"),
+    )?;
     let link = provider.link(&vm.name, vm.site.network).await?;
-    check(link.up && link.proof == "cableconnected2=\"on\"", &format!("the cable must be connected: {link:?}"))?;
+    check(
+        link.up && link.proof == "cableconnected2=\"on\"",
+        &format!("the cable must be connected: {link:?}"),
+    )?;
     host::output(TOOL, &["modifyvm", &vm.name, "--cable-connected2", "off"]);
     let link = provider.link(&vm.name, vm.site.network).await?;
-    check(!link.up && link.proof == "cableconnected2=\"off\"", &format!("the cable must be disconnected: {link:?}"))?;
+    check(
+        !link.up && link.proof == "cableconnected2=\"off\"",
+        &format!("the cable must be disconnected: {link:?}"),
+    )?;
     let listed = provider.list(&vm.site.prefix()).await?;
-    check(listed == [format!("VM {}", vm.name)], &format!("the machine must be listed: {listed:?}"))
+    check(
+        listed == [format!("VM {}", vm.name)],
+        &format!("the machine must be listed: {listed:?}"),
+    )
 }
 
-/// Tests the calls that only work on running machines. The tool reports that the machine is off before it reads the rest of
-/// the command line, so this compares the command line with the tool's help.
+/// Tests the calls that only work on running machines. The tool reports that the machine is off
+/// before it reads the rest of the command line, so this compares the command line with the tool's
+/// help.
 async fn test_calls_for_running_machines(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
     for (call, result) in [
         ("kill", provider.switch(&vm.name, Switch::Off).await),
         ("pause", provider.switch(&vm.name, Switch::Pause).await),
         ("resume", provider.switch(&vm.name, Switch::Resume).await),
-        ("disconnect the cable", provider.set_link(&vm.name, vm.site.network, false).await),
-        ("connect the cable", provider.set_link(&vm.name, vm.site.network, true).await),
+        (
+            "disconnect the cable",
+            provider.set_link(&vm.name, vm.site.network, false).await,
+        ),
+        (
+            "connect the cable",
+            provider.set_link(&vm.name, vm.site.network, true).await,
+        ),
     ] {
         let error = expected_error(call, result)?;
         check(
@@ -107,19 +153,30 @@ async fn test_calls_for_running_machines(provider: &dyn Provider, vm: &Vm) -> Re
 /// Checks that `VBoxManage help controlvm` documents the command line in an error message.
 fn check_synopsis(vm: &str, error: &str) -> Result<(), Failed> {
     let before = format!("VBoxManage controlvm {vm} ");
-    let arguments = error.split(&before).nth(1).and_then(|rest| rest.split('`').next());
-    let arguments = arguments.ok_or_else(|| format!("the error does not contain the command line: {error}"))?;
+    let arguments = error
+        .split(&before)
+        .nth(1)
+        .and_then(|rest| rest.split('`').next());
+    let arguments =
+        arguments.ok_or_else(|| format!("the error does not contain the command line: {error}"))?;
     // `help` exits with 1, even if it succeeds.
     let help = Command::new(TOOL).args(["help", "controlvm"]).output()?;
     let synopsis = String::from_utf8_lossy(&help.stdout);
-    let mut lines =
-        synopsis.lines().filter_map(|line| line.trim().strip_prefix("VBoxManage controlvm <uuid | vmname> "));
+    let mut lines = synopsis.lines().filter_map(|line| {
+        line.trim()
+            .strip_prefix("VBoxManage controlvm <uuid | vmname> ")
+    });
     // The synopsis writes the number of an interface as N, and choices as `<on | off>`.
     let documents = |line: &str| match line.strip_suffix(" <on | off>") {
-        Some(verb) => ["on", "off"].iter().any(|choice| arguments == format!("{} {choice}", verb.replace('N', "2"))),
+        Some(verb) => ["on", "off"]
+            .iter()
+            .any(|choice| arguments == format!("{} {choice}", verb.replace('N', "2"))),
         None => arguments == line,
     };
-    check(lines.any(documents), &format!("the synopsis must contain `controlvm VM {arguments}`:\n{synopsis}"))
+    check(
+        lines.any(documents),
+        &format!("the synopsis must contain `controlvm VM {arguments}`:\n{synopsis}"),
+    )
 }
 
 async fn test_removal(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
@@ -131,20 +188,35 @@ async fn test_removal(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {
     )?;
     provider.remove(&vm.site.prefix()).await?;
     let observed = provider.state(&vm.name).await?;
-    check(observed.state == State::Absent, &format!("the machine must be gone: {observed:?}"))?;
+    check(
+        observed.state == State::Absent,
+        &format!("the machine must be gone: {observed:?}"),
+    )?;
     let listed = provider.list(&vm.site.prefix()).await?;
-    check(listed.is_empty(), &format!("nothing must be listed: {listed:?}"))
+    check(
+        listed.is_empty(),
+        &format!("nothing must be listed: {listed:?}"),
+    )
 }
 
 fn check(holds: bool, requirement: &str) -> Result<(), Failed> {
-    if holds { Ok(()) } else { Err(requirement.into()) }
+    if holds {
+        Ok(())
+    } else {
+        Err(requirement.into())
+    }
 }
 
 /// The error of a call that must fail, but not because the tool does not understand it.
 fn expected_error(call: &str, result: Result<(), MachineError>) -> Result<String, Failed> {
-    let Err(error) = result else { return Err(format!("{call} must fail on a machine that is off").into()) };
+    let Err(error) = result else {
+        return Err(format!("{call} must fail on a machine that is off").into());
+    };
     let error = error.to_string();
-    match USAGE_ERRORS.iter().find(|usage_error| error.contains(**usage_error)) {
+    match USAGE_ERRORS
+        .iter()
+        .find(|usage_error| error.contains(**usage_error))
+    {
         Some(_) => Err(format!("VBoxManage does not understand {call}: {error}").into()),
         None => Ok(error),
     }

@@ -1,5 +1,5 @@
-//! A private configuration of apt for one Debian release. It uses the mirrors of the host's apt, but keeps its package lists in
-//! Quorate's cache, so the host's apt does not change.
+//! A private configuration of apt for one Debian release. It uses the mirrors of the host's apt,
+//! but keeps its package lists in Quorate's cache, so the host's apt does not change.
 
 use std::path::{Path, PathBuf};
 
@@ -16,37 +16,55 @@ pub(super) const MACHINES: &str = "trixie";
 pub(super) struct Apt {
     /// The file that `APT_CONFIG` names.
     pub(super) config: PathBuf,
-    /// The apt sources for machines, without source packages. Empty if the host has none for this release.
+    /// The apt sources for machines, without source packages. Empty if the host has none for this
+    /// release.
     pub(super) sources: PathBuf,
 }
 
 impl Apt {
-    /// Reads the host's sources and writes the private configuration for a Debian release to a folder in the cache.
+    /// Reads the host's sources and writes the private configuration for a Debian release to a
+    /// folder in the cache.
     pub(super) fn derive(cache: &Cache, suite: &str) -> Result<Self> {
         let codename = host_codename();
-        let sources = host_sources().into_iter().filter_map(|source| for_suite(&source, suite, codename.as_deref()));
-        write_config(&cache.folder("apt").join(suite), &sources.collect::<Vec<_>>())
+        let sources = host_sources()
+            .into_iter()
+            .filter_map(|source| for_suite(&source, suite, codename.as_deref()));
+        write_config(
+            &cache.folder("apt").join(suite),
+            &sources.collect::<Vec<_>>(),
+        )
     }
 }
 
-/// The same source for another Debian release. Debian's mirrors have all of them. A source is a paragraph of a `.sources` file.
+/// The same source for another Debian release. Debian's mirrors have all of them. A source is a
+/// paragraph of a `.sources` file.
 fn for_suite(source: &str, wanted: &str, codename: Option<&str>) -> Option<String> {
     let is_off = matches!(field(source, "Enabled"), "no" | "false" | "off");
-    if is_off || !field(source, "Components").split_whitespace().any(|component| component == "main") {
+    if is_off
+        || !field(source, "Components")
+            .split_whitespace()
+            .any(|component| component == "main")
+    {
         return None;
     }
     let translated = |suite: &str| {
         let (release, pocket) = suite.split_at(suite.find('-').unwrap_or(suite.len()));
         let is_debian = release == wanted || Some(release) == codename;
-        (is_debian && matches!(pocket, "" | "-updates" | "-security")).then(|| format!("{wanted}{pocket}"))
+        (is_debian && matches!(pocket, "" | "-updates" | "-security"))
+            .then(|| format!("{wanted}{pocket}"))
     };
-    let suites: Vec<String> = field(source, "Suites").split_whitespace().filter_map(translated).collect();
+    let suites: Vec<String> = field(source, "Suites")
+        .split_whitespace()
+        .filter_map(translated)
+        .collect();
     (!suites.is_empty()).then(|| with_field(source, "Suites", &suites.join(" ")))
 }
 
 fn field<'a>(source: &'a str, name: &str) -> &'a str {
     let mut fields = source.lines().filter_map(|line| line.split_once(':'));
-    fields.find(|(field, _)| field.eq_ignore_ascii_case(name)).map_or("", |(_, value)| value.trim())
+    fields
+        .find(|(field, _)| field.eq_ignore_ascii_case(name))
+        .map_or("", |(_, value)| value.trim())
 }
 
 /// Replaces the value of a field.
@@ -58,7 +76,8 @@ fn with_field(source: &str, name: &str, value: &str) -> String {
     lines.collect()
 }
 
-/// Reads a `.sources` file and joins the lines of each value, except for keys. Comments are allowed between any two lines.
+/// Reads a `.sources` file and joins the lines of each value, except for keys. Comments are allowed
+/// between any two lines.
 fn parse_deb822(text: &str) -> Vec<String> {
     let (mut joined, mut is_key) = (String::new(), false);
     for line in text.lines().filter(|line| !line.starts_with('#')) {
@@ -69,7 +88,10 @@ fn parse_deb822(text: &str) -> Vec<String> {
         joined.push(if continues && !is_key { ' ' } else { '\n' });
         joined += line.trim_end();
     }
-    joined.split("\n\n").map(|source| source.trim_start().to_owned()).collect()
+    joined
+        .split("\n\n")
+        .map(|source| source.trim_start().to_owned())
+        .collect()
 }
 
 /// Reads a `.list` file with lines like `deb [option=value ...] URI SUITE COMPONENT...`.
@@ -78,7 +100,11 @@ fn parse_list(text: &str) -> Vec<String> {
 }
 
 fn parse_list_line(line: &str) -> Option<String> {
-    let (kind, rest) = line.split('#').next()?.trim().split_once(char::is_whitespace)?;
+    let (kind, rest) = line
+        .split('#')
+        .next()?
+        .trim()
+        .split_once(char::is_whitespace)?;
     let (options, rest) = match rest.trim_start().strip_prefix('[') {
         Some(rest) => rest.split_once(']')?,
         None => ("", rest),
@@ -87,8 +113,12 @@ fn parse_list_line(line: &str) -> Option<String> {
     let uri = words.next()?;
     let suite = words.next()?;
     let components = words.collect::<Vec<_>>().join(" ");
-    let mut source = format!("Types: {kind}\nURIs: {uri}\nSuites: {suite}\nComponents: {components}\n");
-    for (option, value) in options.split_whitespace().filter_map(|option| option.split_once('=')) {
+    let mut source =
+        format!("Types: {kind}\nURIs: {uri}\nSuites: {suite}\nComponents: {components}\n");
+    for (option, value) in options
+        .split_whitespace()
+        .filter_map(|option| option.split_once('='))
+    {
         let name = match option {
             "arch" => "Architectures",
             "lang" => "Languages",
@@ -102,8 +132,14 @@ fn parse_list_line(line: &str) -> Option<String> {
 }
 
 fn host_sources() -> Vec<String> {
-    let parts = std::fs::read_dir("/etc/apt/sources.list.d").into_iter().flatten().flatten();
-    let mut files: Vec<PathBuf> = parts.map(|entry| entry.path()).chain(["/etc/apt/sources.list".into()]).collect();
+    let parts = std::fs::read_dir("/etc/apt/sources.list.d")
+        .into_iter()
+        .flatten()
+        .flatten();
+    let mut files: Vec<PathBuf> = parts
+        .map(|entry| entry.path())
+        .chain(["/etc/apt/sources.list".into()])
+        .collect();
     files.sort();
     let read = |file: &PathBuf| {
         let text = std::fs::read_to_string(file).unwrap_or_default();
@@ -120,7 +156,9 @@ fn host_sources() -> Vec<String> {
 fn host_codename() -> Option<String> {
     let text = std::fs::read_to_string("/etc/os-release").ok()?;
     text.lines().find(|line| *line == "ID=debian")?;
-    text.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME=")).map(str::to_owned)
+    text.lines()
+        .find_map(|line| line.strip_prefix("VERSION_CODENAME="))
+        .map(str::to_owned)
 }
 
 fn write_config(folder: &Path, sources: &[String]) -> Result<Apt> {
@@ -128,8 +166,12 @@ fn write_config(folder: &Path, sources: &[String]) -> Result<Apt> {
         create_folder(&folder.join(part))?;
     }
     let with_types = |types: &str| {
-        // A host often has one source for binary packages and one for source packages. They become one.
-        let sources: IndexSet<String> = sources.iter().map(|source| with_field(source, "Types", types)).collect();
+        // A host often has one source for binary packages and one for source packages. They become
+        // one.
+        let sources: IndexSet<String> = sources
+            .iter()
+            .map(|source| with_field(source, "Types", types))
+            .collect();
         sources.into_iter().collect::<Vec<_>>().join("\n")
     };
     let both = folder.join("host.sources");
@@ -138,9 +180,14 @@ fn write_config(folder: &Path, sources: &[String]) -> Result<Apt> {
     write(&both, &with_types("deb deb-src"))?;
     write(&binary, &with_types("deb"))?;
     let quoted = |path: &Path| path.display().to_string();
-    let text = include_str!("apt.conf").replace("@SOURCES@", &quoted(&both)).replace("@FOLDER@", &quoted(folder));
+    let text = include_str!("apt.conf")
+        .replace("@SOURCES@", &quoted(&both))
+        .replace("@FOLDER@", &quoted(folder));
     write(&config, &text)?;
-    Ok(Apt { config, sources: binary })
+    Ok(Apt {
+        config,
+        sources: binary,
+    })
 }
 
 /// Does not rewrite a correct file: another process may be reading it.
@@ -194,7 +241,9 @@ nonsense
 ";
 
     fn rendered(sources: &[String], codename: Option<&str>) -> String {
-        let kept = sources.iter().filter_map(|source| for_suite(source, "bookworm", codename));
+        let kept = sources
+            .iter()
+            .filter_map(|source| for_suite(source, "bookworm", codename));
         kept.collect::<Vec<_>>().join("\n")
     }
 
@@ -210,7 +259,9 @@ nonsense
 
     #[test]
     fn sources_for_another_debian_release_are_adapted() {
-        let sources = parse_list("deb http://m.example/debian trixie main\ndeb http://m.example/debian sid main");
+        let sources = parse_list(
+            "deb http://m.example/debian trixie main\ndeb http://m.example/debian sid main",
+        );
         assert!(rendered(&sources, Some("trixie")).contains("Suites: bookworm\n"));
         assert!(!rendered(&sources, Some("trixie")).contains("sid"));
         assert_eq!(rendered(&sources, None), "");
@@ -220,10 +271,17 @@ nonsense
     fn machines_get_no_source_packages() {
         let folder = tempfile::tempdir().unwrap();
         let sources = parse_deb822(DEB822);
-        let sources: Vec<String> = sources.iter().filter_map(|source| for_suite(source, "bookworm", None)).collect();
+        let sources: Vec<String> = sources
+            .iter()
+            .filter_map(|source| for_suite(source, "bookworm", None))
+            .collect();
         let apt = write_config(folder.path(), &sources).unwrap();
         let sources = std::fs::read_to_string(folder.path().join("host.sources")).unwrap();
         assert_eq!(sources.matches("Types: deb deb-src\n").count(), 2);
-        assert!(!std::fs::read_to_string(&apt.sources).unwrap().contains("deb-src"));
+        assert!(
+            !std::fs::read_to_string(&apt.sources)
+                .unwrap()
+                .contains("deb-src")
+        );
     }
 }

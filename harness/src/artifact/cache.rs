@@ -1,8 +1,8 @@
 //! The cache: downloaded and built releases, and everything that node images are built from.
 //!
 //! A release of Kubernetes or other software is a folder named after its origin and version, e.g.
-//! `kubernetes/mirror-1f0c9a3e-v1.36.2`. The name of an incomplete folder ends with `.part` or `.work`. The file `origin`
-//! inside records where the release came from.
+//! `kubernetes/mirror-1f0c9a3e-v1.36.2`. The name of an incomplete folder ends with `.part` or
+//! `.work`. The file `origin` inside records where the release came from.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -39,18 +39,27 @@ impl Cache {
     /// The user's cache, which may not exist yet.
     pub(super) fn of_user() -> Result<Self> {
         let root = paths::cache();
-        Ok(Self { root: std::path::absolute(&root).map_err(ArtifactError::file("find", &root))? })
+        Ok(Self {
+            root: std::path::absolute(&root).map_err(ArtifactError::file("find", &root))?,
+        })
     }
 
     /// Creates the folders that are missing.
     pub(super) fn create(self) -> Result<Self> {
-        RELEASES.iter().chain(&[NODE, USED, "log"]).try_for_each(|name| create_folder(&self.folder(name)))?;
+        RELEASES
+            .iter()
+            .chain(&[NODE, USED, "log"])
+            .try_for_each(|name| create_folder(&self.folder(name)))?;
         Ok(self)
     }
 
     #[cfg(test)]
     pub(super) fn at(root: &Path) -> Self {
-        Self { root: root.to_owned() }.create().unwrap()
+        Self {
+            root: root.to_owned(),
+        }
+        .create()
+        .unwrap()
     }
 
     /// A folder of the cache. For releases, `name` is the name of the component.
@@ -78,10 +87,18 @@ impl Cache {
         require_space(&self.root, what, need)
     }
 
-    /// The newest release of a component with an accepted version. `origin` is the start of its name.
-    pub(super) fn newest(&self, component: &str, origin: &str, accepts: impl Fn(&Version) -> bool) -> Option<PathBuf> {
+    /// The newest release of a component with an accepted version. `origin` is the start of its
+    /// name.
+    pub(super) fn newest(
+        &self,
+        component: &str,
+        origin: &str,
+        accepts: impl Fn(&Version) -> bool,
+    ) -> Option<PathBuf> {
         let mut releases = releases(&self.folder(component), origin).into_iter().rev();
-        releases.find(|(version, _)| accepts(version)).map(|(_, folder)| folder)
+        releases
+            .find(|(version, _)| accepts(version))
+            .map(|(_, folder)| folder)
     }
 }
 
@@ -92,7 +109,12 @@ pub(super) fn require_space(folder: &Path, what: &str, need: u64) -> Result<()> 
     let free = stat.f_bavail.saturating_mul(stat.f_frsize);
     if free < need {
         return Err(ArtifactError::new(
-            format!("not enough space to {what}: {} has {} free and needs {}", folder.display(), gib(free), gib(need)),
+            format!(
+                "not enough space to {what}: {} has {} free and needs {}",
+                folder.display(),
+                gib(free),
+                gib(need)
+            ),
             "free some space, for example with `quorate clean --unused-for 7d`, or move the cache with QUORATE_CACHE",
         ));
     }
@@ -108,7 +130,8 @@ pub(super) fn site_name(url: &str) -> String {
     format!("mirror-{:.8x}", Sha256::digest(url))
 }
 
-/// The complete releases in a folder of the cache whose name starts with `origin`, oldest version first.
+/// The complete releases in a folder of the cache whose name starts with `origin`, oldest version
+/// first.
 pub(super) fn releases(folder: &Path, origin: &str) -> Vec<(Version, PathBuf)> {
     let release = |path: PathBuf| {
         let (name, version) = path.file_name()?.to_str()?.split_once("-v")?;
@@ -137,29 +160,41 @@ pub(super) struct Remote<'a> {
 }
 
 impl Remote<'_> {
-    /// Returns its folder in the cache. If it is missing or not complete, `download` fills a new one, which may already hold files of an
-    /// interrupted attempt.
+    /// Returns its folder in the cache. If it is missing or not complete, `download` fills a new
+    /// one, which may already hold files of an interrupted attempt.
     pub(super) async fn get(
         &self,
         context: &Context,
         is_complete: impl Fn(&Path) -> bool,
         download: impl AsyncFnOnce(&Path) -> Result<()>,
     ) -> Result<PathBuf> {
-        let Self { component, url, version, space } = self;
+        let Self {
+            component,
+            url,
+            version,
+            space,
+        } = self;
         let (folder, site) = (context.cache.folder(component), site_name(url));
         let release = folder.join(format!("{site}-v{version}"));
         if is_complete(&release) {
             return Ok(release);
         }
-        let wait =
-            || context.span().progress("waiting for another quorate process that is downloading from the same site");
+        let wait = || {
+            context.span().progress(
+                "waiting for another quorate process that is downloading from the same site",
+            )
+        };
         let _lock = lock(&folder.join(format!("{site}.lock")), &context.cancel, wait).await?;
         // The other process may have downloaded it.
         if is_complete(&release) {
             return Ok(release);
         }
-        context.span().progress(format!("downloading {component} {version}"));
-        context.cache.require_space(&format!("download {component} {version}"), *space)?;
+        context
+            .span()
+            .progress(format!("downloading {component} {version}"));
+        context
+            .cache
+            .require_space(&format!("download {component} {version}"), *space)?;
         let part = folder.join(format!("{site}-v{version}.part"));
         create_folder(&part)?;
         download(&part).await?;
@@ -177,21 +212,33 @@ pub(super) fn keep(part: &Path, release: &Path, origin: &str) -> Result<()> {
     std::fs::rename(part, release).map_err(ArtifactError::file("rename", part))
 }
 
-/// Locks a file until the returned handle is dropped or this process ends. Calls `wait` if another process has locked it.
+/// Locks a file until the returned handle is dropped or this process ends. Calls `wait` if another
+/// process has locked it.
 pub(crate) async fn lock(path: &Path, cancel: &CancellationToken, wait: impl Fn()) -> Result<File> {
-    path.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(ArtifactError::file("create the folder of", path))?;
-    let file = File::options().create(true).append(true).open(path).map_err(ArtifactError::file("open", path))?;
+    path.parent()
+        .map_or(Ok(()), std::fs::create_dir_all)
+        .map_err(ArtifactError::file("create the folder of", path))?;
+    let file = File::options()
+        .create(true)
+        .append(true)
+        .open(path)
+        .map_err(ArtifactError::file("open", path))?;
     let mut waiting = false;
     loop {
         match file.try_lock() {
             Ok(()) => return Ok(file),
-            Err(TryLockError::Error(error)) => return Err(ArtifactError::file("lock", path)(error)),
+            Err(TryLockError::Error(error)) => {
+                return Err(ArtifactError::file("lock", path)(error));
+            }
             Err(TryLockError::WouldBlock) => {}
         }
         if !std::mem::replace(&mut waiting, true) {
             wait();
         }
-        cancel.run_until_cancelled(tokio::time::sleep(LOCK_RETRY)).await.ok_or(ArtifactError::Cancelled)?;
+        cancel
+            .run_until_cancelled(tokio::time::sleep(LOCK_RETRY))
+            .await
+            .ok_or(ArtifactError::Cancelled)?;
     }
 }
 
@@ -203,13 +250,21 @@ mod tests {
     fn only_complete_releases_are_found() {
         let temp = tempfile::tempdir().unwrap();
         let folder = temp.path();
-        for name in ["debian-a-v1.20.2", "mirror-b-v1.31.10", "mirror-b-v1.31.9", "mirror-b-v1.32.0.part"] {
+        for name in [
+            "debian-a-v1.20.2",
+            "mirror-b-v1.31.10",
+            "mirror-b-v1.31.9",
+            "mirror-b-v1.32.0.part",
+        ] {
             create_folder(&folder.join(name)).unwrap();
             std::fs::write(folder.join(name).join(ORIGIN), "test").unwrap();
         }
         create_folder(&folder.join("mirror-b-v1.33.0")).unwrap();
         let found = |origin| -> Vec<_> {
-            releases(folder, origin).into_iter().map(|(version, _)| version.to_string()).collect()
+            releases(folder, origin)
+                .into_iter()
+                .map(|(version, _)| version.to_string())
+                .collect()
         };
         assert_eq!(found(""), ["1.20.2", "1.31.9", "1.31.10"]);
         assert_eq!(found("mirror-b"), ["1.31.9", "1.31.10"]);
@@ -220,7 +275,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         require_space(folder.path(), "test", 1).unwrap();
         let error = require_space(folder.path(), "test", u64::MAX).unwrap_err();
-        assert!(error.to_string().starts_with("not enough space to test: "), "{error}");
+        assert!(
+            error.to_string().starts_with("not enough space to test: "),
+            "{error}"
+        );
     }
 
     #[tokio::test]
@@ -232,7 +290,10 @@ mod tests {
         let second = tokio::time::timeout(Duration::from_millis(500), lock(&path, &cancel, || {}));
         assert!(second.await.is_err(), "the lock was acquired twice");
         cancel.cancel();
-        assert!(matches!(lock(&path, &cancel, || {}).await, Err(ArtifactError::Cancelled)));
+        assert!(matches!(
+            lock(&path, &cancel, || {}).await,
+            Err(ArtifactError::Cancelled)
+        ));
         drop(held);
         lock(&path, &CancellationToken::new(), || {}).await.unwrap();
     }

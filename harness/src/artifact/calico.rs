@@ -1,7 +1,7 @@
 //! Calico: the manifest and the container images of one release.
 //!
-//! A release is one archive, e.g. `release-v3.32.1.tgz`, with all manifests and all images (in the format of `docker save`):
-//! <https://github.com/projectcalico/calico/releases>. The cache keeps only `calico.yaml` and the images that it uses.
+//! A release is one archive, e.g. `release-v3.32.1.tgz`, with all manifests and all images (in the
+//! format of `docker save`): <https://github.com/projectcalico/calico/releases>. The cache keeps only `calico.yaml` and the images that it uses.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -34,7 +34,8 @@ const SPACE: u64 = 4 << 30;
 /// A release of Calico.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Calico {
-    /// Its version, source, folder and checksums: of the archive, or of all files if a user unpacked it.
+    /// Its version, source, folder and checksums: of the archive, or of all files if a user
+    /// unpacked it.
     pub programs: Programs,
     /// The file `calico.yaml`.
     pub manifest: PathBuf,
@@ -60,11 +61,15 @@ struct Saved {
     repo_tags: Option<Vec<String>>,
 }
 
-/// Fails if this version of Kubernetes is too old for Calico, whose manifest needs server-side apply.
+/// Fails if this version of Kubernetes is too old for Calico, whose manifest needs server-side
+/// apply.
 pub(super) fn require_support(kubernetes: &Kubernetes) -> Result<()> {
     if !kubernetes.release().calico {
         return Err(ArtifactError::new(
-            format!("Kubernetes {} is too old for Calico", kubernetes.programs.version),
+            format!(
+                "Kubernetes {} is too old for Calico",
+                kubernetes.programs.version
+            ),
             "choose a newer one, for example `--kubernetes-version 1.34`, or use `network-plugin: bridge`",
         ));
     }
@@ -88,29 +93,46 @@ impl Component for CalicoRelease {
             Source::Folder(path) => return in_folder(path, self, &context.cancel).await,
             Source::Cache => {
                 let releases = cache::releases(&context.cache.folder("calico"), "");
-                return releases.iter().find_map(|(_, folder)| in_cache(folder, self)).ok_or_else(missing);
+                return releases
+                    .iter()
+                    .find_map(|(_, folder)| in_cache(folder, self))
+                    .ok_or_else(missing);
             }
             Source::Mirror(url) => url,
             Source::Upstream => upstream_url(UPSTREAM),
             Source::CondaForge | Source::Debian => return Err(missing()),
         };
         let version = parse_version(&self.version).ok_or_else(missing)?;
-        let release = Remote { component: self.name(), url, version: &version, space: SPACE };
+        let release = Remote {
+            component: self.name(),
+            url,
+            version: &version,
+            space: SPACE,
+        };
         let download = async |part: &Path| download(url, self, part, context).await;
-        let folder = release.get(context, |folder| in_cache(folder, self).is_some(), download).await?;
+        let folder = release
+            .get(context, |folder| in_cache(folder, self).is_some(), download)
+            .await?;
         in_cache(&folder, self).ok_or_else(missing)
     }
 }
 
-/// Downloads a release from a site with the same layout as Calico's own: `URL/v3.32.1/release-v3.32.1.tgz` with `SHA256SUMS` beside it.
-/// Keeps the manifest and the images that it uses.
+/// Downloads a release from a site with the same layout as Calico's own:
+/// `URL/v3.32.1/release-v3.32.1.tgz` with `SHA256SUMS` beside it. Keeps the manifest and the images
+/// that it uses.
 async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Context) -> Result<()> {
     let version = &release.version;
     let (folder, name) = (format!("{url}/v{version}"), archive_name(version));
     let published = download::published_checksum(&folder, "SHA256SUMS", &name, context).await?;
-    if let Some(expected) = release.sha256.as_ref().filter(|expected| **expected != published) {
+    if let Some(expected) = release
+        .sha256
+        .as_ref()
+        .filter(|expected| **expected != published)
+    {
         return Err(ArtifactError::new(
-            format!("wrong checksum for Calico {version}: expected {expected}, but {folder} publishes {published}"),
+            format!(
+                "wrong checksum for Calico {version}: expected {expected}, but {folder} publishes {published}"
+            ),
             "find out which one is right, and write it after `@sha256:` in `network-plugin`",
         ));
     }
@@ -119,7 +141,8 @@ async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Conte
     let wanted = |path: &Path| {
         // Everything is in a folder named `release-vVERSION`.
         let path: PathBuf = path.components().skip(1).collect();
-        let is_image = path.parent() == Some(Path::new(IMAGES)) && path.extension() == Some(OsStr::new("tar"));
+        let is_image =
+            path.parent() == Some(Path::new(IMAGES)) && path.extension() == Some(OsStr::new("tar"));
         (is_image || path == Path::new(MANIFEST)).then_some(path)
     };
     download::unpack(archive, context, wanted).await?;
@@ -137,28 +160,64 @@ async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Conte
 }
 
 /// Uses a release that the user has unpacked, without copying it.
-async fn in_folder(path: &Path, release: &CalicoRelease, cancel: &CancellationToken) -> Result<Calico> {
+async fn in_folder(
+    path: &Path,
+    release: &CalicoRelease,
+    cancel: &CancellationToken,
+) -> Result<Calico> {
     if release.sha256.is_some() {
-        return Err(ArtifactError::Unavailable("is unpacked, so the checksum of the archive cannot be checked".into()));
+        return Err(ArtifactError::Unavailable(
+            "is unpacked, so the checksum of the archive cannot be checked".into(),
+        ));
     }
     let (folder, source) = user_folder(path)?;
     let (manifest, images) = contents(&folder, &release.version)?;
-    let files: Vec<PathBuf> = images.iter().map(|image| image.archive.clone()).chain([manifest.clone()]).collect();
+    let files: Vec<PathBuf> = images
+        .iter()
+        .map(|image| image.archive.clone())
+        .chain([manifest.clone()])
+        .collect();
     let sha256 = checksums(&files, cancel).await?;
-    let version = parse_version(&release.version).ok_or_else(|| ArtifactError::Unavailable("has no version".into()))?;
-    Ok(Calico { programs: Programs { version, source, folder: Some(folder), sha256 }, manifest, images })
+    let version = parse_version(&release.version)
+        .ok_or_else(|| ArtifactError::Unavailable("has no version".into()))?;
+    Ok(Calico {
+        programs: Programs {
+            version,
+            source,
+            folder: Some(folder),
+            sha256,
+        },
+        manifest,
+        images,
+    })
 }
 
 /// Reads a release in the cache. None if it is damaged, or comes from another archive.
 fn in_cache(folder: &Path, release: &CalicoRelease) -> Option<Calico> {
     let checksum = std::fs::read_to_string(folder.join(CHECKSUM)).ok()?;
-    if release.sha256.as_ref().is_some_and(|expected| *expected != checksum) {
+    if release
+        .sha256
+        .as_ref()
+        .is_some_and(|expected| *expected != checksum)
+    {
         return None;
     }
     let (manifest, images) = contents(folder, &release.version).ok()?;
-    let (version, source) = (parse_version(&release.version)?, cache::origin(folder).ok()?);
+    let (version, source) = (
+        parse_version(&release.version)?,
+        cache::origin(folder).ok()?,
+    );
     let sha256 = [(archive_name(&release.version), checksum)].into();
-    Some(Calico { programs: Programs { version, source, folder: Some(folder.to_owned()), sha256 }, manifest, images })
+    Some(Calico {
+        programs: Programs {
+            version,
+            source,
+            folder: Some(folder.to_owned()),
+            sha256,
+        },
+        manifest,
+        images,
+    })
 }
 
 fn archive_name(version: &str) -> String {
@@ -169,9 +228,14 @@ fn archive_name(version: &str) -> String {
 fn contents(folder: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage>)> {
     let unavailable = |reason| Err(ArtifactError::Unavailable(reason));
     let manifest = folder.join(MANIFEST);
-    let Ok(text) = std::fs::read_to_string(&manifest) else { return unavailable(format!("lacks {MANIFEST}")) };
+    let Ok(text) = std::fs::read_to_string(&manifest) else {
+        return unavailable(format!("lacks {MANIFEST}"));
+    };
     let names = images_in(&text);
-    if let Some(other) = names.iter().find(|name| !name.ends_with(&format!(":v{version}"))) {
+    if let Some(other) = names
+        .iter()
+        .find(|name| !name.ends_with(&format!(":v{version}")))
+    {
         return unavailable(format!("has {other}, not v{version}"));
     }
     let saved = saved_images(&folder.join(IMAGES));
@@ -180,7 +244,11 @@ fn contents(folder: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage>)>
         let Some((tag, archive)) = saved.iter().find(|(tag, _)| short(tag) == short(&name)) else {
             return unavailable(format!("lacks the image {name} in {IMAGES}/"));
         };
-        images.push(CalicoImage { named: name, imported: full(tag), archive: archive.clone() });
+        images.push(CalicoImage {
+            named: name,
+            imported: full(tag),
+            archive: archive.clone(),
+        });
     }
     if images.is_empty() {
         return unavailable(format!("has a {MANIFEST} without an image"));
@@ -190,8 +258,18 @@ fn contents(folder: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage>)>
 
 /// The images that a manifest uses.
 fn images_in(manifest: &str) -> Vec<String> {
-    let names = manifest.lines().filter_map(|line| line.trim_start().trim_start_matches("- ").strip_prefix("image: "));
-    let bare = |name: &str| name.split_whitespace().next().unwrap_or_default().trim_matches(['"', '\'']).to_owned();
+    let names = manifest.lines().filter_map(|line| {
+        line.trim_start()
+            .trim_start_matches("- ")
+            .strip_prefix("image: ")
+    });
+    let bare = |name: &str| {
+        name.split_whitespace()
+            .next()
+            .unwrap_or_default()
+            .trim_matches(['"', '\''])
+            .to_owned()
+    };
     let mut names: Vec<String> = names.map(bare).collect();
     names.sort();
     names.dedup();
@@ -215,8 +293,13 @@ fn full(name: &str) -> String {
 
 /// The names of all images in a folder, each with its archive.
 fn saved_images(folder: &Path) -> Vec<(String, PathBuf)> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let archives = entries.filter(|path| path.extension().is_some_and(|extension| extension == "tar"));
+    let entries = std::fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
+    let archives =
+        entries.filter(|path| path.extension().is_some_and(|extension| extension == "tar"));
     let named = |archive: PathBuf| {
         let names = names_in(&archive).unwrap_or_default();
         names.into_iter().map(move |name| (name, archive.clone()))
@@ -229,7 +312,10 @@ fn names_in(archive: &Path) -> std::io::Result<Vec<String>> {
         let entry = entry?;
         if entry.path()?.as_os_str() == "manifest.json" {
             let saved: Vec<Saved> = serde_json::from_reader(entry)?;
-            return Ok(saved.into_iter().flat_map(|image| image.repo_tags.unwrap_or_default()).collect());
+            return Ok(saved
+                .into_iter()
+                .flat_map(|image| image.repo_tags.unwrap_or_default())
+                .collect());
         }
     }
     Ok(Vec::new())

@@ -34,8 +34,8 @@ pub(super) fn architecture() -> &'static str {
     }
 }
 
-/// Downloads a file and verifies its published SHA-256 sum. `to` is created when the download is complete. If it already
-/// exists, it is only verified.
+/// Downloads a file and verifies its published SHA-256 sum. `to` is created when the download is
+/// complete. If it already exists, it is only verified.
 pub(super) async fn fetch(url: &str, to: &Path, sha256: &str, context: &Context) -> Result<()> {
     let cancel = &context.cancel;
     if to.is_file() {
@@ -63,31 +63,56 @@ pub(super) async fn fetch(url: &str, to: &Path, sha256: &str, context: &Context)
 }
 
 /// The SHA-256 sums of files in lower-case hexadecimal, by file name.
-pub(super) async fn checksums(files: &[PathBuf], cancel: &CancellationToken) -> Result<BTreeMap<String, String>> {
-    let output = Command::new("sha256sum").arg("--").args(files).run_async(cancel).await;
+pub(super) async fn checksums(
+    files: &[PathBuf],
+    cancel: &CancellationToken,
+) -> Result<BTreeMap<String, String>> {
+    let output = Command::new("sha256sum")
+        .arg("--")
+        .args(files)
+        .run_async(cancel)
+        .await;
     let output = output.map_err(ArtifactError::command("compute checksums"))?;
     let sum = |line: &str| {
         let (sum, path) = line.split_once("  ")?;
-        Some((Path::new(path).file_name()?.to_str()?.to_owned(), sum.to_owned()))
+        Some((
+            Path::new(path).file_name()?.to_str()?.to_owned(),
+            sum.to_owned(),
+        ))
     };
     Ok(output.stdout.lines().filter_map(sum).collect())
 }
 
 async fn checksum(file: &Path, cancel: &CancellationToken) -> Result<String> {
-    Ok(checksums(&[file.to_owned()], cancel).await?.into_values().next().unwrap_or_default())
+    Ok(checksums(&[file.to_owned()], cancel)
+        .await?
+        .into_values()
+        .next()
+        .unwrap_or_default())
 }
 
 /// Whether nobody can tamper with downloads from a site: it uses https or is on this host.
 pub(super) fn is_safe(url: &str) -> bool {
-    let Ok(url) = url.parse::<Uri>() else { return false };
+    let Ok(url) = url.parse::<Uri>() else {
+        return false;
+    };
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-    let is_here = || host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+    let is_here = || {
+        host == "localhost"
+            || host
+                .parse::<IpAddr>()
+                .is_ok_and(|address| address.is_loopback())
+    };
     url.scheme() == Some(&Scheme::HTTPS) || is_here()
 }
 
 fn get(url: &str) -> ureq::RequestBuilder<ureq::typestate::WithoutBody> {
-    let config = ureq::Agent::config_builder().http_status_as_error(false).timeout_connect(Some(CONNECT_TIMEOUT));
-    let config = config.timeout_per_read(Some(READ_TIMEOUT)).timeout_recv_response(Some(READ_TIMEOUT));
+    let config = ureq::Agent::config_builder()
+        .http_status_as_error(false)
+        .timeout_connect(Some(CONNECT_TIMEOUT));
+    let config = config
+        .timeout_per_read(Some(READ_TIMEOUT))
+        .timeout_recv_response(Some(READ_TIMEOUT));
     // This also applies to redirects: programs from these sites run on this host.
     let only_https = !(url.starts_with("http:") && is_safe(url));
     ureq::Agent::from(config.https_only(only_https).build()).get(url)
@@ -96,11 +121,20 @@ fn get(url: &str) -> ureq::RequestBuilder<ureq::typestate::WithoutBody> {
 /// Downloads a small text file.
 pub(super) async fn text(url: String, cancel: &CancellationToken) -> Result<String> {
     blocking(cancel, move || {
-        let mut response = get(&url).call().map_err(|error| cannot_download(&url, &error))?;
+        let mut response = get(&url)
+            .call()
+            .map_err(|error| cannot_download(&url, &error))?;
         if !response.status().is_success() {
-            return Err(ArtifactError::Unavailable(format!("{url}: {}", response.status())));
+            return Err(ArtifactError::Unavailable(format!(
+                "{url}: {}",
+                response.status()
+            )));
         }
-        let text = response.body_mut().with_config().limit(TEXT).read_to_string();
+        let text = response
+            .body_mut()
+            .with_config()
+            .limit(TEXT)
+            .read_to_string();
         text.map_err(|error| cannot_download(&url, &error))
     })
     .await
@@ -111,22 +145,32 @@ fn cannot_download(url: &str, error: &ureq::Error) -> ArtifactError {
 }
 
 /// The SHA-256 sum of a file, from the file `sums` beside it.
-pub(super) async fn published_checksum(folder: &str, sums: &str, name: &str, context: &Context) -> Result<String> {
+pub(super) async fn published_checksum(
+    folder: &str,
+    sums: &str,
+    name: &str,
+    context: &Context,
+) -> Result<String> {
     let list = text(format!("{folder}/{sums}"), &context.cancel).await?;
     let published = list.lines().find_map(|line| {
         let (sum, file) = line.split_once(char::is_whitespace)?;
         (file.trim_start_matches([' ', '*']) == name).then(|| sum.to_ascii_lowercase())
     });
-    published.ok_or_else(|| ArtifactError::Unavailable(format!("{folder}/{sums} does not list {name}")))
+    published
+        .ok_or_else(|| ArtifactError::Unavailable(format!("{folder}/{sums} does not list {name}")))
 }
 
-/// Extracts files from an archive to its folder, and deletes it. `wanted` returns the path of a file in the folder.
+/// Extracts files from an archive to its folder, and deletes it. `wanted` returns the path of a
+/// file in the folder.
 pub(super) async fn unpack(
     archive: PathBuf,
     context: &Context,
     wanted: impl Fn(&Path) -> Option<PathBuf> + Send + 'static,
 ) -> Result<()> {
-    context.span().progress(format!("unpacking {}", archive.file_name().unwrap_or_default().display()));
+    context.span().progress(format!(
+        "unpacking {}",
+        archive.file_name().unwrap_or_default().display()
+    ));
     let cancel = context.cancel.clone();
     let extract = move |archive: &Path| {
         for entry in tar::Archive::new(GzDecoder::new(File::open(archive)?)).entries()? {
@@ -134,7 +178,9 @@ pub(super) async fn unpack(
             if cancel.is_cancelled() {
                 return Ok(());
             }
-            if let Some(path) = wanted(&entry.path()?).filter(|_| entry.header().entry_type().is_file()) {
+            if let Some(path) =
+                wanted(&entry.path()?).filter(|_| entry.header().entry_type().is_file())
+            {
                 let to = archive.with_file_name(path);
                 std::fs::create_dir_all(to.parent().unwrap_or(&to))?;
                 entry.unpack(to)?;
@@ -142,7 +188,10 @@ pub(super) async fn unpack(
         }
         std::fs::remove_file(archive)
     };
-    blocking(&context.cancel, move || extract(&archive).map_err(ArtifactError::file("unpack", &archive))).await
+    blocking(&context.cancel, move || {
+        extract(&archive).map_err(ArtifactError::file("unpack", &archive))
+    })
+    .await
 }
 
 /// Runs blocking work on its own thread. When it is interrupted, nobody waits for the result.
@@ -161,18 +210,36 @@ async fn blocking<T: Send + 'static>(
 
 /// Downloads the rest of a file and appends it to `part`.
 fn receive(url: &str, part: &Path, context: &Context) -> Result<()> {
-    let mut file = File::options().create(true).append(true).open(part).map_err(ArtifactError::file("open", part))?;
-    let mut size = file.metadata().map_err(ArtifactError::file("read", part))?.len();
+    let mut file = File::options()
+        .create(true)
+        .append(true)
+        .open(part)
+        .map_err(ArtifactError::file("open", part))?;
+    let mut size = file
+        .metadata()
+        .map_err(ArtifactError::file("read", part))?
+        .len();
     let request = get(url);
-    let request = if size > 0 { request.header(RANGE, format!("bytes={size}-")) } else { request };
-    let mut response = request.call().map_err(|error| cannot_download(url, &error))?;
-    let range = response.headers().get(CONTENT_RANGE).and_then(|range| range.to_str().ok());
+    let request = if size > 0 {
+        request.header(RANGE, format!("bytes={size}-"))
+    } else {
+        request
+    };
+    let mut response = request
+        .call()
+        .map_err(|error| cannot_download(url, &error))?;
+    let range = response
+        .headers()
+        .get(CONTENT_RANGE)
+        .and_then(|range| range.to_str().ok());
     match response.status() {
         // The file is already complete.
         StatusCode::RANGE_NOT_SATISFIABLE => return Ok(()),
-        StatusCode::PARTIAL_CONTENT if range.is_some_and(|range| range.starts_with(&format!("bytes {size}-"))) => {}
+        StatusCode::PARTIAL_CONTENT
+            if range.is_some_and(|range| range.starts_with(&format!("bytes {size}-"))) => {}
         StatusCode::OK => {
-            file.set_len(0).map_err(ArtifactError::file("truncate", part))?;
+            file.set_len(0)
+                .map_err(ArtifactError::file("truncate", part))?;
             size = 0;
         }
         status => return Err(ArtifactError::Unavailable(format!("{url}: {status}"))),
@@ -186,12 +253,15 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<()> {
             return Err(ArtifactError::Cancelled);
         }
         let count = reader.read(&mut buffer).map_err(|error| {
-            ArtifactError::Unavailable(format!("the download of {url} stopped after {size} bytes: {error}"))
+            ArtifactError::Unavailable(format!(
+                "the download of {url} stopped after {size} bytes: {error}"
+            ))
         })?;
         if count == 0 {
             return Ok(());
         }
-        file.write_all(&buffer[..count]).map_err(ArtifactError::file("write", part))?;
+        file.write_all(&buffer[..count])
+            .map_err(ArtifactError::file("write", part))?;
         size += count as u64;
         let percent = total.map(|total| size * 100 / total.max(1));
         if shown != percent {
@@ -213,7 +283,10 @@ mod tests {
     #[test]
     fn a_download_starts_again_if_the_site_cannot_continue_it() {
         let temp = tempfile::tempdir().unwrap();
-        let (part, context) = (temp.path().join("etcd.part"), context(&Cache::at(temp.path())));
+        let (part, context) = (
+            temp.path().join("etcd.part"),
+            context(&Cache::at(temp.path())),
+        );
         for ignores_ranges in [true, false] {
             std::fs::write(&part, "all").unwrap();
             let mut site = testing::Site::default();
@@ -221,7 +294,11 @@ mod tests {
             site.ignores_ranges = ignores_ranges;
             let (url, _) = site.serve();
             receive(&format!("{url}/etcd"), &part, &context).unwrap();
-            assert_eq!(std::fs::read_to_string(&part).unwrap(), "all of it", "{ignores_ranges}");
+            assert_eq!(
+                std::fs::read_to_string(&part).unwrap(),
+                "all of it",
+                "{ignores_ranges}"
+            );
         }
     }
 

@@ -14,7 +14,8 @@ pub enum ArtifactError {
     /// The user interrupted it.
     #[error("interrupted: start it again to continue")]
     Cancelled,
-    /// A source cannot be used, for example because it does not have the requested version. The next source is tried.
+    /// A source cannot be used, for example because it does not have the requested version. The
+    /// next source is tried.
     #[error("{0}")]
     Unavailable(String),
     /// Anything else: what is wrong, and how to fix it.
@@ -36,7 +37,8 @@ impl ArtifactError {
         }
     }
 
-    /// For `map_err`: adds the purpose of a program to its error, and the fix if its output contains a known error.
+    /// For `map_err`: adds the purpose of a program to its error, and the fix if its output
+    /// contains a known error.
     pub(super) fn command(what: &str) -> impl FnOnce(ProcessError) -> Self {
         let problem = format!("failed to {what}");
         move |error| match error.tail().iter().find_map(|line| known_fix(line)) {
@@ -49,7 +51,10 @@ impl ArtifactError {
 
 /// Errors that programs print, and how to fix them.
 const KNOWN: &[(&[&str], &str)] = &[
-    (&["No space left on device", "no space left on device"], DISK_FULL),
+    (
+        &["No space left on device", "no space left on device"],
+        DISK_FULL,
+    ),
     (
         &[
             "Cannot connect to the Docker daemon",
@@ -74,15 +79,24 @@ const KNOWN: &[(&[&str], &str)] = &[
          where it works",
     ),
     (
-        &["Keyring-based check was requested", "specified keyring file", "gpgv not installed"],
+        &[
+            "Keyring-based check was requested",
+            "specified keyring file",
+            "gpgv not installed",
+        ],
         "install the keys that Debian's packages are signed with: `apt-get install --no-install-recommends \
          debian-archive-keyring gpgv`",
     ),
-    (&["a password is required", "a terminal is required"], NEEDS_ROOT),
+    (
+        &["a password is required", "a terminal is required"],
+        NEEDS_ROOT,
+    ),
 ];
 
 fn known_fix(line: &str) -> Option<&'static str> {
-    let known = KNOWN.iter().find(|(errors, _)| errors.iter().any(|error| line.contains(error)));
+    let known = KNOWN
+        .iter()
+        .find(|(errors, _)| errors.iter().any(|error| line.contains(error)));
     known.map(|(_, fix)| *fix)
 }
 
@@ -111,19 +125,43 @@ mod tests {
     #[test]
     fn known_errors_of_programs_have_a_fix() {
         for (line, part) in [
-            ("tar: x: Cannot write: No space left on device", Some("disk is full")),
-            ("Error processing tar file: write /x: no space left on device", Some("disk is full")),
-            ("Err:1 http://m bookworm InRelease  Temporary failure resolving 'm'", Some("mirror")),
-            ("E: Failed getting release file http://m/dists/bookworm/Release", Some("mirror")),
-            ("Cannot connect to the Docker daemon at unix:///var/run/docker.sock.", Some("docker daemon")),
-            ("E: Keyring-based check was requested; aborting accordingly", Some("debian-archive-keyring")),
-            ("E: specified keyring file (/usr/share/keyrings/k.gpg) not found", Some("debian-archive-keyring")),
+            (
+                "tar: x: Cannot write: No space left on device",
+                Some("disk is full"),
+            ),
+            (
+                "Error processing tar file: write /x: no space left on device",
+                Some("disk is full"),
+            ),
+            (
+                "Err:1 http://m bookworm InRelease  Temporary failure resolving 'm'",
+                Some("mirror"),
+            ),
+            (
+                "E: Failed getting release file http://m/dists/bookworm/Release",
+                Some("mirror"),
+            ),
+            (
+                "Cannot connect to the Docker daemon at unix:///var/run/docker.sock.",
+                Some("docker daemon"),
+            ),
+            (
+                "E: Keyring-based check was requested; aborting accordingly",
+                Some("debian-archive-keyring"),
+            ),
+            (
+                "E: specified keyring file (/usr/share/keyrings/k.gpg) not found",
+                Some("debian-archive-keyring"),
+            ),
             ("sudo: a password is required", Some("root")),
             ("cmd/kubelet/app/server.go:1:1: expected 'package'", None),
         ] {
             let fix = known_fix(line);
             assert_eq!(fix.is_some(), part.is_some(), "{line}");
-            assert!(part.is_none_or(|part| fix.is_some_and(|fix| fix.contains(part))), "{line}");
+            assert!(
+                part.is_none_or(|part| fix.is_some_and(|fix| fix.contains(part))),
+                "{line}"
+            );
         }
     }
 }

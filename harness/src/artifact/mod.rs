@@ -1,5 +1,5 @@
-//! The software of a cluster: Kubernetes, etcd, containerd, CoreDNS and Calico, and the node image that contains them. Everything is
-//! cached.
+//! The software of a cluster: Kubernetes, etcd, containerd, CoreDNS and Calico, and the node image
+//! that contains them. Everything is cached.
 
 mod apt;
 pub(crate) mod cache;
@@ -40,33 +40,64 @@ pub(crate) use self::source::Source;
 pub(crate) use self::unused::remove_unused;
 pub(crate) use self::upgrade::Upgrade;
 
-/// The options for the sources of each component. They are tried in this order. An empty list means the default order.
+/// The options for the sources of each component. They are tried in this order. An empty list means
+/// the default order.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Sources {
     /// Get Kubernetes from here: cache, upstream, mirror:URL, folder:PATH, conda-forge or debian
     ///
     /// Separate several sources with commas. Quorate uses the first one that has the version.
-    #[arg(long, env = "QUORATE_KUBERNETES_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
+    #[arg(
+        long,
+        env = "QUORATE_KUBERNETES_FROM",
+        value_delimiter = ',',
+        value_name = "SOURCE",
+        hide_short_help = true
+    )]
     pub kubernetes_from: Vec<Source>,
     /// Get etcd from here, in the format of --kubernetes-from
-    #[arg(long, env = "QUORATE_ETCD_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
+    #[arg(
+        long,
+        env = "QUORATE_ETCD_FROM",
+        value_delimiter = ',',
+        value_name = "SOURCE",
+        hide_short_help = true
+    )]
     pub etcd_from: Vec<Source>,
     /// Get containerd, the container runtime, from here, in the format of --kubernetes-from
-    #[arg(long, env = "QUORATE_CONTAINERD_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
+    #[arg(
+        long,
+        env = "QUORATE_CONTAINERD_FROM",
+        value_delimiter = ',',
+        value_name = "SOURCE",
+        hide_short_help = true
+    )]
     pub containerd_from: Vec<Source>,
     /// Get CoreDNS, the DNS of clusters, from here, in the format of --kubernetes-from
-    #[arg(long, env = "QUORATE_COREDNS_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
+    #[arg(
+        long,
+        env = "QUORATE_COREDNS_FROM",
+        value_delimiter = ',',
+        value_name = "SOURCE",
+        hide_short_help = true
+    )]
     pub coredns_from: Vec<Source>,
     /// Get Calico from here, in the format of --kubernetes-from
-    #[arg(long, env = "QUORATE_CALICO_FROM", value_delimiter = ',', value_name = "SOURCE", hide_short_help = true)]
+    #[arg(
+        long,
+        env = "QUORATE_CALICO_FROM",
+        value_delimiter = ',',
+        value_name = "SOURCE",
+        hide_short_help = true
+    )]
     pub calico_from: Vec<Source>,
 }
 
 /// The software that a cluster should have.
 #[derive(Debug, Clone, Default)]
 pub struct Request {
-    /// The version of Kubernetes. None for the newest version of the first source, or for [`DefaultKubernetes`] if no source is
-    /// named.
+    /// The version of Kubernetes. None for the newest version of the first source, or for
+    /// [`DefaultKubernetes`] if no source is named.
     pub version: Option<KubernetesVersion>,
     /// Present if the cluster starts with an older version, and is upgraded to this one later.
     pub upgrade: Option<Upgrade>,
@@ -80,7 +111,10 @@ pub struct Request {
 
 impl Request {
     /// The default Kubernetes, if the user asks for neither a version nor a source.
-    pub(crate) async fn default_kubernetes(&self, cancel: &CancellationToken) -> Result<Option<DefaultKubernetes>> {
+    pub(crate) async fn default_kubernetes(
+        &self,
+        cancel: &CancellationToken,
+    ) -> Result<Option<DefaultKubernetes>> {
         if self.version.is_some() || !self.sources.kubernetes_from.is_empty() {
             return Ok(None);
         }
@@ -88,7 +122,8 @@ impl Request {
     }
 
     async fn kubernetes(&self, context: &Context) -> Result<Kubernetes> {
-        let (mut version, mut sources) = (self.version.clone(), self.sources.kubernetes_from.clone());
+        let (mut version, mut sources) =
+            (self.version.clone(), self.sources.kubernetes_from.clone());
         if let Some(default) = self.default_kubernetes(&context.cancel).await? {
             context.recorder.notice(default.to_string());
             (version, sources) = (Some(default.version), vec![default.source, Source::Cache]);
@@ -98,7 +133,12 @@ impl Request {
             upgrade.first_version(version.release)?;
         }
         let default: &[Source] = match version {
-            Some(_) => &[Source::Cache, Source::Debian, Source::Upstream, Source::CondaForge],
+            Some(_) => &[
+                Source::Cache,
+                Source::Debian,
+                Source::Upstream,
+                Source::CondaForge,
+            ],
             None => &[Source::Upstream, Source::Cache],
         };
         obtain(&version, or_default(&sources, default), context).await
@@ -111,16 +151,36 @@ impl Request {
             calico::require_support(&kubernetes)?;
         }
         let packaged = &[Source::Debian, Source::Cache, Source::Upstream];
-        let etcd = obtain(&Needed::etcd(&kubernetes), or_default(&self.sources.etcd_from, packaged), context).await?;
+        let etcd = obtain(
+            &Needed::etcd(&kubernetes),
+            or_default(&self.sources.etcd_from, packaged),
+            context,
+        )
+        .await?;
         let containerd = Needed::containerd(&kubernetes);
-        let containerd = obtain(&containerd, or_default(&self.sources.containerd_from, packaged), context).await?;
-        let coredns = programs::coredns(&kubernetes, &self.sources.coredns_from, self.dns, context).await?;
-        let sources = or_default(&self.sources.calico_from, &[Source::Cache, Source::Upstream]);
+        let containerd = obtain(
+            &containerd,
+            or_default(&self.sources.containerd_from, packaged),
+            context,
+        )
+        .await?;
+        let coredns =
+            programs::coredns(&kubernetes, &self.sources.coredns_from, self.dns, context).await?;
+        let sources = or_default(
+            &self.sources.calico_from,
+            &[Source::Cache, Source::Upstream],
+        );
         let calico = match &self.calico {
             Some(release) => Some(obtain(release, sources, context).await?),
             None => None,
         };
-        Ok(Software { kubernetes, etcd, containerd, coredns, calico })
+        Ok(Software {
+            kubernetes,
+            etcd,
+            containerd,
+            coredns,
+            calico,
+        })
     }
 }
 
@@ -145,20 +205,32 @@ impl Software {
     /// All programs, with their names in events.
     fn programs(&self) -> impl Iterator<Item = (&'static str, &Programs)> {
         let calico = self.calico.as_ref().map(|calico| &calico.programs);
-        let always =
-            [("kubernetes", &self.kubernetes.programs), ("etcd", &self.etcd), ("containerd", &self.containerd)];
-        always.into_iter().chain(self.coredns.iter().map(|it| ("coredns", it))).chain(calico.map(|it| ("calico", it)))
+        let always = [
+            ("kubernetes", &self.kubernetes.programs),
+            ("etcd", &self.etcd),
+            ("containerd", &self.containerd),
+        ];
+        always
+            .into_iter()
+            .chain(self.coredns.iter().map(|it| ("coredns", it)))
+            .chain(calico.map(|it| ("calico", it)))
     }
 
-    /// The container images to build. kubeadm chooses the flags of etcd by the tag of its image, so tags are true versions.
+    /// The container images to build. kubeadm chooses the flags of etcd by the tag of its image, so
+    /// tags are true versions.
     fn images(&self) -> Vec<String> {
         let tagged = |image: &String| {
             let version = match image.rsplit_once(':') {
                 Some((name, _)) if name.ends_with("/etcd") => Some((name, &self.etcd.version)),
-                Some((name, _)) if name.ends_with("/coredns") => Some((name, &self.coredns.as_ref()?.version)),
+                Some((name, _)) if name.ends_with("/coredns") => {
+                    Some((name, &self.coredns.as_ref()?.version))
+                }
                 _ => None,
             };
-            Some(version.map_or_else(|| image.clone(), |(name, version)| format!("{name}:{version}")))
+            Some(version.map_or_else(
+                || image.clone(),
+                |(name, version)| format!("{name}:{version}"),
+            ))
         };
         self.kubernetes.images.iter().filter_map(tagged).collect()
     }
@@ -179,7 +251,8 @@ pub struct NodeImage {
     pub next: Option<PathBuf>,
 }
 
-/// Gets the node image for a request. Downloads and builds what is not cached; after an interruption, the next call continues.
+/// Gets the node image for a request. Downloads and builds what is not cached; after an
+/// interruption, the next call continues.
 pub async fn node_image(
     form: Form,
     request: &Request,
@@ -188,8 +261,18 @@ pub async fn node_image(
 ) -> Result<NodeImage> {
     let context = &Context::new(Cache::of_user()?.create()?, recorder, cancel);
     let record = |name: &str, programs: &Programs| {
-        let Programs { version, source, sha256, .. } = programs.clone();
-        recorder.record(What::Artifact(Artifact { name: name.into(), version: version.to_string(), source, sha256 }));
+        let Programs {
+            version,
+            source,
+            sha256,
+            ..
+        } = programs.clone();
+        recorder.record(What::Artifact(Artifact {
+            name: name.into(),
+            version: version.to_string(),
+            source,
+            sha256,
+        }));
     };
     let mut software = request.obtain(context).await?;
     let mut next = None;
@@ -204,20 +287,43 @@ pub async fn node_image(
         software = old;
     }
     let (reference, checksum) = get_or_build(form, &software, context).await?;
-    software.programs().for_each(|(name, programs)| record(name, programs));
+    software
+        .programs()
+        .for_each(|(name, programs)| record(name, programs));
     recorder.record(What::Artifact(Artifact {
         name: form.title().replace(' ', "-"),
-        version: reference.rsplit([':', '-']).next().unwrap_or_default().to_owned(),
-        source: format!("Debian {} and Kubernetes {}", apt::MACHINES, software.kubernetes.programs.version),
+        version: reference
+            .rsplit([':', '-'])
+            .next()
+            .unwrap_or_default()
+            .to_owned(),
+        source: format!(
+            "Debian {} and Kubernetes {}",
+            apt::MACHINES,
+            software.kubernetes.programs.version
+        ),
         sha256: [(reference.clone(), checksum)].into(),
     }));
     let file = || form.file(&reference, &context.cache);
-    let (vm_box, bundle) = (matches!(form, Form::Box(_)).then(file), (form == Form::Bundle).then(file));
-    Ok(NodeImage { reference, vm_box, bundle, software, next })
+    let (vm_box, bundle) = (
+        matches!(form, Form::Box(_)).then(file),
+        (form == Form::Bundle).then(file),
+    );
+    Ok(NodeImage {
+        reference,
+        vm_box,
+        bundle,
+        software,
+        next,
+    })
 }
 
 /// Gets the name and the SHA-256 sum of the image or bundle with this software.
-async fn get_or_build(form: Form, software: &Software, context: &Context) -> Result<(String, String)> {
+async fn get_or_build(
+    form: Form,
+    software: &Software,
+    context: &Context,
+) -> Result<(String, String)> {
     let reference = form.reference(software);
     let existing = form.checksum(&reference, context).await?;
     mark_used(software, &reference, existing.is_none(), context);
@@ -231,21 +337,30 @@ async fn get_or_build(form: Form, software: &Software, context: &Context) -> Res
     step.end(form.build(&reference, &tree, software, &apt, &step).await)?;
     let checksum = form.checksum(&reference, context).await?.ok_or_else(|| {
         let problem = format!("{reference} was built, but has been deleted since");
-        ArtifactError::new(problem, "do not delete it while a run starts, and try again")
+        ArtifactError::new(
+            problem,
+            "do not delete it while a run starts, and try again",
+        )
     })?;
     Ok((reference, checksum))
 }
 
 /// Marks everything as used now, so that `quorate clean --unused-for` does not remove it.
 fn mark_used(software: &Software, reference: &str, builds: bool, context: &Context) {
-    let folders = software.programs().filter_map(|(_, programs)| programs.folder.as_ref());
-    let mut names: Vec<String> = folders.filter_map(|folder| context.cache.name_of(folder)).collect();
+    let folders = software
+        .programs()
+        .filter_map(|(_, programs)| programs.folder.as_ref());
+    let mut names: Vec<String> = folders
+        .filter_map(|folder| context.cache.name_of(folder))
+        .collect();
     names.push(reference.to_owned());
     if builds {
         names.push(node::tree_name());
     }
     if let Err(error) = unused::mark(&context.cache, &names) {
-        context.recorder.notice(format!("`quorate clean --unused-for` may remove what this run uses: {error}"));
+        context.recorder.notice(format!(
+            "`quorate clean --unused-for` may remove what this run uses: {error}"
+        ));
     }
 }
 

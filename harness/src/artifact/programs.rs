@@ -1,4 +1,5 @@
-//! etcd, containerd and CoreDNS: projects that publish their programs in one archive for each release.
+//! etcd, containerd and CoreDNS: projects that publish their programs in one archive for each
+//! release.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -46,7 +47,8 @@ pub(super) struct Project {
     pub(super) upstream: &'static str,
     /// The archive of a release on the download site, and the file with its checksum beside it.
     archive: fn(&Version) -> (String, String),
-    /// Debian's package, which is in every node image, and its version in Debian 13, which will no longer change.
+    /// Debian's package, which is in every node image, and its version in Debian 13, which will no
+    /// longer change.
     debian: Option<(&'static str, Version)>,
     /// The only version on conda-forge.
     conda_forge: Option<Version>,
@@ -59,7 +61,12 @@ pub(super) static ETCD: Project = Project {
     optional: &["etcdutl"],
     prefix: "etcd Version: ",
     upstream: "https://github.com/etcd-io/etcd/releases/download",
-    archive: |version| (format!("etcd-v{version}-linux-{}.tar.gz", architecture()), "SHA256SUMS".into()),
+    archive: |version| {
+        (
+            format!("etcd-v{version}-linux-{}.tar.gz", architecture()),
+            "SHA256SUMS".into(),
+        )
+    },
     debian: Some(("etcd-server", Version::new(3, 5, 16))),
     conda_forge: None,
 };
@@ -114,37 +121,74 @@ pub(super) struct Needed {
 impl Needed {
     /// Downloads the etcd that kubeadm uses by default.
     pub(super) fn etcd(kubernetes: &Kubernetes) -> Self {
-        Self::new(&ETCD, kubernetes, kubernetes.image_version("etcd"), kubernetes.release().etcd)
+        Self::new(
+            &ETCD,
+            kubernetes,
+            kubernetes.image_version("etcd"),
+            kubernetes.release().etcd,
+        )
     }
 
     pub(super) fn containerd(kubernetes: &Kubernetes) -> Self {
-        Self::new(&CONTAINERD, kubernetes, Some(CONTAINERD_RELEASE), kubernetes.release().containerd)
+        Self::new(
+            &CONTAINERD,
+            kubernetes,
+            Some(CONTAINERD_RELEASE),
+            kubernetes.release().containerd,
+        )
     }
 
     /// Downloads the CoreDNS that kubeadm uses by default.
     fn coredns(kubernetes: &Kubernetes) -> Self {
-        Self::new(&COREDNS, kubernetes, kubernetes.image_version("coredns"), "1.7.0")
+        Self::new(
+            &COREDNS,
+            kubernetes,
+            kubernetes.image_version("coredns"),
+            "1.7.0",
+        )
     }
 
-    fn new(project: &'static Project, kubernetes: &Kubernetes, preferred: Option<Version>, oldest: &str) -> Self {
+    fn new(
+        project: &'static Project,
+        kubernetes: &Kubernetes,
+        preferred: Option<Version>,
+        oldest: &str,
+    ) -> Self {
         let oldest = Version::parse(oldest).expect("the table has valid versions");
         let preferred = preferred.unwrap_or_else(|| oldest.clone());
-        Self { project, kubernetes: kubernetes.programs.version.clone(), preferred, oldest, minor: None }
+        Self {
+            project,
+            kubernetes: kubernetes.programs.version.clone(),
+            preferred,
+            oldest,
+            minor: None,
+        }
     }
 
     /// Accepts only the minor release of the version to download.
     pub(super) fn same_minor(self) -> Self {
         let first = Version::new(self.preferred.major, self.preferred.minor, 0);
-        Self { minor: Some(first.minor), ..self.at_least(&first) }
+        Self {
+            minor: Some(first.minor),
+            ..self.at_least(&first)
+        }
     }
 
     pub(super) fn at_least(self, version: &Version) -> Self {
-        Self { oldest: self.oldest.max(version.clone()), preferred: self.preferred.max(version.clone()), ..self }
+        Self {
+            oldest: self.oldest.max(version.clone()),
+            preferred: self.preferred.max(version.clone()),
+            ..self
+        }
     }
 
     fn require(&self, version: &Version) -> Result<()> {
         let fits = *version >= self.oldest && self.minor.is_none_or(|minor| version.minor == minor);
-        if fits { Ok(()) } else { Err(ArtifactError::Unavailable(format!("has {version}"))) }
+        if fits {
+            Ok(())
+        } else {
+            Err(ArtifactError::Unavailable(format!("has {version}")))
+        }
     }
 }
 
@@ -156,14 +200,29 @@ impl Component for Needed {
     }
 
     fn wanted(&self) -> String {
-        let newer = if self.minor.is_some() { "a newer patch release" } else { "newer" };
-        format!("{} {} or {newer} for Kubernetes {}", self.name(), self.oldest, self.kubernetes)
+        let newer = if self.minor.is_some() {
+            "a newer patch release"
+        } else {
+            "newer"
+        };
+        format!(
+            "{} {} or {newer} for Kubernetes {}",
+            self.name(),
+            self.oldest,
+            self.kubernetes
+        )
     }
 
     async fn get(&self, source: &Source, context: &Context) -> Result<Programs> {
-        let Self { project, preferred, .. } = self;
+        let Self {
+            project, preferred, ..
+        } = self;
         let missing = || ArtifactError::Unavailable(format!("does not have {preferred}"));
-        let in_cache = |origin, version| context.cache.newest(project.name, origin, |found| found == version);
+        let in_cache = |origin, version| {
+            context
+                .cache
+                .newest(project.name, origin, |found| found == version)
+        };
         let on_conda = || in_cache(conda::CHANNEL, project.conda_forge.as_ref()?);
         let folder = match source {
             Source::Folder(path) => {
@@ -176,18 +235,36 @@ impl Component for Needed {
                 let (package, version) = project.debian.clone().ok_or_else(missing)?;
                 self.require(&version)?;
                 let source = format!("Debian's package {package}");
-                return Ok(Programs { version, source, folder: None, sha256: BTreeMap::new() });
+                return Ok(Programs {
+                    version,
+                    source,
+                    folder: None,
+                    sha256: BTreeMap::new(),
+                });
             }
-            // The one from conda-forge was downloaded because the right one was not available, which may still be so.
-            Source::Cache => in_cache("", preferred).or_else(on_conda).ok_or_else(missing)?,
+            // The one from conda-forge was downloaded because the right one was not available,
+            // which may still be so.
+            Source::Cache => in_cache("", preferred)
+                .or_else(on_conda)
+                .ok_or_else(missing)?,
             Source::CondaForge => match on_conda() {
                 Some(folder) => folder,
-                None => project.install(project.conda_forge.as_ref().ok_or_else(missing)?, context).await?,
+                None => {
+                    project
+                        .install(project.conda_forge.as_ref().ok_or_else(missing)?, context)
+                        .await?
+                }
             },
             Source::Mirror(url) => project.download(url, preferred, context).await?,
-            Source::Upstream => project.download(upstream_url(project.upstream), preferred, context).await?,
+            Source::Upstream => {
+                project
+                    .download(upstream_url(project.upstream), preferred, context)
+                    .await?
+            }
         };
-        project.inspect(&folder, cache::origin(&folder)?, &context.cancel).await
+        project
+            .inspect(&folder, cache::origin(&folder)?, &context.cancel)
+            .await
     }
 }
 
@@ -199,51 +276,98 @@ impl Project {
     /// Gets a version from conda-forge, and returns its folder in the cache.
     async fn install(&self, version: &Version, context: &Context) -> Result<PathBuf> {
         let packages = [format!("{}={version}", self.name.to_lowercase())];
-        conda::install(self.name, &packages, self.programs, context, async |_| Ok(version.clone())).await
+        conda::install(self.name, &packages, self.programs, context, async |_| {
+            Ok(version.clone())
+        })
+        .await
     }
 
-    /// Downloads a release from a site with the same layout as the project's own, and returns its folder in the cache. The archive is in
-    /// `URL/vVERSION`.
+    /// Downloads a release from a site with the same layout as the project's own, and returns its
+    /// folder in the cache. The archive is in `URL/vVERSION`.
     async fn download(&self, url: &str, version: &Version, context: &Context) -> Result<PathBuf> {
-        let release = Remote { component: self.name, url, version, space: SPACE };
+        let release = Remote {
+            component: self.name,
+            url,
+            version,
+            space: SPACE,
+        };
         let fill = async |part: &Path| {
             let (folder, (name, sums)) = (format!("{url}/v{version}"), (self.archive)(version));
             let sha256 = download::published_checksum(&folder, &sums, &name, context).await?;
             let archive = part.join(&name);
             download::fetch(&format!("{folder}/{name}"), &archive, &sha256, context).await?;
             let all: Vec<&str> = self.all_programs().copied().collect();
-            let wanted =
-                move |path: &Path| path.file_name().filter(|name| all.iter().any(|it| it == name)).map(Into::into);
+            let wanted = move |path: &Path| {
+                path.file_name()
+                    .filter(|name| all.iter().any(|it| it == name))
+                    .map(Into::into)
+            };
             download::unpack(archive, context, wanted).await?;
             require_files(part, self.programs)
         };
-        release.get(context, |folder| require_files(folder, self.programs).is_ok(), fill).await
+        release
+            .get(
+                context,
+                |folder| require_files(folder, self.programs).is_ok(),
+                fill,
+            )
+            .await
     }
 
-    async fn inspect(&self, folder: &Path, source: String, cancel: &CancellationToken) -> Result<Programs> {
+    async fn inspect(
+        &self,
+        folder: &Path,
+        source: String,
+        cancel: &CancellationToken,
+    ) -> Result<Programs> {
         let program = folder.join(self.programs[0]);
-        let output = Command::new(&program).arg("--version").run_async(cancel).await;
-        let output = output.map_err(ArtifactError::command(&format!("get the version of {}", self.name)))?.stdout;
-        let mut versions =
-            output.lines().filter_map(|line| line.strip_prefix(self.prefix)?.split(' ').find_map(parse_version));
+        let output = Command::new(&program)
+            .arg("--version")
+            .run_async(cancel)
+            .await;
+        let output = output
+            .map_err(ArtifactError::command(&format!(
+                "get the version of {}",
+                self.name
+            )))?
+            .stdout;
+        let mut versions = output.lines().filter_map(|line| {
+            line.strip_prefix(self.prefix)?
+                .split(' ')
+                .find_map(parse_version)
+        });
         let version = versions.next().ok_or_else(|| {
             ArtifactError::new(
-                format!("{} does not report its version: `{}`", program.display(), output.trim()),
+                format!(
+                    "{} does not report its version: `{}`",
+                    program.display(),
+                    output.trim()
+                ),
                 format!("use the programs from a release of {}", self.name),
             )
         })?;
-        let files: Vec<PathBuf> =
-            self.all_programs().map(|name| folder.join(name)).filter(|file| file.exists()).collect();
+        let files: Vec<PathBuf> = self
+            .all_programs()
+            .map(|name| folder.join(name))
+            .filter(|file| file.exists())
+            .collect();
         let sha256 = checksums(&files, cancel).await?;
-        Ok(Programs { version, source, folder: Some(folder.to_owned()), sha256 })
+        Ok(Programs {
+            version,
+            source,
+            folder: Some(folder.to_owned()),
+            sha256,
+        })
     }
 }
 
-/// How long the default sources of CoreDNS are not asked again after none of them had it. Without a network, this would delay every run.
+/// How long the default sources of CoreDNS are not asked again after none of them had it. Without a
+/// network, this would delay every run.
 const RETRY: Duration = Duration::from_secs(60 * 60);
 
-/// Gets the CoreDNS for a version of Kubernetes. Unless it is required, a cluster can do without: hosts that reach only a Debian mirror
-/// cannot get it. So the source `debian` stands for a cluster without DNS.
+/// Gets the CoreDNS for a version of Kubernetes. Unless it is required, a cluster can do without:
+/// hosts that reach only a Debian mirror cannot get it. So the source `debian` stands for a cluster
+/// without DNS.
 pub(super) async fn coredns(
     kubernetes: &Kubernetes,
     sources: &[Source],
@@ -256,7 +380,12 @@ pub(super) async fn coredns(
     let is_recent = asked.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < RETRY));
     let default: &[Source] = match is_recent && !is_required {
         true => &[Source::Cache, Source::Debian],
-        false => &[Source::Cache, Source::Upstream, Source::CondaForge, Source::Debian],
+        false => &[
+            Source::Cache,
+            Source::Upstream,
+            Source::CondaForge,
+            Source::Debian,
+        ],
     };
     let sources = or_default(sources, default);
     let needed = Needed::coredns(kubernetes);
@@ -267,7 +396,8 @@ pub(super) async fn coredns(
                 "the cluster has no DNS, because this host has no CoreDNS. To get it, run `quorate fetch --coredns-from upstream,conda-forge`",
             );
             if sources.contains(&Source::Upstream) {
-                std::fs::write(&unavailable, "").map_err(ArtifactError::file("write", &unavailable))?;
+                std::fs::write(&unavailable, "")
+                    .map_err(ArtifactError::file("write", &unavailable))?;
             }
             Ok(None)
         }

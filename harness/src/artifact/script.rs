@@ -1,4 +1,5 @@
-//! Runs the build scripts: as root if they need it, and in a namespace, so that nothing they started outlives them.
+//! Runs the build scripts: as root if they need it, and in a namespace, so that nothing they
+//! started outlives them.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,48 +13,92 @@ use crate::process::{Command, ProcessError};
 /// The time limit for a script, even on a slow machine.
 const DEADLINE: Duration = Duration::from_secs(60 * 60);
 
-/// Runs a script and shows its progress. `what` is the work as a phrase that fits after "failed to". `log` is the name of its log file.
+/// Runs a script and shows its progress. `what` is the work as a phrase that fits after "failed
+/// to". `log` is the name of its log file.
 pub(super) async fn run(what: &str, script: Command, log: &str, context: &Context) -> Result<()> {
     // Some scripts take a while until they report something.
     context.span();
     let shown = context.clone();
-    let script = script.deadline(DEADLINE).log(context.cache.log(log)).on_line(move |line| match parse(line) {
-        Some(Progress::Message(message)) => shown.span().progress(message),
-        Some(Progress::Amount { done, total, unit, message }) => {
-            shown.span().advance(message, done, Some(total), unit);
-        }
-        None => {}
-    });
-    let result = script.run_async(&context.cancel).await.map_err(without_progress);
+    let script = script
+        .deadline(DEADLINE)
+        .log(context.cache.log(log))
+        .on_line(move |line| match parse(line) {
+            Some(Progress::Message(message)) => shown.span().progress(message),
+            Some(Progress::Amount {
+                done,
+                total,
+                unit,
+                message,
+            }) => {
+                shown.span().advance(message, done, Some(total), unit);
+            }
+            None => {}
+        });
+    let result = script
+        .run_async(&context.cancel)
+        .await
+        .map_err(without_progress);
     result.map(drop).map_err(ArtifactError::command(what))
 }
 
 /// Options of `unshare` that make the kernel kill all descendants of a program when it ends.
-const NAMESPACE: [&str; 5] = ["--mount", "--pid", "--fork", "--kill-child=KILL", "--mount-proc"];
+const NAMESPACE: [&str; 5] = [
+    "--mount",
+    "--pid",
+    "--fork",
+    "--kill-child=KILL",
+    "--mount-proc",
+];
 
-/// A command for a script that needs no privileges. If this host does not let users create namespaces, children of the script may
-/// outlive it.
+/// A command for a script that needs no privileges. If this host does not let users create
+/// namespaces, children of the script may outlive it.
 pub(super) async fn as_user(script: &Path, apt: &Path, cancel: &CancellationToken) -> Command {
-    let own: &[&str] = if rustix::process::geteuid().is_root() { &[] } else { &["--user", "--map-current-user"] };
-    let test = Command::new("unshare").args(own).args(NAMESPACE).arg("true");
+    let own: &[&str] = if rustix::process::geteuid().is_root() {
+        &[]
+    } else {
+        &["--user", "--map-current-user"]
+    };
+    let test = Command::new("unshare")
+        .args(own)
+        .args(NAMESPACE)
+        .arg("true");
     let command = match test.run_async(cancel).await {
-        Ok(_) => Command::new("unshare").args(own).args(NAMESPACE).args(["bash", "--"]).arg(script),
+        Ok(_) => Command::new("unshare")
+            .args(own)
+            .args(NAMESPACE)
+            .args(["bash", "--"])
+            .arg(script),
         Err(_) => Command::new("bash").arg("--").arg(script),
     };
-    command.env("APT_CONFIG", apt).env("LC_ALL", "C.UTF-8").label(name(script))
+    command
+        .env("APT_CONFIG", apt)
+        .env("LC_ALL", "C.UTF-8")
+        .label(name(script))
 }
 
-/// A command for a script that needs root. `sudo` clears the environment, so `env` sets `APT_CONFIG`.
-pub(super) async fn as_root(script: &Path, apt: &Path, cancel: &CancellationToken) -> Result<Command> {
+/// A command for a script that needs root. `sudo` clears the environment, so `env` sets
+/// `APT_CONFIG`.
+pub(super) async fn as_root(
+    script: &Path,
+    apt: &Path,
+    cancel: &CancellationToken,
+) -> Result<Command> {
     let apt = format!("APT_CONFIG={}", apt.display());
     if !rustix::process::geteuid().is_root() {
         let refused = |error| match error {
             ProcessError::Status { .. } => ArtifactError::new("sudo needs a password", NEEDS_ROOT),
             error => ArtifactError::command("become root")(error),
         };
-        Command::as_root("true").run_async(cancel).await.map_err(refused)?;
+        Command::as_root("true")
+            .run_async(cancel)
+            .await
+            .map_err(refused)?;
     }
-    Ok(Command::as_root("unshare").args(NAMESPACE).args(["env", &apt, "bash"]).arg(script).label(name(script)))
+    Ok(Command::as_root("unshare")
+        .args(NAMESPACE)
+        .args(["env", &apt, "bash"])
+        .arg(script)
+        .label(name(script)))
 }
 
 /// The name of a script in errors.
@@ -61,11 +106,17 @@ fn name(script: &Path) -> String {
     script.file_name().unwrap_or_default().display().to_string()
 }
 
-/// A line in which a script reports its progress: `@say MESSAGE` or `@progress DONE TOTAL UNIT MESSAGE`.
+/// A line in which a script reports its progress: `@say MESSAGE` or `@progress DONE TOTAL UNIT
+/// MESSAGE`.
 #[derive(Debug, PartialEq, Eq)]
 enum Progress<'a> {
     Message(&'a str),
-    Amount { done: u64, total: u64, unit: &'a str, message: &'a str },
+    Amount {
+        done: u64,
+        total: u64,
+        unit: &'a str,
+        message: &'a str,
+    },
 }
 
 fn parse(line: &str) -> Option<Progress<'_>> {
@@ -74,7 +125,12 @@ fn parse(line: &str) -> Option<Progress<'_>> {
     }
     let mut words = line.strip_prefix("@progress ")?.splitn(4, ' ');
     let (done, total) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-    Some(Progress::Amount { done, total, unit: words.next()?, message: words.next()? })
+    Some(Progress::Amount {
+        done,
+        total,
+        unit: words.next()?,
+        message: words.next()?,
+    })
 }
 
 /// Removes progress from the last lines that an error shows.
@@ -91,10 +147,27 @@ mod tests {
 
     #[test]
     fn progress_is_distinguished_from_other_output() {
-        assert_eq!(parse("@say unpacking"), Some(Progress::Message("unpacking")));
-        let progress = Progress::Amount { done: 3, total: 2144, unit: "packages", message: "compiling pkg/api v1" };
-        assert_eq!(parse("@progress 3 2144 packages compiling pkg/api v1"), Some(progress));
-        for line in ["@progress x 2 packages y", "@progress 1 2 packages", "say what", "E: @say", ""] {
+        assert_eq!(
+            parse("@say unpacking"),
+            Some(Progress::Message("unpacking"))
+        );
+        let progress = Progress::Amount {
+            done: 3,
+            total: 2144,
+            unit: "packages",
+            message: "compiling pkg/api v1",
+        };
+        assert_eq!(
+            parse("@progress 3 2144 packages compiling pkg/api v1"),
+            Some(progress)
+        );
+        for line in [
+            "@progress x 2 packages y",
+            "@progress 1 2 packages",
+            "say what",
+            "E: @say",
+            "",
+        ] {
             assert_eq!(parse(line), None, "{line}");
         }
     }

@@ -1,15 +1,18 @@
 //! Where the software of a cluster comes from.
 //!
-//! The options `--kubernetes-from`, `--etcd-from` and so on (in `cli/software.rs`) are lists of [`Source`]s. [`obtain`] tries them in
-//! this order and takes the first one that has the wanted version:
+//! The options `--kubernetes-from`, `--etcd-from` and so on (in `cli/software.rs`) are lists of
+//! [`Source`]s. [`obtain`] tries them in this order and takes the first one that has the wanted
+//! version:
 //!
 //! - `folder:PATH` is used as it is.
-//! - `cache` is everything that was downloaded or built before, no matter from which of the sources below.
-//! - `upstream` and `mirror:URL` are downloaded to `CACHE/kubernetes/mirror-HASH-v1.36.2`, with the hash of the URL. The
-//!   others have folders of their own, such as `CACHE/etcd`.
-//! - `conda-forge` is installed with a conda client and kept as `CACHE/kubernetes/conda-forge-v1.34.3`.
-//! - `debian` is built to `CACHE/kubernetes/debian-HASH-v1.20.2`, with the hash of the build script. Debian's etcd and
-//!   containerd need no build: they are in every node image.
+//! - `cache` is everything that was downloaded or built before, no matter from which of the sources
+//!   below.
+//! - `upstream` and `mirror:URL` are downloaded to `CACHE/kubernetes/mirror-HASH-v1.36.2`, with the
+//!   hash of the URL. The others have folders of their own, such as `CACHE/etcd`.
+//! - `conda-forge` is installed with a conda client and kept as
+//!   `CACHE/kubernetes/conda-forge-v1.34.3`.
+//! - `debian` is built to `CACHE/kubernetes/debian-HASH-v1.20.2`, with the hash of the build
+//!   script. Debian's etcd and containerd need no build: they are in every node image.
 //!
 //! The code is in `kubernetes/mod.rs`, `programs.rs` and `calico.rs`, in [`Component::get`].
 
@@ -59,7 +62,10 @@ impl FromStr for Source {
                 // An attacker on the network could replace the programs and their checksums.
                 if !download::is_safe(&url) {
                     let fix = "use https://, or download the release yourself and use folder:PATH";
-                    return Err(Problem::new("plain HTTP is not safe: programs from this site run on this host", fix));
+                    return Err(Problem::new(
+                        "plain HTTP is not safe: programs from this site run on this host",
+                        fix,
+                    ));
                 }
                 Ok(Self::Mirror(url))
             }
@@ -86,8 +92,12 @@ impl fmt::Display for Source {
 
 /// The download site of a project. Tests replace all of them with `QUORATE_UPSTREAM`.
 pub(super) fn upstream_url(project: &'static str) -> &'static str {
-    static REPLACEMENT: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("QUORATE_UPSTREAM").ok());
-    REPLACEMENT.as_deref().filter(|url| !url.is_empty()).map_or(project, |url| url.trim_end_matches('/'))
+    static REPLACEMENT: LazyLock<Option<String>> =
+        LazyLock::new(|| std::env::var("QUORATE_UPSTREAM").ok());
+    REPLACEMENT
+        .as_deref()
+        .filter(|url| !url.is_empty())
+        .map_or(project, |url| url.trim_end_matches('/'))
 }
 
 /// What downloads and builds need.
@@ -102,17 +112,29 @@ pub(super) struct Context {
 
 impl Context {
     pub(super) fn new(cache: Cache, recorder: &Recorder, cancel: &CancellationToken) -> Self {
-        Self { cache, recorder: recorder.clone(), cancel: cancel.clone(), title: "", span: Arc::default() }
+        Self {
+            cache,
+            recorder: recorder.clone(),
+            cancel: cancel.clone(),
+            title: "",
+            span: Arc::default(),
+        }
     }
 
     /// The same for a step of the work.
     pub(super) fn step(&self, title: &'static str) -> Self {
-        Self { title, span: Arc::default(), ..self.clone() }
+        Self {
+            title,
+            span: Arc::default(),
+            ..self.clone()
+        }
     }
 
-    /// The span of this step. It starts with the first call, so a step that finds everything in the cache has none.
+    /// The span of this step. It starts with the first call, so a step that finds everything in the
+    /// cache has none.
     pub(super) fn span(&self) -> &Span {
-        self.span.get_or_init(|| self.recorder.span(Phase::Prepare, self.title))
+        self.span
+            .get_or_init(|| self.recorder.span(Phase::Prepare, self.title))
     }
 
     /// Ends the step with the result of its work.
@@ -143,24 +165,38 @@ pub(super) trait Component {
 }
 
 /// Gets a component from the first source that has it.
-pub(super) async fn obtain<C: Component>(component: &C, sources: &[Source], context: &Context) -> Result<C::Found> {
+pub(super) async fn obtain<C: Component>(
+    component: &C,
+    sources: &[Source],
+    context: &Context,
+) -> Result<C::Found> {
     let context = context.step(component.name());
     context.end(try_all(component, sources, &context).await)
 }
 
 /// Like [`obtain`], but the caller ends the step.
-pub(super) async fn try_all<C: Component>(component: &C, sources: &[Source], context: &Context) -> Result<C::Found> {
+pub(super) async fn try_all<C: Component>(
+    component: &C,
+    sources: &[Source],
+    context: &Context,
+) -> Result<C::Found> {
     let mut reasons = String::new();
     for source in sources {
         match component.get(source, context).await {
-            Err(ArtifactError::Unavailable(reason)) => reasons += &format!("\n    {source}: {reason}"),
+            Err(ArtifactError::Unavailable(reason)) => {
+                reasons += &format!("\n    {source}: {reason}")
+            }
             result => return result,
         }
     }
     let option = format!("--{}-from", component.name().to_lowercase());
     let problem = format!("no source has {}:{reasons}", component.wanted());
-    let fix = format!("check the connection to the internet, or add a source that has it: `{option} mirror:URL`");
-    Err(ArtifactError::Unavailable(Problem::new(problem, fix).into()))
+    let fix = format!(
+        "check the connection to the internet, or add a source that has it: `{option} mirror:URL`"
+    );
+    Err(ArtifactError::Unavailable(
+        Problem::new(problem, fix).into(),
+    ))
 }
 
 /// The absolute path of a user's folder, and its description for reports.
@@ -176,7 +212,11 @@ pub(super) mod tests {
     use crate::artifact::kubernetes::tests::{fake_programs, wanted};
 
     pub(in crate::artifact) fn context(cache: &Cache) -> Context {
-        Context::new(cache.clone(), &Recorder::unwritten(), &CancellationToken::new())
+        Context::new(
+            cache.clone(),
+            &Recorder::unwritten(),
+            &CancellationToken::new(),
+        )
     }
 
     pub(in crate::artifact) async fn obtain_from<C: Component>(
@@ -188,7 +228,11 @@ pub(super) mod tests {
     }
 
     /// Why a source cannot be used.
-    pub(in crate::artifact) async fn refusal<C: Component>(source: Source, component: &C, cache: &Cache) -> String {
+    pub(in crate::artifact) async fn refusal<C: Component>(
+        source: Source,
+        component: &C,
+        cache: &Cache,
+    ) -> String {
         match component.get(&source, &context(cache)).await {
             Err(ArtifactError::Unavailable(reason)) => reason,
             Err(other) => panic!("{other}"),
@@ -209,11 +253,34 @@ pub(super) mod tests {
         ] {
             assert_eq!(text.parse::<Source>().unwrap().to_string(), text);
         }
-        assert_eq!("mirror:http://127.0.0.1/".parse::<Source>().unwrap(), Source::Mirror("http://127.0.0.1".into()));
-        for text in ["", "folder", "folder:", "mirror:", "mirror:ftp://m", "cache:x", "ubuntu"] {
-            assert!(text.parse::<Source>().unwrap_err().what.contains("is not a source"), "{text}");
+        assert_eq!(
+            "mirror:http://127.0.0.1/".parse::<Source>().unwrap(),
+            Source::Mirror("http://127.0.0.1".into())
+        );
+        for text in [
+            "",
+            "folder",
+            "folder:",
+            "mirror:",
+            "mirror:ftp://m",
+            "cache:x",
+            "ubuntu",
+        ] {
+            assert!(
+                text.parse::<Source>()
+                    .unwrap_err()
+                    .what
+                    .contains("is not a source"),
+                "{text}"
+            );
         }
-        assert!("mirror:http://m/".parse::<Source>().unwrap_err().what.starts_with("plain HTTP is not safe"));
+        assert!(
+            "mirror:http://m/"
+                .parse::<Source>()
+                .unwrap_err()
+                .what
+                .starts_with("plain HTTP is not safe")
+        );
     }
 
     #[tokio::test]
@@ -223,9 +290,20 @@ pub(super) mod tests {
         let (old, new) = (temp.path().join("old"), temp.path().join("new"));
         fake_programs(&old, "1.20.2");
         fake_programs(&new, "1.31.2");
-        fake_programs(&cache.folder("kubernetes").join("debian-x-v1.31.2"), "1.31.2");
-        let sources = [Source::Folder(old.clone()), Source::Folder(new.clone()), Source::Cache];
-        for (wanted, folder) in [(None, &old), (wanted("1.20"), &old), (wanted("1.31.2"), &new)] {
+        fake_programs(
+            &cache.folder("kubernetes").join("debian-x-v1.31.2"),
+            "1.31.2",
+        );
+        let sources = [
+            Source::Folder(old.clone()),
+            Source::Folder(new.clone()),
+            Source::Cache,
+        ];
+        for (wanted, folder) in [
+            (None, &old),
+            (wanted("1.20"), &old),
+            (wanted("1.31.2"), &new),
+        ] {
             let found = obtain_from(&sources, &wanted, &cache).await.unwrap();
             assert_eq!(found.programs.folder.as_ref(), Some(folder));
         }
@@ -237,9 +315,17 @@ pub(super) mod tests {
         let cache = Cache::at(&temp.path().join("cache"));
         let old = temp.path().join("old");
         fake_programs(&old, "1.20.2");
-        let sources = [Source::Folder(old), Source::Folder("/nonexistent".into()), Source::Cache];
-        let error = obtain_from(&sources, &wanted("1.31.2"), &cache).await.unwrap_err();
-        let text = error.to_string().replace(&temp.path().display().to_string(), "TEMP");
+        let sources = [
+            Source::Folder(old),
+            Source::Folder("/nonexistent".into()),
+            Source::Cache,
+        ];
+        let error = obtain_from(&sources, &wanted("1.31.2"), &cache)
+            .await
+            .unwrap_err();
+        let text = error
+            .to_string()
+            .replace(&temp.path().display().to_string(), "TEMP");
         insta::assert_snapshot!(text);
     }
 }

@@ -1,7 +1,9 @@
-//! `quorate clean --unused-for`: removes cached files and images that have not been used for a long time.
+//! `quorate clean --unused-for`: removes cached files and images that have not been used for a long
+//! time.
 //!
-//! Every use writes a file in the cache's `used` folder, so its modification time is the time of the last use. Other
-//! caches may use the same docker engine, so only images with such a file are considered.
+//! Every use writes a file in the cache's `used` folder, so its modification time is the time of
+//! the last use. Other caches may use the same docker engine, so only images with such a file are
+//! considered.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -33,24 +35,38 @@ pub(super) fn mark(cache: &Cache, names: &[String]) -> Result<()> {
 /// What happened to an unused image, file or folder: a sentence that says whether it was removed.
 type Removal = Result<String, String>;
 
-/// Removes everything that has not been used for this long. If one item cannot be removed, the others still are.
-pub(crate) async fn remove_unused(idle: Duration, cancel: &CancellationToken) -> Result<Vec<Removal>> {
+/// Removes everything that has not been used for this long. If one item cannot be removed, the
+/// others still are.
+pub(crate) async fn remove_unused(
+    idle: Duration,
+    cancel: &CancellationToken,
+) -> Result<Vec<Removal>> {
     remove(&Cache::of_user()?.create()?, idle, cancel).await
 }
 
-async fn remove(cache: &Cache, least: Duration, cancel: &CancellationToken) -> Result<Vec<Removal>> {
+async fn remove(
+    cache: &Cache,
+    least: Duration,
+    cancel: &CancellationToken,
+) -> Result<Vec<Removal>> {
     let mut removals = Vec::new();
     for (name, paths) in items(cache)? {
         let mark = cache.folder(USED).join(&name);
         let used = changed(&mark).or_else(|| paths.iter().filter_map(|path| changed(path)).max());
-        let idle = used.and_then(|used| used.elapsed().ok()).unwrap_or_default();
+        let idle = used
+            .and_then(|used| used.elapsed().ok())
+            .unwrap_or_default();
         if idle < least {
             continue;
         }
         let (name, removed) = match paths.first() {
-            Some(path) => (path.display().to_string(), remove_files(&name, &paths, cancel).await),
+            Some(path) => (
+                path.display().to_string(),
+                remove_files(&name, &paths, cancel).await,
+            ),
             None => {
-                let reference = std::fs::read_to_string(&mark).map_err(ArtifactError::file("read", &mark))?;
+                let reference =
+                    std::fs::read_to_string(&mark).map_err(ArtifactError::file("read", &mark))?;
                 let removed = remove_image(&reference, cancel).await;
                 (reference, removed)
             }
@@ -67,28 +83,44 @@ async fn remove(cache: &Cache, least: Duration, cancel: &CancellationToken) -> R
     Ok(removals)
 }
 
-/// Everything that can be removed, by the names of the files in `used`: files and folders in the cache, and images, which have none.
+/// Everything that can be removed, by the names of the files in `used`: files and folders in the
+/// cache, and images, which have none.
 fn items(cache: &Cache) -> Result<BTreeMap<String, Vec<PathBuf>>> {
     let mut items: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
     for (name, mark) in entries(&cache.folder(USED))? {
-        let reference = std::fs::read_to_string(&mark).map_err(ArtifactError::file("read", &mark))?;
+        let reference =
+            std::fs::read_to_string(&mark).map_err(ArtifactError::file("read", &mark))?;
         if reference.starts_with(node::REPOSITORY) {
             items.insert(name, Vec::new());
         }
     }
     for folder in RELEASES.iter().chain(&[NODE]) {
         // Another process may be waiting for a lock.
-        for (file, path) in entries(&cache.folder(folder))?.into_iter().filter(|(file, _)| !file.ends_with(".lock")) {
-            items.entry(file.split(".tar").next().unwrap_or(&file).to_owned()).or_default().push(path);
+        for (file, path) in entries(&cache.folder(folder))?
+            .into_iter()
+            .filter(|(file, _)| !file.ends_with(".lock"))
+        {
+            items
+                .entry(file.split(".tar").next().unwrap_or(&file).to_owned())
+                .or_default()
+                .push(path);
         }
     }
     Ok(items)
 }
 
 fn entries(folder: &Path) -> Result<Vec<(String, PathBuf)>> {
-    let entries = std::fs::read_dir(folder).map_err(ArtifactError::file("read", folder))?.flatten();
-    let mut named: Vec<_> =
-        entries.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect();
+    let entries = std::fs::read_dir(folder)
+        .map_err(ArtifactError::file("read", folder))?
+        .flatten();
+    let mut named: Vec<_> = entries
+        .map(|entry| {
+            (
+                entry.file_name().to_string_lossy().into_owned(),
+                entry.path(),
+            )
+        })
+        .collect();
     named.sort();
     Ok(named)
 }
@@ -102,38 +134,58 @@ async fn remove_image(reference: &str, cancel: &CancellationToken) -> Result<()>
     if node::image_id(reference, cancel).await?.is_none() {
         return Ok(());
     }
-    let remove = Command::new("docker").args(["image", "rm", reference]).deadline(DEADLINE);
-    remove.run_async(cancel).await.map_err(ArtifactError::command("remove an unused image"))?;
+    let remove = Command::new("docker")
+        .args(["image", "rm", reference])
+        .deadline(DEADLINE);
+    remove
+        .run_async(cancel)
+        .await
+        .map_err(ArtifactError::command("remove an unused image"))?;
     Ok(())
 }
 
 /// Removes what Vagrant and the provider copied from a box. Does nothing for other files.
 async fn remove_box(name: &str, cancel: &CancellationToken) -> Result<()> {
-    let Some((_, provider)) =
-        name.strip_prefix(node::BOX).and_then(|rest| rest.split_once('-')).filter(|(_, it)| !it.contains('.'))
+    let Some((_, provider)) = name
+        .strip_prefix(node::BOX)
+        .and_then(|rest| rest.split_once('-'))
+        .filter(|(_, it)| !it.contains('.'))
     else {
         return Ok(());
     };
     let removed = vagrant::remove_box(name, provider, cancel).await;
-    removed.map_err(|error| ArtifactError::Failed(format!("cannot remove the Vagrant box {name}: {error}")))
+    removed.map_err(|error| {
+        ArtifactError::Failed(format!("cannot remove the Vagrant box {name}: {error}"))
+    })
 }
 
 async fn remove_files(name: &str, paths: &[PathBuf], cancel: &CancellationToken) -> Result<()> {
     remove_box(name, cancel).await?;
     for path in paths {
         let mut aside = path.clone();
-        if path.extension().is_none_or(|extension| extension != REMOVED) {
+        if path
+            .extension()
+            .is_none_or(|extension| extension != REMOVED)
+        {
             aside.as_mut_os_string().push(format!(".{REMOVED}"));
             std::fs::rename(path, &aside).map_err(ArtifactError::file("rename", path))?;
         }
-        let removed = if aside.is_dir() { std::fs::remove_dir_all(&aside) } else { std::fs::remove_file(&aside) };
+        let removed = if aside.is_dir() {
+            std::fs::remove_dir_all(&aside)
+        } else {
+            std::fs::remove_file(&aside)
+        };
         match removed {
             Ok(()) => {}
             // The Debian tree belongs to root.
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                let remove = Command::as_root("rm").args(["-r", "--one-file-system", "--"]).arg(&aside);
+                let remove = Command::as_root("rm")
+                    .args(["-r", "--one-file-system", "--"])
+                    .arg(&aside);
                 let removed = remove.deadline(DEADLINE).run_async(cancel).await;
-                removed.map_err(ArtifactError::command("remove unused files that belong to root"))?;
+                removed.map_err(ArtifactError::command(
+                    "remove unused files that belong to root",
+                ))?;
             }
             Err(error) => return Err(ArtifactError::file("remove", &aside)(error)),
         }
@@ -149,37 +201,68 @@ mod tests {
 
     fn old(path: &Path) {
         std::fs::write(path, "").unwrap();
-        std::fs::File::open(path).unwrap().set_modified(SystemTime::now() - 40 * DAY).unwrap();
+        std::fs::File::open(path)
+            .unwrap()
+            .set_modified(SystemTime::now() - 40 * DAY)
+            .unwrap();
     }
 
     async fn removed(cache: &Cache) -> Vec<String> {
-        let removals = remove(cache, 30 * DAY, &CancellationToken::new()).await.unwrap();
+        let removals = remove(cache, 30 * DAY, &CancellationToken::new())
+            .await
+            .unwrap();
         let name = |removal: Removal| {
-            let path = removal.unwrap().strip_suffix(": unused for 40 days").unwrap().to_owned();
+            let path = removal
+                .unwrap()
+                .strip_suffix(": unused for 40 days")
+                .unwrap()
+                .to_owned();
             path.rsplit('/').next().unwrap().to_owned()
         };
         removals.into_iter().map(name).collect()
     }
 
     fn left(folder: &Path) -> Vec<String> {
-        entries(folder).unwrap().into_iter().map(|(name, _)| name).collect()
+        entries(folder)
+            .unwrap()
+            .into_iter()
+            .map(|(name, _)| name)
+            .collect()
     }
 
     #[tokio::test]
     async fn only_old_items_are_removed() {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(temp.path());
-        for name in ["bundle-a.tar.gz", "bundle-a.tar.gz.sha256", "bundle-b.tar.gz", "bundle-b.tar.gz.sha256", "t.lock"]
-        {
+        for name in [
+            "bundle-a.tar.gz",
+            "bundle-a.tar.gz.sha256",
+            "bundle-b.tar.gz",
+            "bundle-b.tar.gz.sha256",
+            "t.lock",
+        ] {
             old(&cache.folder(NODE).join(name));
         }
         std::fs::create_dir_all(cache.folder("kubernetes").join("debian-x-v1.20.2/sub")).unwrap();
         old(&cache.folder("etcd").join("mirror-x-v3.6.8.part"));
-        mark(&cache, &["bundle-b", "quorate/node:fresh"].map(str::to_owned)).unwrap();
-        assert_eq!(removed(&cache).await, ["bundle-a.tar.gz", "mirror-x-v3.6.8.part"]);
-        assert_eq!(left(&cache.folder(NODE)), ["bundle-b.tar.gz", "bundle-b.tar.gz.sha256", "t.lock"]);
+        mark(
+            &cache,
+            &["bundle-b", "quorate/node:fresh"].map(str::to_owned),
+        )
+        .unwrap();
+        assert_eq!(
+            removed(&cache).await,
+            ["bundle-a.tar.gz", "mirror-x-v3.6.8.part"]
+        );
+        assert_eq!(
+            left(&cache.folder(NODE)),
+            ["bundle-b.tar.gz", "bundle-b.tar.gz.sha256", "t.lock"]
+        );
         assert_eq!(left(&cache.folder("kubernetes")), ["debian-x-v1.20.2"]);
-        assert_eq!(left(&cache.folder(USED)), ["bundle-b", "quorate-node-fresh"]);
+        assert_eq!(
+            left(&cache.folder(USED)),
+            ["bundle-b", "quorate-node-fresh"]
+        );
     }
 
     #[tokio::test]
@@ -199,7 +282,9 @@ mod tests {
         old(&cache.folder("etcd").join("a-v1"));
         std::fs::create_dir_all(cache.folder("etcd").join("a-v1.removed/sub")).unwrap();
         old(&cache.folder("etcd").join("b-v1"));
-        let removals = remove(&cache, 30 * DAY, &CancellationToken::new()).await.unwrap();
+        let removals = remove(&cache, 30 * DAY, &CancellationToken::new())
+            .await
+            .unwrap();
         let removed: Vec<bool> = removals.iter().map(Result::is_ok).collect();
         assert_eq!(removed, [false, true]);
         assert!(cache.folder("etcd").join("a-v1").exists());

@@ -1,4 +1,5 @@
-//! The software of a cluster before and after an upgrade. containerd and CoreDNS suit the new Kubernetes from the start.
+//! The software of a cluster before and after an upgrade. containerd and CoreDNS suit the new
+//! Kubernetes from the start.
 
 use semver::Version;
 
@@ -23,7 +24,10 @@ pub struct Upgrade {
 impl Upgrade {
     /// The version that the cluster starts with.
     pub(super) fn first_version(&self, new: &Release) -> Result<KubernetesVersion> {
-        let before = new.before().map(|release| KubernetesVersion { release, exact: None });
+        let before = new.before().map(|release| KubernetesVersion {
+            release,
+            exact: None,
+        });
         self.from.clone().or(before).ok_or_else(|| {
             let oldest = RELEASES.iter().find(|release| release.before().is_some()).unwrap_or(&RELEASES[0]);
             ArtifactError::new(
@@ -45,24 +49,39 @@ impl Upgrade {
         context: &Context,
     ) -> Result<[Software; 2]> {
         let version = Some(self.first_version(new.kubernetes.release())?);
-        let mut request = Request { version, upgrade: None, ..request.clone() };
+        let mut request = Request {
+            version,
+            upgrade: None,
+            ..request.clone()
+        };
         // A folder has only one version.
         if let [Source::Folder(_)] = request.sources.kubernetes_from[..] {
             request.sources.kubernetes_from.clear();
         }
-        let mut old = Software { kubernetes: request.kubernetes(context).await?, ..new.clone() };
+        let mut old = Software {
+            kubernetes: request.kubernetes(context).await?,
+            ..new.clone()
+        };
         if !self.external_etcd {
             let context = context.step("etcd");
-            [old.etcd, new.etcd] = context.end(etcd(&old, &new, &request.sources.etcd_from, &context).await)?;
+            [old.etcd, new.etcd] =
+                context.end(etcd(&old, &new, &request.sources.etcd_from, &context).await)?;
         }
         Ok([old, new])
     }
 }
 
-/// Gets the minor releases of etcd that the old and the new kubeadm install. If one is missing, etcd keeps its version.
-async fn etcd(old: &Software, new: &Software, sources: &[Source], context: &Context) -> Result<[Programs; 2]> {
+/// Gets the minor releases of etcd that the old and the new kubeadm install. If one is missing,
+/// etcd keeps its version.
+async fn etcd(
+    old: &Software,
+    new: &Software,
+    sources: &[Source],
+    context: &Context,
+) -> Result<[Programs; 2]> {
     let sources = or_default(sources, &[Source::Cache, Source::Upstream, Source::Debian]);
-    let [mut before, after] = [old, new].map(|software| Needed::etcd(&software.kubernetes).same_minor());
+    let [mut before, after] =
+        [old, new].map(|software| Needed::etcd(&software.kubernetes).same_minor());
     if before.minor != after.minor {
         before = before.at_least(&BEFORE_ETCD_3_6);
     }
@@ -73,7 +92,10 @@ async fn etcd(old: &Software, new: &Software, sources: &[Source], context: &Cont
     };
     match both.await {
         Err(ArtifactError::Unavailable(reason)) => {
-            context.recorder.notice(format!("etcd stays at {} during the upgrade, because {reason}", new.etcd.version));
+            context.recorder.notice(format!(
+                "etcd stays at {} during the upgrade, because {reason}",
+                new.etcd.version
+            ));
             Ok([new.etcd.clone(), new.etcd.clone()])
         }
         both => both,

@@ -26,7 +26,10 @@ pub(crate) async fn credentials(
     access.use_kubeconfig(&kubeconfig, &api(topology, attachment).await?)?;
     std::fs::create_dir_all(access.etcd(""))?;
     let (folder, files) = topology.layout.etcd;
-    for (path, file) in files.into_iter().zip(["ca.crt", "client.crt", "client.key"]) {
+    for (path, file) in files
+        .into_iter()
+        .zip(["ca.crt", "client.crt", "client.key"])
+    {
         let path = format!("{folder}/{path}").replace("HOST", member.name.as_str());
         std::fs::write(access.etcd(file), read(fleet, &member.name, &path).await?)?;
     }
@@ -40,14 +43,23 @@ pub(super) async fn kubeconfig(
     master: &MachineName,
     layout: &Layout,
 ) -> Result<PathBuf, Error> {
-    std::fs::write(access.kubeconfig(), only_certificates(&read(fleet, master, layout.kubeconfig).await?)?)?;
+    std::fs::write(
+        access.kubeconfig(),
+        only_certificates(&read(fleet, master, layout.kubeconfig).await?)?,
+    )?;
     Ok(access.kubeconfig())
 }
 
 /// Reads a small file. The limit is for one that never ends.
 async fn read(fleet: &Fleet, machine: &MachineName, path: &str) -> Result<String, Error> {
-    let read = fleet.ssh(machine)?.command(["head", "-c", "1048576", path]).output().await;
-    Ok(read.map_err(|error| format!("{machine}: cannot read {path}: {error}"))?.stdout)
+    let read = fleet
+        .ssh(machine)?
+        .command(["head", "-c", "1048576", path])
+        .output()
+        .await;
+    Ok(read
+        .map_err(|error| format!("{machine}: cannot read {path}: {error}"))?
+        .stdout)
 }
 
 /// The address that clients use for the API.
@@ -55,8 +67,13 @@ pub(crate) async fn api(topology: &Topology, attachment: &Attachment) -> std::io
     match &attachment.api {
         Some(address) => Ok(address.clone()),
         None => {
-            let servers = topology.masters().map(|master| (master.ip, attachment.api_port).into());
-            Ok(format!("https://{}", balance::start(servers.collect()).await?))
+            let servers = topology
+                .masters()
+                .map(|master| (master.ip, attachment.api_port).into());
+            Ok(format!(
+                "https://{}",
+                balance::start(servers.collect()).await?
+            ))
         }
     }
 }

@@ -26,8 +26,13 @@ pub(super) struct Facts(pub(super) String);
 pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Facts>, Error> {
     let kubeconfigs = Layout::ALL.map(|layout| layout.kubeconfig);
     let each = fleet.machines().map(async |machine| {
-        let session = fleet.connect_to(&machine.name, LOGIN, &CancellationToken::new()).await?;
-        let printed = session.script(include_str!("look.sh"), &kubeconfigs).output().await?;
+        let session = fleet
+            .connect_to(&machine.name, LOGIN, &CancellationToken::new())
+            .await?;
+        let printed = session
+            .script(include_str!("look.sh"), &kubeconfigs)
+            .output()
+            .await?;
         Ok::<_, Error>((machine.name.clone(), Facts(printed.stdout)))
     });
     let facts = futures::future::try_join_all(each).await.map_err(|error| {
@@ -39,23 +44,36 @@ pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Facts>
 
 /// The networks that all machines share.
 pub(super) fn shared(machines: &IndexMap<MachineName, Facts>) -> Vec<Ipv4Net> {
-    let of_first = machines.values().take(1).flat_map(Facts::addresses).map(|address| address.trunc());
-    let is_on = |facts: &Facts, network: Ipv4Net| facts.addresses().any(|address| address.trunc() == network);
-    of_first.filter(|network| machines.values().all(|facts| is_on(facts, *network))).collect()
+    let of_first = machines
+        .values()
+        .take(1)
+        .flat_map(Facts::addresses)
+        .map(|address| address.trunc());
+    let is_on = |facts: &Facts, network: Ipv4Net| {
+        facts.addresses().any(|address| address.trunc() == network)
+    };
+    of_first
+        .filter(|network| machines.values().all(|facts| is_on(facts, *network)))
+        .collect()
 }
 
 /// The machines that have an address on a shared network, with that address.
-pub(super) fn reachable(machines: &IndexMap<MachineName, Facts>) -> impl Iterator<Item = (Ipv4Addr, &Facts)> {
+pub(super) fn reachable(
+    machines: &IndexMap<MachineName, Facts>,
+) -> impl Iterator<Item = (Ipv4Addr, &Facts)> {
     let shared = shared(machines);
     machines.values().filter_map(move |facts| {
-        let is_reachable = |address: &Ipv4Net| address.addr() != NAT && shared.contains(&address.trunc());
+        let is_reachable =
+            |address: &Ipv4Net| address.addr() != NAT && shared.contains(&address.trunc());
         Some((facts.addresses().find(is_reachable)?.addr(), facts))
     })
 }
 
 impl Facts {
     fn all<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
-        self.0.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix(' '))
+        self.0
+            .lines()
+            .filter_map(move |line| line.strip_prefix(key)?.strip_prefix(' '))
     }
 
     pub(super) fn host(&self) -> &str {
@@ -63,13 +81,18 @@ impl Facts {
     }
 
     pub(super) fn addresses(&self) -> impl Iterator<Item = Ipv4Net> {
-        self.all("address").filter_map(|address| address.parse().ok())
+        self.all("address")
+            .filter_map(|address| address.parse().ok())
     }
 
-    /// Whether the machine has this address in addition to its own, which is the first one of its network.
+    /// Whether the machine has this address in addition to its own, which is the first one of its
+    /// network.
     pub(super) fn has_additional(&self, address: Ipv4Addr) -> bool {
-        let own = self.addresses().find(|own| own.prefix_len() < 32 && own.contains(&address));
-        own.is_none_or(|own| own.addr() != address) && self.addresses().any(|any| any.addr() == address)
+        let own = self
+            .addresses()
+            .find(|own| own.prefix_len() < 32 && own.contains(&address));
+        own.is_none_or(|own| own.addr() != address)
+            && self.addresses().any(|any| any.addr() == address)
     }
 
     /// The port of the API server, if one runs here in a process of its own.
@@ -89,10 +112,20 @@ impl Facts {
 
     /// The distribution whose control plane runs here.
     pub(super) fn distribution(&self) -> Option<&'static str> {
-        const SERVERS: [(&str, &str); 3] = [("rke2-server", "rke2"), ("k3s", "k3s"), ("k0scontroller", "k0s")];
+        const SERVERS: [(&str, &str); 3] = [
+            ("rke2-server", "rke2"),
+            ("k3s", "k3s"),
+            ("k0scontroller", "k0s"),
+        ];
         if let Some((_, name)) = SERVERS.iter().find(|(unit, _)| self.runs(unit)) {
             return Some(name);
         }
-        self.has(Layout::KUBEADM.kubeconfig).then(|| if self.has("etcd.env") { "kubespray" } else { "kubeadm" })
+        self.has(Layout::KUBEADM.kubeconfig).then(|| {
+            if self.has("etcd.env") {
+                "kubespray"
+            } else {
+                "kubeadm"
+            }
+        })
     }
 }

@@ -44,12 +44,26 @@ impl Found {
     /// The cluster file. `name` is the name of the cluster.
     pub(crate) fn to_yaml(&self, name: &str) -> Result<String, Error> {
         // Machines choose their names, and a cluster file can contain commands for this host.
-        if let Some(FoundMachine { name, ip, .. }) = self.machines.iter().find(|machine| !is_label(&machine.name)) {
-            let problem = format!("the machine at {ip} calls itself {name:?}, which is not a valid host name");
-            return Err(Problem::new(problem, "check its host name and the name of its node").into());
+        if let Some(FoundMachine { name, ip, .. }) = self
+            .machines
+            .iter()
+            .find(|machine| !is_label(&machine.name))
+        {
+            let problem = format!(
+                "the machine at {ip} calls itself {name:?}, which is not a valid host name"
+            );
+            return Err(
+                Problem::new(problem, "check its host name and the name of its node").into(),
+            );
         }
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
-        let machine = |FoundMachine { name, role, ip, login, has_power }: &FoundMachine| {
+        let machine = |FoundMachine {
+                           name,
+                           role,
+                           ip,
+                           login,
+                           has_power,
+                       }: &FoundMachine| {
             let login = match login {
                 Login::Vagrant(machine) => format!("vagrant: {machine}"),
                 Login::Ssh(destination) => format!("ssh: {destination}"),
@@ -78,8 +92,16 @@ impl Found {
         if let Some(program) = self.moved_by {
             return format!("A virtual address, which {program} moves");
         }
-        match self.machines.iter().find(|machine| api.contains(&format!("//{}:", machine.ip))) {
-            Some(FoundMachine { name, role: Role::Master, .. }) => {
+        match self
+            .machines
+            .iter()
+            .find(|machine| api.contains(&format!("//{}:", machine.ip)))
+        {
+            Some(FoundMachine {
+                name,
+                role: Role::Master,
+                ..
+            }) => {
                 format!("All clients use {name}: if it dies, they lose the API")
             }
             Some(FoundMachine { name, .. }) => format!("All clients use {name}"),
@@ -92,9 +114,25 @@ impl Found {
 impl fmt::Display for Found {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "distribution  {}", self.layout.name)?;
-        writeln!(f, "API           {} ({})", self.api.as_deref().unwrap_or(MASTERS), self.api_comment())?;
-        for FoundMachine { name, role, ip, has_power, .. } in &self.machines {
-            let limit = if *has_power { "" } else { "  (cannot be switched off: see the file)" };
+        writeln!(
+            f,
+            "API           {} ({})",
+            self.api.as_deref().unwrap_or(MASTERS),
+            self.api_comment()
+        )?;
+        for FoundMachine {
+            name,
+            role,
+            ip,
+            has_power,
+            ..
+        } in &self.machines
+        {
+            let limit = if *has_power {
+                ""
+            } else {
+                "  (cannot be switched off: see the file)"
+            };
             writeln!(f, "{role:<13} {name}, {ip}{limit}")?;
         }
         Ok(())

@@ -30,18 +30,35 @@ pub(crate) struct Lacks {
 }
 
 /// Looks for what is missing. Changes nothing.
-pub(crate) async fn lacks(topology: &Topology, needs: Needs, cancel: &CancellationToken) -> Result<Lacks, Error> {
+pub(crate) async fn lacks(
+    topology: &Topology,
+    needs: Needs,
+    cancel: &CancellationToken,
+) -> Result<Lacks, Error> {
     let mut lacks = Lacks::default();
-    let Some(attachment) = topology.attachment() else { return Ok(lacks) };
+    let Some(attachment) = topology.attachment() else {
+        return Ok(lacks);
+    };
     let temp = tempfile::tempdir()?;
     let fleet = visited(Attached::new(attachment)?, topology, temp.path())?;
     let look = async {
         for (machine, needs) in &needs.machines {
-            let args: Vec<&str> = [topology.layout.manifests].into_iter().chain(needs.iter().copied()).collect();
+            let args: Vec<&str> = [topology.layout.manifests]
+                .into_iter()
+                .chain(needs.iter().copied())
+                .collect();
             let session = fleet.connect_to(machine, LOGIN, cancel).await?;
-            let printed = session.script(include_str!("lacks.sh"), &args).output().await?;
-            let lines = printed.stdout.lines().filter_map(|line| line.split_once(' '));
-            lacks.machines.extend(lines.map(|(need, why)| ((machine.clone(), need.to_owned()), why.to_owned())));
+            let printed = session
+                .script(include_str!("lacks.sh"), &args)
+                .output()
+                .await?;
+            let lines = printed
+                .stdout
+                .lines()
+                .filter_map(|line| line.split_once(' '));
+            lacks.machines.extend(
+                lines.map(|(need, why)| ((machine.clone(), need.to_owned()), why.to_owned())),
+            );
         }
         if !needs.workloads.is_empty() {
             for machine in topology.masters().chain(topology.members()) {
@@ -53,7 +70,8 @@ pub(crate) async fn lacks(topology: &Topology, needs: Needs, cancel: &Cancellati
             for (kind, name) in needs.workloads {
                 let (namespace, short) = name.split_once('/').unwrap_or(("default", &name));
                 let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("apps", "v1", kind));
-                let workloads: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);
+                let workloads: Api<DynamicObject> =
+                    Api::namespaced_with(client.clone(), namespace, &resource);
                 if workloads.get_opt(short).await?.is_none() {
                     lacks.workloads.insert((kind, name));
                 }

@@ -7,8 +7,14 @@ fn facts(text: &str) -> Facts {
 #[test]
 fn distributions_are_recognized_by_their_units_and_files() {
     for (printed, distribution) in [
-        ("has /etc/kubernetes/admin.conf\nruns etcd\nruns kubelet\n", Some("kubeadm")),
-        ("has /etc/kubernetes/admin.conf\nhas etcd.env\n", Some("kubespray")),
+        (
+            "has /etc/kubernetes/admin.conf\nruns etcd\nruns kubelet\n",
+            Some("kubeadm"),
+        ),
+        (
+            "has /etc/kubernetes/admin.conf\nhas etcd.env\n",
+            Some("kubespray"),
+        ),
         ("runs k3s\nhas /etc/rancher/k3s/k3s.yaml\n", Some("k3s")),
         ("runs rke2-server\n", Some("rke2")),
         ("runs k0scontroller\n", Some("k0s")),
@@ -22,7 +28,9 @@ fn distributions_are_recognized_by_their_units_and_files() {
 #[test]
 fn the_network_is_the_one_with_the_addresses_of_the_nodes() {
     let machine = |last: u8| {
-        let text = format!("host m{last}\naddress 10.0.2.15/24\naddress 10.5.0.{last}/24\naddress 10.6.0.{last}/24\n");
+        let text = format!(
+            "host m{last}\naddress 10.0.2.15/24\naddress 10.5.0.{last}/24\naddress 10.6.0.{last}/24\n"
+        );
         (MachineName(format!("m{last}")), facts(&text))
     };
     let node = |ip: &str| -> Node {
@@ -37,14 +45,27 @@ fn the_network_is_the_one_with_the_addresses_of_the_nodes() {
 #[test]
 fn an_address_is_virtual_if_a_program_has_added_it_to_a_machine() {
     for (text, program) in [
-        ("address 10.0.0.1/24\naddress 10.0.0.9/24\nruns keepalived", Some("keepalived")),
-        ("address 10.0.0.9/32\naddress 10.0.0.1/24\nruns kube-vip", Some("kube-vip")),
-        ("address 10.0.0.9/24\naddress 10.0.0.1/24\nruns keepalived", None),
+        (
+            "address 10.0.0.1/24\naddress 10.0.0.9/24\nruns keepalived",
+            Some("keepalived"),
+        ),
+        (
+            "address 10.0.0.9/32\naddress 10.0.0.1/24\nruns kube-vip",
+            Some("kube-vip"),
+        ),
+        (
+            "address 10.0.0.9/24\naddress 10.0.0.1/24\nruns keepalived",
+            None,
+        ),
         ("address 10.0.0.1/24\naddress 10.0.0.9/24", None),
         ("address 10.0.0.1/24\nruns kube-vip", None),
     ] {
         let machines = IndexMap::from([(MachineName("m1".to_owned()), facts(text))]);
-        assert_eq!(virtual_address("https://10.0.0.9:6443", &machines).map(|found| found.1), program, "{text}");
+        assert_eq!(
+            virtual_address("https://10.0.0.9:6443", &machines).map(|found| found.1),
+            program,
+            "{text}"
+        );
     }
 }
 
@@ -69,7 +90,13 @@ fn a_cluster_file_can_be_read_back() {
         machines: vec![
             machine("lb", Role::Balancer, 10, vagrant("lb"), true),
             machine("master1", Role::Master, 11, vagrant("k8s-1"), true),
-            machine("worker1", Role::Worker, 12, Login::Ssh("root@10.0.0.12".into()), false),
+            machine(
+                "worker1",
+                Role::Worker,
+                12,
+                Login::Ssh("root@10.0.0.12".into()),
+                false,
+            ),
         ],
     };
     let text = found.to_yaml("my-lab").unwrap();
@@ -84,7 +111,9 @@ fn a_cluster_file_can_be_read_back() {
 
 #[test]
 fn a_machine_cannot_write_commands_into_the_cluster_file_with_its_name() {
-    let name = "m1: { role: master, ip: 167772161, ssh: m1, power: { off: id, on: id, state: id } } #".to_owned();
+    let name =
+        "m1: { role: master, ip: 167772161, ssh: m1, power: { off: id, on: id, state: id } } #"
+            .to_owned();
     let login = Login::Ssh("m1".to_owned());
     let found = Found {
         layout: Layout::KUBEADM,

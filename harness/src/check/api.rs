@@ -2,20 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use super::{Check, Definition, Doubt, Facts, IN_A_STEP, Judgement, Key, Obstacle, evidence, key, targeted};
+use super::{
+    Check, Definition, Doubt, Facts, IN_A_STEP, Judgement, Key, Obstacle, evidence, key, targeted,
+};
 use crate::history::{History, Request, between};
 use crate::model::{Role, Service, Target, Topology};
 use crate::syntax::table::{Field, Words};
 use crate::syntax::target::{self, Scope};
 
-/// The API counts as unreachable after this many failed requests in a row, all sent since the step began. That takes two seconds.
+/// The API counts as unreachable after this many failed requests in a row, all sent since the step
+/// began. That takes two seconds.
 const UNREACHABLE: usize = 8;
-/// After this many answers per master, one without any answer counts as left out. Other clients take turns at the balancer too, but by
-/// chance that happens less than once in 10,000 times.
+/// After this many answers per master, one without any answer counts as left out. Other clients
+/// take turns at the balancer too, but by chance that happens less than once in 10,000 times.
 const TURNS: usize = 10;
 
-/// For this many seconds after a fault, the last answer of an API server may be out of date. For 3 s, it can repeat that it is ready: it
-/// asks etcd once per second and waits 2 s for the answer. Quorate asks it every half second, and also waits for 2 s.
+/// For this many seconds after a fault, the last answer of an API server may be out of date. For 3
+/// s, it can repeat that it is ready: it asks etcd once per second and waits 2 s for the answer.
+/// Quorate asks it every half second, and also waits for 2 s.
 const REPEATED: f64 = 5.5;
 
 const REQUEST: &str = "request to the API";
@@ -24,8 +28,12 @@ const REQUEST: &str = "request to the API";
 pub(super) static STATES: Words<fn(Option<Target>, &Scope) -> ApiIs> = Words {
     what: "an API state",
     words: &[
-        ("reachable", |on, _| on.map_or(ApiIs::Reachable, |on| ApiIs::Ready { on, ready: true })),
-        ("unreachable", |on, _| on.map_or(ApiIs::Unreachable, |on| ApiIs::Ready { on, ready: false })),
+        ("reachable", |on, _| {
+            on.map_or(ApiIs::Reachable, |on| ApiIs::Ready { on, ready: true })
+        }),
+        ("unreachable", |on, _| {
+            on.map_or(ApiIs::Unreachable, |on| ApiIs::Ready { on, ready: false })
+        }),
         ("balanced", |on, scope| ApiIs::Balanced {
             on: on.unwrap_or_else(|| Target::Machines(scope.of(&[Role::Master]))),
         }),
@@ -76,45 +84,79 @@ impl Definition for ApiIs {
         const REACHABLE: &str = "the API reachable through the balancer";
         let direct = |on, words: String| {
             let needs = Some(Service::KubeApiserver);
-            Facts { on: Some(on), roles: key::MASTERS, needs, ..Facts::new(words) }
+            Facts {
+                on: Some(on),
+                roles: key::MASTERS,
+                needs,
+                ..Facts::new(words)
+            }
         };
         match self {
-            Self::Reachable => Facts { needs: Some(Service::Haproxy), ..Facts::new(REACHABLE) },
-            Self::Unreachable => {
-                Facts { negated: Some(REACHABLE), ..Facts::new("the API unreachable through the balancer") }
-            }
-            Self::Balanced { on } => {
-                Facts { instead_of_always: Some(IN_A_STEP), ..direct(on, format!("the API balanced over {on}")) }
-            }
+            Self::Reachable => Facts {
+                needs: Some(Service::Haproxy),
+                ..Facts::new(REACHABLE)
+            },
+            Self::Unreachable => Facts {
+                negated: Some(REACHABLE),
+                ..Facts::new("the API unreachable through the balancer")
+            },
+            Self::Balanced { on } => Facts {
+                instead_of_always: Some(IN_A_STEP),
+                ..direct(on, format!("the API balanced over {on}"))
+            },
             Self::Ready { on, ready: true } => direct(on, format!("the API server on {on} ready")),
-            Self::Ready { on, ready: false } => {
-                Facts { needs: None, ..direct(on, format!("the API server on {on} unreachable or not ready")) }
-            }
+            Self::Ready { on, ready: false } => Facts {
+                needs: None,
+                ..direct(
+                    on,
+                    format!("the API server on {on} unreachable or not ready"),
+                )
+            },
         }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
         match self {
             Self::Reachable => reachable(history, since),
             Self::Unreachable => unreachable(history, since),
-            Self::Balanced { on } => balanced(&targeted(Some(on), topology, history), topology, history, since),
+            Self::Balanced { on } => balanced(
+                &targeted(Some(on), topology, history),
+                topology,
+                history,
+                since,
+            ),
             Self::Ready { on, ready } => {
-                let each =
-                    targeted(Some(on), topology, history).into_iter().map(|name| server(name, *ready, history, since));
-                Ok(Judgement::all(each.map(|judged| judged.unwrap_or_else(Judgement::Unknown))))
+                let each = targeted(Some(on), topology, history)
+                    .into_iter()
+                    .map(|name| server(name, *ready, history, since));
+                Ok(Judgement::all(
+                    each.map(|judged| judged.unwrap_or_else(Judgement::Unknown)),
+                ))
             }
         }
     }
 
     fn details(&self, _: &Topology, history: &History, since: f64) -> Option<String> {
-        matches!(self, Self::Reachable | Self::Unreachable).then(|| requests(history, since)).flatten()
+        matches!(self, Self::Reachable | Self::Unreachable)
+            .then(|| requests(history, since))
+            .flatten()
     }
 }
 
 /// Whether the API answers.
 fn reachable(history: &History, since: f64) -> Result<Judgement, Doubt> {
     let (last, _) = evidence::requests(REQUEST, &history.requests, history, since)?;
-    Ok(Judgement::unless((!last.ok).then(|| format!("the API does not answer through the balancer: {}", last.why()))))
+    Ok(Judgement::unless((!last.ok).then(|| {
+        format!(
+            "the API does not answer through the balancer: {}",
+            last.why()
+        )
+    })))
 }
 
 /// Whether the API does not answer.
@@ -122,37 +164,57 @@ fn unreachable(history: &History, since: f64) -> Result<Judgement, Doubt> {
     let (_, sent) = evidence::requests(REQUEST, &history.requests, history, since)?;
     let latest: Vec<_> = sent.rev().take(UNREACHABLE).collect();
     let failed = latest.iter().take_while(|request| !request.ok).count();
-    let too_few =
-        format!("only the last {failed} requests to the API failed; unreachable means {UNREACHABLE} in a row");
+    let too_few = format!(
+        "only the last {failed} requests to the API failed; unreachable means {UNREACHABLE} in a row"
+    );
     Ok(match failed {
         UNREACHABLE => Judgement::True,
-        0 => Judgement::False("the API answers through the balancer: the last request succeeded".into()),
+        0 => Judgement::False(
+            "the API answers through the balancer: the last request succeeded".into(),
+        ),
         _ if failed == latest.len() => Judgement::unknown(Obstacle::TooEarly, too_few),
         _ => Judgement::False(too_few),
     })
 }
 
-/// Summarizes the requests since `since`: how many failed, at which servers, and which servers answered the others.
+/// Summarizes the requests since `since`: how many failed, at which servers, and which servers
+/// answered the others.
 fn requests(history: &History, since: f64) -> Option<String> {
     let all = sent_since(history, since).count();
     if all == 0 {
         return None;
     }
-    let failed = sent_since(history, since).filter(|request| !request.ok).count();
+    let failed = sent_since(history, since)
+        .filter(|request| !request.ok)
+        .count();
     let failing = by_server(history, since, false).into_keys().flatten();
-    let unready: String = failing.filter_map(|name| unready(name, history)).map(|it| format!("; {it}")).collect();
-    let answered: Vec<_> = by_server(history, since, true).into_keys().flatten().collect();
-    let by = if answered.is_empty() { String::new() } else { format!("; {} answered the others", answered.join(", ")) };
+    let unready: String = failing
+        .filter_map(|name| unready(name, history))
+        .map(|it| format!("; {it}"))
+        .collect();
+    let answered: Vec<_> = by_server(history, since, true)
+        .into_keys()
+        .flatten()
+        .collect();
+    let by = if answered.is_empty() {
+        String::new()
+    } else {
+        format!("; {} answered the others", answered.join(", "))
+    };
     let at = failures(history, since).map_or(String::new(), |at| format!(" ({at})"));
-    Some(format!("{failed} of {all} requests since {since:.1} s failed{at}{by}{unready}"))
+    Some(format!(
+        "{failed} of {all} requests since {since:.1} s failed{at}{by}{unready}"
+    ))
 }
 
 /// The number of failed requests by server, for example `2 at master3, 1 reached no server`.
 pub(super) fn failures(history: &History, since: f64) -> Option<String> {
-    let said = by_server(history, since, false).into_iter().map(|(server, count)| match server {
-        Some(server) => format!("{count} at {server}"),
-        None => format!("{count} reached no server"),
-    });
+    let said = by_server(history, since, false)
+        .into_iter()
+        .map(|(server, count)| match server {
+            Some(server) => format!("{count} at {server}"),
+            None => format!("{count} reached no server"),
+        });
     let said: Vec<String> = said.collect();
     (!said.is_empty()).then(|| said.join(", "))
 }
@@ -166,50 +228,89 @@ fn by_server(history: &History, since: f64, ok: bool) -> BTreeMap<Option<&str>, 
 }
 
 /// Whether every one of these masters has answered a request through the balancer.
-fn balanced(names: &[&str], topology: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+fn balanced(
+    names: &[&str],
+    topology: &Topology,
+    history: &History,
+    since: f64,
+) -> Result<Judgement, Doubt> {
     let (_, mut sent) = evidence::requests(REQUEST, &history.requests, history, since)?;
     let answers = by_server(history, since, true);
-    let silent = names.iter().filter(|name| !answers.contains_key(&Some(**name)));
-    let silent: Vec<_> = silent.map(|name| format!("{name} has answered no request through the balancer")).collect();
+    let silent = names
+        .iter()
+        .filter(|name| !answers.contains_key(&Some(**name)));
+    let silent: Vec<_> = silent
+        .map(|name| format!("{name} has answered no request through the balancer"))
+        .collect();
     if silent.is_empty() {
         return Ok(Judgement::True);
     }
     let silent = silent.join("; ");
     // An answer may have come from a master whose certificate is unknown.
     if answers.contains_key(&None) && !names.iter().all(|name| is_recognizable(name, history)) {
-        return Err(Doubt::new(Obstacle::Quorate, "it is unknown which API server answered since the step began"));
+        return Err(Doubt::new(
+            Obstacle::Quorate,
+            "it is unknown which API server answered since the step began",
+        ));
     }
     let all: usize = answers.values().sum();
     if all < TURNS * topology.masters().count() {
-        let obstacle = if sent.all(|request| request.ok) { Obstacle::TooEarly } else { Obstacle::Cluster };
-        return Err(Doubt::new(obstacle, format!("{silent} of {all} since the step began")));
+        let obstacle = if sent.all(|request| request.ok) {
+            Obstacle::TooEarly
+        } else {
+            Obstacle::Cluster
+        };
+        return Err(Doubt::new(
+            obstacle,
+            format!("{silent} of {all} since the step began"),
+        ));
     }
     Ok(Judgement::False(silent))
 }
 
 /// Whether Quorate has ever seen that a request reached the API server of this master.
 fn is_recognizable(name: &str, history: &History) -> bool {
-    history.requests.iter().any(|request| request.server.as_deref() == Some(name))
+    history
+        .requests
+        .iter()
+        .any(|request| request.server.as_deref() == Some(name))
 }
 
 /// Whether the API server of a master reports that it is ready, or that it is not.
 fn server(name: &str, ready: bool, history: &History, since: f64) -> Result<Judgement, Doubt> {
     let what = format!("the API server on {name}");
-    let server = evidence::latest(&what, history.servers.get(name), evidence::ANSWER, history, since)?;
-    // Answers are recorded only when they change, and every few seconds, so their own time does not matter.
-    let recent = history.faults.last().filter(|fault| history.now < fault.confirmed + REPEATED);
+    let server = evidence::latest(
+        &what,
+        history.servers.get(name),
+        evidence::ANSWER,
+        history,
+        since,
+    )?;
+    // Answers are recorded only when they change, and every few seconds, so their own time does not
+    // matter.
+    let recent = history
+        .faults
+        .last()
+        .filter(|fault| history.now < fault.confirmed + REPEATED);
     if let Some(fault) = recent.filter(|_| server.ready) {
         let reason = format!("{what} may repeat what it knew before the last fault");
         return Err(Doubt::new(Obstacle::TooEarly, reason).since(fault.confirmed));
     }
-    Ok(Judgement::unless(if ready { unready(name, history) } else { server.ready.then(|| format!("{what} is ready")) }))
+    Ok(Judgement::unless(if ready {
+        unready(name, history)
+    } else {
+        server.ready.then(|| format!("{what} is ready"))
+    }))
 }
 
 /// Since when and why the API server of a master has not been ready, if it is not.
 fn unready(name: &str, history: &History) -> Option<String> {
     let server = history.servers.get(name).filter(|server| !server.ready)?;
     let error = server.error.as_deref().unwrap_or("no reason given");
-    Some(format!("the API server on {name} has not been ready since {:.1} s: {error}", server.first))
+    Some(format!(
+        "the API server on {name} has not been ready since {:.1} s: {error}",
+        server.first
+    ))
 }
 
 /// The requests that were sent since then.

@@ -15,8 +15,11 @@ use crate::syntax::table::{Field, Fields, Table, text, text_schema};
 use crate::syntax::target::{self, Scope};
 use crate::syntax::{duration, name, share};
 
-const BELOW: Field =
-    Field::optional("outage-below: 10s", "Every outage of the application is shorter than this", duration::schema);
+const BELOW: Field = Field::optional(
+    "outage-below: 10s",
+    "Every outage of the application is shorter than this",
+    duration::schema,
+);
 const SHARE: Field = Field::optional(
     "error-share-below: 1%",
     "The share of failed attempts, over the whole scenario, is smaller than this",
@@ -43,29 +46,49 @@ pub(super) static HTTP: Table = Table {
 };
 pub(super) static TCP: Table = Table {
     what: "`tcp`",
-    fields: &[Field::required("address: db.example.com:5432", "Host and port", text_schema), BELOW, SHARE, FROM],
+    fields: &[
+        Field::required("address: db.example.com:5432", "Host and port", text_schema),
+        BELOW,
+        SHARE,
+        FROM,
+    ],
 };
 pub(super) static LOOKUP: Table = Table {
     what: "`lookup`",
-    fields: &[Field::required("name: shop.example.com", "Name to look up", text_schema), BELOW, SHARE, FROM],
+    fields: &[
+        Field::required("name: shop.example.com", "Name to look up", text_schema),
+        BELOW,
+        SHARE,
+        FROM,
+    ],
 };
 
 /// Reads the application that limits are about.
-pub(super) fn decode(table: &Table, fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Option<App> {
+pub(super) fn decode(
+    table: &Table,
+    fields: &Fields<'_>,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<App> {
     let from = fields.read("from", problems, |n, p| target::decode_node(n, scope, p));
     let subject = &table.fields[0];
     let node = fields.get(subject.name)?;
     let address = text(node, problems)?;
     let uri: Uri = address.parse().unwrap_or_default();
     let (app, valid): (fn(String) -> App, _) = match subject.name {
-        "url" => (App::Http, matches!(uri.scheme_str(), Some("http" | "https"))),
+        "url" => (
+            App::Http,
+            matches!(uri.scheme_str(), Some("http" | "https")),
+        ),
         "address" => (App::Tcp, uri.scheme().is_none() && uri.port_u16().is_some()),
         _ => (App::Lookup, uri.scheme().is_none() && uri.port().is_none()),
     };
     let host = uri.host().unwrap_or_default();
     if !valid || host.is_empty() {
         let problem = format!("{} is not a valid {}", quoted(address), subject.name);
-        problems.error(&node.place, problem).fix(format!("for example, write `{}`", subject.example));
+        problems
+            .error(&node.place, problem)
+            .fix(format!("for example, write `{}`", subject.example));
         return None;
     }
     // Pods also know the names of Services.
@@ -76,9 +99,14 @@ pub(super) fn decode(table: &Table, fields: &Fields<'_>, scope: &Scope, problems
         problems
             .warning(
                 &node.place,
-                format!("{} is not a machine of the cluster, so no fault can affect it", quoted(host)),
+                format!(
+                    "{} is not a machine of the cluster, so no fault can affect it",
+                    quoted(host)
+                ),
             )
-            .fix(format!("name one of {machines}, or test your own cluster with the option `--cluster`"));
+            .fix(format!(
+                "name one of {machines}, or test your own cluster with the option `--cluster`"
+            ));
     }
     let app = app(address.to_owned());
     Some(match from {
@@ -92,11 +120,16 @@ pub(super) fn failures<'a>(
     tried: &(impl DoubleEndedIterator<Item = &'a Request> + Clone),
     history: &History,
 ) -> String {
-    let error = tried.clone().rfind(|request| !request.ok).map_or("none", Request::why);
+    let error = tried
+        .clone()
+        .rfind(|request| !request.ok)
+        .map_or("none", Request::why);
     let mut text = format!("last error: {error}");
     for fault in &history.faults {
         let until = fault.over.unwrap_or(history.now);
-        let during = tried.clone().filter(|request| request.done >= fault.begun && request.sent <= until);
+        let during = tried
+            .clone()
+            .filter(|request| request.done >= fault.begun && request.sent <= until);
         let failed = during.clone().filter(|request| !request.ok).count();
         if failed > 0 {
             let name = fault::describe(&fault.verb, &fault.machine);
@@ -111,12 +144,23 @@ pub(super) fn failures<'a>(
 fn pods_on(machine: &str, history: &History) -> String {
     let mut workloads: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     // Every machine has its own pod of a DaemonSet.
-    let is_replica = |pod: &&Pod| Replicated::WORDS.iter().any(|(_, kind)| pod.owner.starts_with(&kind.owner("")));
-    for pod in history.pods.values().filter(|pod| pod.is_live()).filter(is_replica) {
+    let is_replica = |pod: &&Pod| {
+        Replicated::WORDS
+            .iter()
+            .any(|(_, kind)| pod.owner.starts_with(&kind.owner("")))
+    };
+    for pod in history
+        .pods
+        .values()
+        .filter(|pod| pod.is_live())
+        .filter(is_replica)
+    {
         let (here, all) = workloads.entry(&pod.owner).or_default();
         *here += usize::from(pod.node.as_deref() == Some(machine));
         *all += 1;
     }
     let shares = workloads.into_iter().filter(|(_, (here, _))| *here > 0);
-    shares.map(|(owner, (here, all))| format!(" ({here} of {all} pods of {owner} are on {machine})")).collect()
+    shares
+        .map(|(owner, (here, all))| format!(" ({here} of {all} pods of {owner} are on {machine})"))
+        .collect()
 }

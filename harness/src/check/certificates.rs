@@ -1,6 +1,7 @@
 //! Whether all API servers and etcd members serve certificates that stay valid.
 //!
-//! Only a new connection shows which certificate a server uses. The files on its machine may be newer.
+//! Only a new connection shows which certificate a server uses. The files on its machine may be
+//! newer.
 
 use async_trait::async_trait;
 use futures::future::join_all;
@@ -14,7 +15,10 @@ use crate::probe::{Route, chain};
 use crate::syntax::duration;
 use crate::syntax::table::{Field, Words};
 
-static VALID: Words<()> = Words { what: "`valid`", words: &[("valid", ())] };
+static VALID: Words<()> = Words {
+    what: "`valid`",
+    words: &[("valid", ())],
+};
 
 pub(super) static KEY: Key = Key {
     fields: &[
@@ -30,8 +34,12 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     decode: |given, problems| {
-        let days = given.read("for", problems, duration::decode_days).unwrap_or(0);
-        given.word("certificates", &VALID, problems).map(|()| Check::CertificatesValid(CertificatesValid { days }))
+        let days = given
+            .read("for", problems, duration::decode_days)
+            .unwrap_or(0);
+        given
+            .word("certificates", &VALID, problems)
+            .map(|()| Check::CertificatesValid(CertificatesValid { days }))
     },
 };
 
@@ -45,7 +53,11 @@ pub struct CertificatesValid {
 #[async_trait(?Send)]
 impl Definition for CertificatesValid {
     fn facts(&self) -> Facts<'_> {
-        let time = if self.days == 0 { String::new() } else { format!(" for {}d", self.days) };
+        let time = if self.days == 0 {
+            String::new()
+        } else {
+            format!(" for {}d", self.days)
+        };
         Facts {
             needs: Some(Service::KubeApiserver),
             is_tested: true,
@@ -54,13 +66,26 @@ impl Definition for CertificatesValid {
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
-        let api_servers = context.topology.masters().map(|machine| (Service::KubeApiserver, "API server", machine));
-        let members = context.topology.members().map(|machine| (Service::Etcd, "etcd member", machine));
-        let servers = api_servers.chain(members).map(|(service, server, machine)| async move {
-            (format!("{server} on {}", machine.name), expiry(service, machine, context).await)
-        });
+        let api_servers = context
+            .topology
+            .masters()
+            .map(|machine| (Service::KubeApiserver, "API server", machine));
+        let members = context
+            .topology
+            .members()
+            .map(|machine| (Service::Etcd, "etcd member", machine));
+        let servers = api_servers
+            .chain(members)
+            .map(|(service, server, machine)| async move {
+                (
+                    format!("{server} on {}", machine.name),
+                    expiry(service, machine, context).await,
+                )
+            });
         let (now, servers) = (Timestamp::now(), join_all(servers).await);
-        let found = servers.iter().map(|(server, expiry)| (server.clone(), json!(expiry.as_ref().ok())));
+        let found = servers
+            .iter()
+            .map(|(server, expiry)| (server.clone(), json!(expiry.as_ref().ok())));
         (valid(self.days, now, &servers), found.collect())
     }
 }
@@ -72,19 +97,31 @@ fn valid(days: u32, now: Timestamp, servers: &[(String, Result<Timestamp, Doubt>
         Ok(expires) if expires.duration_since(now) < needed => {
             let verb = if *expires < now { "expired" } else { "expires" };
             let date = expires.strftime("%Y-%m-%d %H:%M UTC");
-            Judgement::False(format!("the {server} serves a certificate that {verb} on {date}"))
+            Judgement::False(format!(
+                "the {server} serves a certificate that {verb} on {date}"
+            ))
         }
         Ok(_) => Judgement::True,
-        Err(Doubt { obstacle, reason, .. }) => {
-            Judgement::unknown(*obstacle, format!("the certificate of the {server} is unknown: {reason}"))
-        }
+        Err(Doubt {
+            obstacle, reason, ..
+        }) => Judgement::unknown(
+            *obstacle,
+            format!("the certificate of the {server} is unknown: {reason}"),
+        ),
     }))
 }
 
 /// When the certificate that a server uses for new connections expires.
-async fn expiry(service: Service, machine: &Machine, context: &TestContext<'_>) -> Result<Timestamp, Doubt> {
+async fn expiry(
+    service: Service,
+    machine: &Machine,
+    context: &TestContext<'_>,
+) -> Result<Timestamp, Doubt> {
     if let Some(state) = context.history.halted(machine.name.as_str()) {
-        return Err(Doubt::new(Obstacle::Cluster, format!("its machine is {state}")));
+        return Err(Doubt::new(
+            Obstacle::Cluster,
+            format!("its machine is {state}"),
+        ));
     }
     let connector = match service {
         Service::Etcd => context.access.etcd_connector(machine.ip).await,
@@ -92,18 +129,30 @@ async fn expiry(service: Service, machine: &Machine, context: &TestContext<'_>) 
     };
     let connector = connector.map_err(|error| Doubt::new(Obstacle::Quorate, chain(&error)))?;
     let route = Route::new(connector, &machine.name, context.fleet);
-    let expiry = route.ask(|connector| async move { connector.certificate_expiry().await }).await;
-    expiry.map(timestamp).map_err(|(silence, reason)| Doubt::new(obstacle(silence), reason))
+    let expiry = route
+        .ask(|connector| async move { connector.certificate_expiry().await })
+        .await;
+    expiry
+        .map(timestamp)
+        .map_err(|(silence, reason)| Doubt::new(obstacle(silence), reason))
 }
 
 /// What is to blame if a server shows no certificate.
 fn obstacle(silence: Silence) -> Obstacle {
-    if silence == Silence::Unreached { Obstacle::Quorate } else { Obstacle::Cluster }
+    if silence == Silence::Unreached {
+        Obstacle::Quorate
+    } else {
+        Obstacle::Cluster
+    }
 }
 
-/// Some certificates never expire: they end in the last second of the year 9999, which is later than any [`Timestamp`].
+/// Some certificates never expire: they end in the last second of the year 9999, which is later
+/// than any [`Timestamp`].
 fn timestamp(seconds: u64) -> Timestamp {
-    i64::try_from(seconds).ok().and_then(|seconds| Timestamp::from_second(seconds).ok()).unwrap_or(Timestamp::MAX)
+    i64::try_from(seconds)
+        .ok()
+        .and_then(|seconds| Timestamp::from_second(seconds).ok())
+        .unwrap_or(Timestamp::MAX)
 }
 
 #[cfg(test)]
@@ -120,19 +169,36 @@ mod tests {
         let in_days = |days| now + SignedDuration::from_hours(24 * days);
         // Another server has a certificate for a year.
         let judged = |days, master2: Result<i64, &str>| {
-            let master2 = master2.map(in_days).map_err(|error| Doubt::new(Obstacle::Cluster, error));
-            let servers = [("API server on master2", master2), ("etcd member on master2", Ok(in_days(365)))];
-            valid(days, now, &servers.map(|(server, expiry)| (server.to_owned(), expiry)))
+            let master2 = master2
+                .map(in_days)
+                .map_err(|error| Doubt::new(Obstacle::Cluster, error));
+            let servers = [
+                ("API server on master2", master2),
+                ("etcd member on master2", Ok(in_days(365))),
+            ];
+            valid(
+                days,
+                now,
+                &servers.map(|(server, expiry)| (server.to_owned(), expiry)),
+            )
         };
         assert_eq!(judged(300, Ok(300)), Judgement::True);
-        assert!(matches!(judged(1, Ok(0)), Judgement::False(reason) if reason.contains("that expires on")));
+        assert!(
+            matches!(judged(1, Ok(0)), Judgement::False(reason) if reason.contains("that expires on"))
+        );
         assert_eq!(judged(0, Ok(299)), Judgement::True);
-        let old = "the API server on master2 serves a certificate that expires on 2027-09-18 06:00 UTC";
+        let old =
+            "the API server on master2 serves a certificate that expires on 2027-09-18 06:00 UTC";
         assert_eq!(judged(300, Ok(299)), Judgement::False(old.to_owned()));
-        let expired = "the API server on master2 serves a certificate that expired on 2026-11-22 06:00 UTC";
+        let expired =
+            "the API server on master2 serves a certificate that expired on 2026-11-22 06:00 UTC";
         assert_eq!(judged(0, Ok(-1)), Judgement::False(expired.to_owned()));
-        let unreached = "the certificate of the API server on master2 is unknown: connection refused";
-        assert_eq!(judged(0, Err("connection refused")), Judgement::unknown(Obstacle::Cluster, unreached));
+        let unreached =
+            "the certificate of the API server on master2 is unknown: connection refused";
+        assert_eq!(
+            judged(0, Err("connection refused")),
+            Judgement::unknown(Obstacle::Cluster, unreached)
+        );
     }
 
     #[test]
@@ -151,7 +217,10 @@ mod tests {
     #[test]
     fn the_expiry_date_of_a_certificate_is_read() {
         let certificate = STANDARD.decode(CERTIFICATE).unwrap();
-        assert_eq!(expiry(&certificate).map(timestamp), "2029-03-04T05:06:07Z".parse().ok());
+        assert_eq!(
+            expiry(&certificate).map(timestamp),
+            "2029-03-04T05:06:07Z".parse().ok()
+        );
         assert_eq!(expiry(&certificate[1..]), None);
     }
 

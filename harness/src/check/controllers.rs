@@ -25,7 +25,10 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// The time between two requests. A watch would depend on the same watch caches as the controllers.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-static WORKING: Words<Check> = Words { what: "`working`", words: &[("working", Check::ControllersWorking)] };
+static WORKING: Words<Check> = Words {
+    what: "`working`",
+    words: &[("working", Check::ControllersWorking)],
+};
 
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
@@ -41,23 +44,33 @@ pub(super) struct Working;
 #[async_trait(?Send)]
 impl Definition for Working {
     fn facts(&self) -> Facts<'_> {
-        Facts { needs: Some(Service::Haproxy), is_tested: true, ..Facts::new("controllers working") }
+        Facts {
+            needs: Some(Service::Haproxy),
+            is_tested: true,
+            ..Facts::new("controllers working")
+        }
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
         match react(context).await {
             Ok(None) => (Judgement::True, Json::Null),
-            Ok(Some(stale)) => (Judgement::False(ignored(&context.history, &stale)), json!({ "stale": stale })),
+            Ok(Some(stale)) => (
+                Judgement::False(ignored(&context.history, &stale)),
+                json!({ "stale": stale }),
+            ),
             Err(error) => {
                 let what = "the API could not be asked whether controllers react to a new Service";
-                (Judgement::unknown(error.obstacle(), format!("{what}: {error}")), Json::Null)
+                (
+                    Judgement::unknown(error.obstacle(), format!("{what}: {error}")),
+                    Json::Null,
+                )
             }
         }
     }
 }
 
-/// Creates a Service and waits until it has Endpoints. If it gets none, returns the masters whose API server does not have it in its watch
-/// cache: controllers there cannot see it.
+/// Creates a Service and waits until it has Endpoints. If it gets none, returns the masters whose
+/// API server does not have it in its watch cache: controllers there cannot see it.
 async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswer> {
     let balancer = context.observers.balancer();
     let services: Api<KubeService> = Api::namespaced(balancer.clone(), NAMESPACE);
@@ -69,7 +82,13 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswe
     let service = serde_json::from_value(service).map_err(|error| NoAnswer::own(&error))?;
     let started = Instant::now();
     let name = loop {
-        match within(TIMEOUT, "answer", services.create(&PostParams::default(), &service)).await {
+        match within(
+            TIMEOUT,
+            "answer",
+            services.create(&PostParams::default(), &service),
+        )
+        .await
+        {
             Ok(created) => break created.name_any(),
             Err(error) if started.elapsed() >= NAMESPACE_CREATED => return Err(error),
             Err(_) => tokio::time::sleep(INTERVAL).await,
@@ -80,32 +99,53 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswe
         match within(TIMEOUT, "answer", endpoints.get_opt(&name)).await {
             Ok(Some(_)) => break Ok(None),
             last if created.elapsed() >= REACTION * slowness() => {
-                let masters = join_all(context.topology.masters().map(|master| lacks(context, master, &name))).await;
+                let masters = join_all(
+                    context
+                        .topology
+                        .masters()
+                        .map(|master| lacks(context, master, &name)),
+                )
+                .await;
                 break last.map(|_| Some(masters.into_iter().flatten().collect()));
             }
             _ => tokio::time::sleep(INTERVAL).await,
         }
     };
     // If this fails, the Service is deleted with its namespace.
-    let _ = within(TIMEOUT, "answer", services.delete(&name, &DeleteParams::default())).await;
+    let _ = within(
+        TIMEOUT,
+        "answer",
+        services.delete(&name, &DeleteParams::default()),
+    )
+    .await;
     stale
 }
 
 /// The name of a master if its API server does not have the Service in its watch cache.
 async fn lacks(context: &TestContext<'_>, master: &Machine, service: &str) -> Option<String> {
-    let services: Api<KubeService> = Api::namespaced(context.access.directly(master.ip).await.ok()?, NAMESPACE);
-    let cached = tokio::time::timeout(TIMEOUT, services.get_with(service, &GetParams::at("0"))).await;
-    matches!(cached, Ok(Err(kube::Error::Api(status))) if status.is_not_found()).then(|| master.name.to_string())
+    let services: Api<KubeService> =
+        Api::namespaced(context.access.directly(master.ip).await.ok()?, NAMESPACE);
+    let cached =
+        tokio::time::timeout(TIMEOUT, services.get_with(service, &GetParams::at("0"))).await;
+    matches!(cached, Ok(Err(kube::Error::Api(status))) if status.is_not_found())
+        .then(|| master.name.to_string())
 }
 
 fn ignored(history: &History, stale: &[String]) -> String {
     let leader = match history.leaders.get(Service::KubeControllerManager.as_str()) {
-        Some(machine) => format!("the controller manager on {machine} holds the lease, but ignores a new Service"),
-        None => "a new Service is ignored, because no controller manager holds the lease".to_owned(),
+        Some(machine) => format!(
+            "the controller manager on {machine} holds the lease, but ignores a new Service"
+        ),
+        None => {
+            "a new Service is ignored, because no controller manager holds the lease".to_owned()
+        }
     };
     match stale {
         [] => leader,
-        stale => format!("{leader}; the watch cache of the API server is stale on {}", stale.join(", ")),
+        stale => format!(
+            "{leader}; the watch cache of the API server is stale on {}",
+            stale.join(", ")
+        ),
     }
 }
 
@@ -116,9 +156,15 @@ mod tests {
     #[test]
     fn a_service_without_endpoints_is_explained() {
         let mut history = History::default();
-        assert_eq!(ignored(&history, &[]), "a new Service is ignored, because no controller manager holds the lease");
-        history.leaders.insert("kube-controller-manager".to_owned(), "master2".to_owned());
-        let ignores = "the controller manager on master2 holds the lease, but ignores a new Service";
+        assert_eq!(
+            ignored(&history, &[]),
+            "a new Service is ignored, because no controller manager holds the lease"
+        );
+        history
+            .leaders
+            .insert("kube-controller-manager".to_owned(), "master2".to_owned());
+        let ignores =
+            "the controller manager on master2 holds the lease, but ignores a new Service";
         assert_eq!(ignored(&history, &[]), ignores);
         let stale = format!("{ignores}; the watch cache of the API server is stale on master2");
         assert_eq!(ignored(&history, &["master2".to_owned()]), stale);

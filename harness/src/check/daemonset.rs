@@ -1,4 +1,5 @@
-//! Whether a DaemonSet has one Running and Ready pod on each machine where it should, and none elsewhere.
+//! Whether a DaemonSet has one Running and Ready pod on each machine where it should, and none
+//! elsewhere.
 
 use super::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use super::{Check, Definition, Doubt, Facts, Judgement, Key, key, pods};
@@ -9,7 +10,10 @@ use crate::model::{Service, Topology};
 use crate::syntax::name;
 use crate::syntax::table::{Field, Words};
 
-static PLACEMENTS: Words<Placement> = Words { what: "a pod placement", words: Placement::WORDS };
+static PLACEMENTS: Words<Placement> = Words {
+    what: "a pod placement",
+    words: Placement::WORDS,
+};
 
 pub(super) static KEY: Key = Key {
     fields: &[
@@ -27,7 +31,10 @@ pub(super) static KEY: Key = Key {
     decode: |given, problems| {
         let name = given.object("daemonset", "DaemonSet", problems);
         let pods = given.word("pods", &PLACEMENTS, problems);
-        Some(Check::DaemonSet(DaemonSet { name: name?, pods: pods? }))
+        Some(Check::DaemonSet(DaemonSet {
+            name: name?,
+            pods: pods?,
+        }))
     },
 };
 
@@ -55,9 +62,18 @@ impl Definition for DaemonSet {
             Placement::OnePerMaster => ("master", key::MASTERS),
             Placement::OnePerNode => ("node", key::NODES),
         };
-        let (workload, needs) = (Some(("DaemonSet", self.name.as_str())), Some(Service::Kubelet));
+        let (workload, needs) = (
+            Some(("DaemonSet", self.name.as_str())),
+            Some(Service::Kubelet),
+        );
         let words = format!("one pod of {} on every {kind}", self.name);
-        Facts { roles, needs, workload, watches: &[DAEMON_SETS, PODS, NODES, LEASES], ..Facts::new(words) }
+        Facts {
+            roles,
+            needs,
+            workload,
+            watches: &[DAEMON_SETS, PODS, NODES, LEASES],
+            ..Facts::new(words)
+        }
     }
 
     fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
@@ -65,10 +81,20 @@ impl Definition for DaemonSet {
         if !history.daemon_sets.contains(name) {
             return Ok(Judgement::False(format!("there is no DaemonSet `{name}`")));
         }
-        let machines: Vec<&str> = topology.placed(*pods).map(|machine| machine.name.as_str()).collect();
-        let mine: Vec<(&String, &Pod)> =
-            history.pods.iter().filter(|(_, pod)| pod.owner == *name && !pod.has_ended()).collect();
-        let on = |machine: &str| mine.iter().filter(|(_, pod)| pod.node.as_deref() == Some(machine)).count();
+        let machines: Vec<&str> = topology
+            .placed(*pods)
+            .map(|machine| machine.name.as_str())
+            .collect();
+        let mine: Vec<(&String, &Pod)> = history
+            .pods
+            .iter()
+            .filter(|(_, pod)| pod.owner == *name && !pod.has_ended())
+            .collect();
+        let on = |machine: &str| {
+            mine.iter()
+                .filter(|(_, pod)| pod.node.as_deref() == Some(machine))
+                .count()
+        };
         let wrong = |machine: &&str| match on(machine) {
             0 => Some(format!("{machine} has no such pod")),
             1 => None,

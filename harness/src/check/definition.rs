@@ -19,21 +19,26 @@ pub(super) trait Definition {
     /// What it says and needs.
     fn facts(&self) -> Facts<'_>;
 
-    /// Judges the check by what the observers have seen. Only what was seen since `since`, in seconds of the run, counts as current.
-    /// Without this, the latest test decides. It is called only when the `watches` of its facts are current, and `on` selects a machine.
+    /// Judges the check by what the observers have seen. Only what was seen since `since`, in
+    /// seconds of the run, counts as current. Without this, the latest test decides. It is
+    /// called only when the `watches` of its facts are current, and `on` selects a machine.
     ///
     /// Get all observations through [`evidence`]. It fails with a doubt if they do not count.
     fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
         latest_test(&self.facts().words, history, since)
     }
 
-    /// Tests the cluster, if its facts say `is_tested`. This is repeated as long as a step or an invariant needs it. An error of the
-    /// test itself is never [`Judgement::False`].
+    /// Tests the cluster, if its facts say `is_tested`. This is repeated as long as a step or an
+    /// invariant needs it. An error of the test itself is never [`Judgement::False`].
     async fn test(&self, _: &TestContext<'_>) -> Tested {
-        (Judgement::unknown(Obstacle::Quorate, "this check has no test"), Json::Null)
+        (
+            Judgement::unknown(Obstacle::Quorate, "this check has no test"),
+            Json::Null,
+        )
     }
 
-    /// Details for the message of a failed check. They change all the time, so they are not a part of the [`Judgement`].
+    /// Details for the message of a failed check. They change all the time, so they are not a part
+    /// of the [`Judgement`].
     fn details(&self, _: &Topology, _: &History, _: f64) -> Option<String> {
         None
     }
@@ -45,7 +50,8 @@ pub(crate) type Tested = (Judgement, Json);
 /// What is known about a check without a cluster.
 #[derive(Default)]
 pub(crate) struct Facts<'a> {
-    /// What it says, for example `all nodes Ready`. Results of tests are stored under these words, so they contain all parameters.
+    /// What it says, for example `all nodes Ready`. Results of tests are stored under these words,
+    /// so they contain all parameters.
     pub(crate) words: String,
     /// Its opposite, where `not` before these words would be a double negative.
     pub(crate) negated: Option<&'static str>,
@@ -55,9 +61,11 @@ pub(crate) struct Facts<'a> {
     pub(crate) roles: &'static [Role],
     /// The service that must run on these machines for the check to succeed.
     pub(crate) needs: Option<Service>,
-    /// The kind and the name of the workload that it is about. If the name has a namespace, the watches cover all namespaces.
+    /// The kind and the name of the workload that it is about. If the name has a namespace, the
+    /// watches cover all namespaces.
     pub(crate) workload: Option<(&'static str, &'a str)>,
-    /// The watches that it relies on. Its result is unknown until each has listed all objects since the step began.
+    /// The watches that it relies on. Its result is unknown until each has listed all objects
+    /// since the step began.
     pub(crate) watches: &'static [&'static str],
     /// What to write instead in `always`, if it makes sense only in a step.
     pub(crate) instead_of_always: Option<&'static str>,
@@ -68,7 +76,10 @@ pub(crate) struct Facts<'a> {
 impl Facts<'_> {
     /// A check that says this.
     pub(super) fn new(words: impl Into<String>) -> Self {
-        Self { words: words.into(), ..Self::default() }
+        Self {
+            words: words.into(),
+            ..Self::default()
+        }
     }
 }
 
@@ -88,5 +99,12 @@ pub(crate) struct TestContext<'a> {
 /// The result of the latest test of a check, if the test began after `since`.
 pub(super) fn latest_test(check: &str, history: &History, since: f64) -> Result<Judgement, Doubt> {
     let test = history.tests.get(check).filter(|test| test.began >= since);
-    evidence::latest(&format!("`{check}`"), test, evidence::SURVEY, history, since).map(|test| test.judgement.clone())
+    evidence::latest(
+        &format!("`{check}`"),
+        test,
+        evidence::SURVEY,
+        history,
+        since,
+    )
+    .map(|test| test.judgement.clone())
 }

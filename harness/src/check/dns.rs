@@ -13,17 +13,23 @@ use crate::syntax::table::{Field, Words};
 
 /// A Service that every cluster has.
 const SERVICE: &str = "kubernetes.default.svc";
-/// The number of lookups in a test. Each goes to a random server, and a dead one must not go unnoticed.
+/// The number of lookups in a test. Each goes to a random server, and a dead one must not go
+/// unnoticed.
 const LOOKUPS: usize = 8;
 /// The time limit for a test, which waits up to four seconds for each answer.
 const TIMEOUT: Duration = Duration::from_secs(12);
 
-static RESOLVES: Words<Check> = Words { what: "`resolves`", words: &[("resolves", Check::DnsResolves)] };
+static RESOLVES: Words<Check> = Words {
+    what: "`resolves`",
+    words: &[("resolves", Check::DnsResolves)],
+};
 
 pub(super) static KEY: Key = Key {
-    fields: &[Field::required("dns: resolves", "Pods on every running node can look up the name of a Service", || {
-        RESOLVES.schema()
-    })],
+    fields: &[Field::required(
+        "dns: resolves",
+        "Pods on every running node can look up the name of a Service",
+        || RESOLVES.schema(),
+    )],
     decode: |given, problems| given.word("dns", &RESOLVES, problems),
 };
 
@@ -32,17 +38,29 @@ pub(super) struct Resolves;
 #[async_trait(?Send)]
 impl Definition for Resolves {
     fn facts(&self) -> Facts<'_> {
-        Facts { is_tested: true, ..Facts::new("DNS working on all running nodes") }
+        Facts {
+            is_tested: true,
+            ..Facts::new("DNS working on all running nodes")
+        }
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
         let nodes = context.topology.nodes().map(|machine| &machine.name);
-        let running: Vec<_> = nodes.filter(|machine| context.history.halted(machine.as_str()).is_none()).collect();
+        let running: Vec<_> = nodes
+            .filter(|machine| context.history.halted(machine.as_str()).is_none())
+            .collect();
         if running.is_empty() {
-            return (Judgement::unknown(Obstacle::Cluster, "no node is running"), json!({ "machines": [] }));
+            return (
+                Judgement::unknown(Obstacle::Cluster, "no node is running"),
+                json!({ "machines": [] }),
+            );
         }
-        let tested =
-            join_all(running.into_iter().map(async |it| Some((it.as_str(), look_up(it, context).await?)))).await;
+        let tested = join_all(
+            running
+                .into_iter()
+                .map(async |it| Some((it.as_str(), look_up(it, context).await?))),
+        )
+        .await;
         let (machines, lookups): (Vec<_>, Vec<_>) = tested.into_iter().flatten().unzip();
         (resolves(lookups), json!({ "machines": machines }))
     }
@@ -51,29 +69,43 @@ impl Definition for Resolves {
 /// Whether the lookups on all machines succeeded.
 fn resolves(lookups: Vec<Judgement>) -> Judgement {
     if lookups.is_empty() {
-        return Judgement::unknown(Obstacle::TooEarly, "no running node has a pod that uses the cluster's DNS");
+        return Judgement::unknown(
+            Obstacle::TooEarly,
+            "no running node has a pod that uses the cluster's DNS",
+        );
     }
     Judgement::all(lookups)
 }
 
-/// Looks up a Service in a pod on this machine. `None` if the machine has no such pod, and needs none.
+/// Looks up a Service in a pod on this machine. `None` if the machine has no such pod, and needs
+/// none.
 async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Option<Judgement> {
     let session = match context.fleet.ssh(machine) {
         Ok(session) => session,
         Err(error) => return Some(Judgement::unknown(Obstacle::Quorate, error.to_string())),
     };
-    let script = session.script(SCRIPT, &[SERVICE, &LOOKUPS.to_string()]).label("from-pod.sh");
-    match script.deadline(context.fleet.timeout(TIMEOUT)).run_async(context.cancel).await {
+    let script = session
+        .script(SCRIPT, &[SERVICE, &LOOKUPS.to_string()])
+        .label("from-pod.sh");
+    match script
+        .deadline(context.fleet.timeout(TIMEOUT))
+        .run_async(context.cancel)
+        .await
+    {
         Ok(output) => Some(judge_lookups(machine, &output.stdout)),
         Err(error) => {
             // This workload has a pod on every node.
-            let on_all = context.topology.recipe().is_some_and(|recipe| matches!(recipe.workload, Workload::ShCgi));
+            let on_all = context
+                .topology
+                .recipe()
+                .is_some_and(|recipe| matches!(recipe.workload, Workload::ShCgi));
             without_lookups(doubt(machine, &error), on_all)
         }
     }
 }
 
-/// The answer for a machine on which the script failed. `None` if it only lacks a pod, and needs none.
+/// The answer for a machine on which the script failed. `None` if it only lacks a pod, and needs
+/// none.
 fn without_lookups(doubt: Doubt, needs_pod: bool) -> Option<Judgement> {
     (needs_pod || doubt.obstacle == Obstacle::Quorate).then(|| doubt.into())
 }
@@ -82,10 +114,13 @@ fn without_lookups(doubt: Doubt, needs_pod: bool) -> Option<Judgement> {
 fn judge_lookups(machine: &MachineName, output: &str) -> Judgement {
     let attempts: Vec<_> = output.lines().filter_map(attempt).collect();
     match attempts.iter().find(|(_, error)| !error.is_empty()) {
-        Some((_, error)) => Judgement::False(format!("a pod on {machine} cannot look up {SERVICE}: {error}")),
-        None if attempts.len() < LOOKUPS => {
-            Judgement::unknown(Obstacle::Cluster, format!("the pod on {machine} ended during its lookups"))
-        }
+        Some((_, error)) => Judgement::False(format!(
+            "a pod on {machine} cannot look up {SERVICE}: {error}"
+        )),
+        None if attempts.len() < LOOKUPS => Judgement::unknown(
+            Obstacle::Cluster,
+            format!("the pod on {machine} ended during its lookups"),
+        ),
         None => Judgement::True,
     }
 }
@@ -104,7 +139,9 @@ mod tests {
 
     #[test]
     fn a_machine_is_left_out_only_if_it_lacks_a_pod_and_needs_none() {
-        let counts = |obstacle, needs_pod| without_lookups(Doubt::new(obstacle, "no lookups"), needs_pod).is_some();
+        let counts = |obstacle, needs_pod| {
+            without_lookups(Doubt::new(obstacle, "no lookups"), needs_pod).is_some()
+        };
         assert!(!counts(Obstacle::Cluster, false));
         assert!(counts(Obstacle::Cluster, true));
         assert!(counts(Obstacle::Quorate, false));
@@ -112,12 +149,20 @@ mod tests {
 
     #[test]
     fn every_lookup_must_succeed() {
-        let lookups = |good, last: &str| judge_lookups(&MachineName("m1".into()), &("\n3 \n".repeat(good) + last));
+        let lookups = |good, last: &str| {
+            judge_lookups(&MachineName("m1".into()), &("\n3 \n".repeat(good) + last))
+        };
         assert_eq!(lookups(LOOKUPS, ""), Judgement::True);
         let failed = "a pod on m1 cannot look up kubernetes.default.svc: no answer within 4 s";
-        assert_eq!(lookups(LOOKUPS - 1, "4001 no answer within 4 s\n"), Judgement::False(failed.to_owned()));
+        assert_eq!(
+            lookups(LOOKUPS - 1, "4001 no answer within 4 s\n"),
+            Judgement::False(failed.to_owned())
+        );
         for good in [0, LOOKUPS - 1] {
-            assert!(matches!(lookups(good, ""), Judgement::Unknown(_)), "lookups that nobody tried have not failed");
+            assert!(
+                matches!(lookups(good, ""), Judgement::Unknown(_)),
+                "lookups that nobody tried have not failed"
+            );
         }
     }
 }

@@ -40,17 +40,24 @@ pub(super) static KEY: Key = Key {
 fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
     let state = given.word("etcd", &STATES, problems);
     let all = given.scope.members();
-    let members = given.read("members", problems, |node, problems| number(node, 1, 1000, problems));
+    let members = given.read("members", problems, |node, problems| {
+        number(node, 1, 1000, problems)
+    });
     if let (Some(all), Some(node)) = (all, given.get("members"))
         && members.is_some_and(|members| members > all)
     {
         problems
-            .error(&node.place, format!("the topology has only {all} etcd members"))
+            .error(
+                &node.place,
+                format!("the topology has only {all} etcd members"),
+            )
             .fix(format!("write at most `members: {all}`"));
     }
     let state = state?(members.or(all).unwrap_or(1));
     if let (EtcdIs::Leaderless | EtcdIs::Alarmed, Some(node)) = (&state, given.get("members")) {
-        problems.error(&node.place, "`members` works only with `etcd: healthy`").fix("remove `members`");
+        problems
+            .error(&node.place, "`members` works only with `etcd: healthy`")
+            .fix("remove `members`");
     }
     Some(Check::Etcd(state))
 }
@@ -75,19 +82,37 @@ impl Definition for EtcdIs {
             Self::Healthy { members } => {
                 let s = if *members == 1 { "" } else { "s" };
                 let words = format!("etcd healthy with {members} member{s}");
-                Facts { needs: Some(Service::Etcd), ..Facts::new(words) }
+                Facts {
+                    needs: Some(Service::Etcd),
+                    ..Facts::new(words)
+                }
             }
-            Self::Leaderless => Facts { negated: Some("etcd with a leader"), ..Facts::new("etcd without a leader") },
-            Self::Alarmed => Facts { negated: Some("no etcd alarm"), ..Facts::new("an etcd alarm") },
+            Self::Leaderless => Facts {
+                negated: Some("etcd with a leader"),
+                ..Facts::new("etcd without a leader")
+            },
+            Self::Alarmed => Facts {
+                negated: Some("no etcd alarm"),
+                ..Facts::new("an etcd alarm")
+            },
         }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
         let names = topology.members().map(|machine| machine.name.as_str());
-        let all: Vec<_> = names.map(|name| (name, member(name, history, since))).collect();
+        let all: Vec<_> = names
+            .map(|name| (name, member(name, history, since)))
+            .collect();
         match self {
             Self::Healthy { members } => healthy(*members, &all, history, since),
-            Self::Leaderless => Ok(Judgement::all(all.iter().map(|(name, it)| leaderless(name, it, history)))),
+            Self::Leaderless => Ok(Judgement::all(
+                all.iter().map(|(name, it)| leaderless(name, it, history)),
+            )),
             Self::Alarmed => alarmed(&all),
         }
     }
@@ -106,7 +131,13 @@ enum Member<'a> {
 
 fn member<'a>(name: &str, history: &'a History, since: f64) -> Member<'a> {
     let what = format!("the etcd member on {name}");
-    let status: &Etcd = match evidence::latest(&what, history.etcd.get(name), evidence::ANSWER, history, since) {
+    let status: &Etcd = match evidence::latest(
+        &what,
+        history.etcd.get(name),
+        evidence::ANSWER,
+        history,
+        since,
+    ) {
         Ok(status) => status,
         Err(doubt) => return Member::Unknown(doubt),
     };
@@ -116,36 +147,54 @@ fn member<'a>(name: &str, history: &'a History, since: f64) -> Member<'a> {
         (Some(_), Some(state)) => Member::Down(format!("its machine is {state}")),
         (Some(Silence::Down), None) => Member::Down(error.to_owned()),
         (Some(Silence::Mute), None) => Member::Mute(error),
-        (Some(Silence::Unreached), None) => {
-            Member::Unknown(Doubt::new(Obstacle::Quorate, format!("cannot reach {what}: {error}")))
-        }
+        (Some(Silence::Unreached), None) => Member::Unknown(Doubt::new(
+            Obstacle::Quorate,
+            format!("cannot reach {what}: {error}"),
+        )),
     }
 }
 
-/// Whether etcd has this many members, and all of them are healthy. Machines whose member was removed do not matter.
-fn healthy(members: usize, all: &[(&str, Member<'_>)], history: &History, since: f64) -> Result<Judgement, Doubt> {
+/// Whether etcd has this many members, and all of them are healthy. Machines whose member was
+/// removed do not matter.
+fn healthy(
+    members: usize,
+    all: &[(&str, Member<'_>)],
+    history: &History,
+    since: f64,
+) -> Result<Judgement, Doubt> {
     let mut serving = Vec::new();
     let mut leaders = BTreeSet::new();
     // What is wrong with the other machines, and what is wrong in any case.
     let mut others = Vec::new();
     let mut wrong = Vec::new();
     for (name, member) in all {
-        let unhealthy = |error: &str| Judgement::False(format!("the etcd member on {name} is unhealthy: {error}"));
+        let unhealthy = |error: &str| {
+            Judgement::False(format!("the etcd member on {name} is unhealthy: {error}"))
+        };
         match member {
             Member::Unknown(doubt) => others.push(doubt.clone().into()),
             Member::Mute(error) => others.push(unhealthy(error)),
             Member::Down(proof) => others.push(unhealthy(proof)),
             Member::Answers(status) if !status.healthy => {
                 let error = status.error.as_deref().unwrap_or("it has no leader");
-                others.push(unhealthy(&named(error, |id| history.members.get(id).cloned())));
+                others.push(unhealthy(&named(error, |id| {
+                    history.members.get(id).cloned()
+                })));
             }
             Member::Answers(status) if status.members != Some(members) => {
                 let knows = status.members.unwrap_or_default();
-                wrong.push(Judgement::False(format!("the etcd member on {name} knows {knows} members, not {members}")));
+                wrong.push(Judgement::False(format!(
+                    "the etcd member on {name} knows {knows} members, not {members}"
+                )));
             }
             Member::Answers(status) => {
                 serving.push(*name);
-                leaders.extend(status.leader.as_deref().map(|leader| called(history, leader)));
+                leaders.extend(
+                    status
+                        .leader
+                        .as_deref()
+                        .map(|leader| called(history, leader)),
+                );
             }
         }
     }
@@ -170,38 +219,63 @@ fn healthy(members: usize, all: &[(&str, Member<'_>)], history: &History, since:
 
 /// The doubts about the other machines, if they could be all the members that are `missing`.
 fn undecided(missing: usize, others: &[Judgement]) -> Option<Doubt> {
-    let doubts =
-        others.iter().filter_map(|other| if let Judgement::Unknown(doubt) = other { Some(doubt) } else { None });
+    let doubts = others.iter().filter_map(|other| {
+        if let Judgement::Unknown(doubt) = other {
+            Some(doubt)
+        } else {
+            None
+        }
+    });
     let doubts: Vec<Doubt> = doubts.cloned().collect();
     let is_possible = doubts.len() >= missing;
-    doubts.into_iter().reduce(Doubt::and).filter(|_| is_possible)
+    doubts
+        .into_iter()
+        .reduce(Doubt::and)
+        .filter(|_| is_possible)
 }
 
 /// Whether these members have the same data.
 fn agreed(names: &[&str], history: &History, since: f64) -> Result<Judgement, Doubt> {
-    let hash =
-        evidence::latest("the data of the etcd members", history.hash.as_ref(), evidence::SURVEY, history, since)?;
+    let hash = evidence::latest(
+        "the data of the etcd members",
+        history.hash.as_ref(),
+        evidence::SURVEY,
+        history,
+        since,
+    )?;
     let revision = hash.revision;
     if hash.hashes.values().collect::<BTreeSet<_>>().len() > 1 {
-        let each: Vec<_> = hash.hashes.iter().map(|(name, hash)| format!("{name} {hash:08x}")).collect();
+        let each: Vec<_> = hash
+            .hashes
+            .iter()
+            .map(|(name, hash)| format!("{name} {hash:08x}"))
+            .collect();
         let each = each.join(", ");
         return Ok(Judgement::False(format!(
             "the data of the etcd members differs at revision {revision}: hashes {each}"
         )));
     }
-    let without_hash = names.iter().filter(|name| !hash.hashes.contains_key(**name));
+    let without_hash = names
+        .iter()
+        .filter(|name| !hash.hashes.contains_key(**name));
     Ok(Judgement::all(without_hash.map(|name| {
         if hash.behind.contains(*name) {
-            Judgement::False(format!("the etcd member on {name} lags behind: it has not reached revision {revision}"))
+            Judgement::False(format!(
+                "the etcd member on {name} lags behind: it has not reached revision {revision}"
+            ))
         } else {
-            let reason = format!("the etcd member on {name} has not sent its hash for revision {revision}");
+            let reason =
+                format!("the etcd member on {name} has not sent its hash for revision {revision}");
             Judgement::unknown(Obstacle::Cluster, reason)
         }
     })))
 }
 
 fn called(history: &History, id: &str) -> String {
-    history.members.get(id).map_or_else(|| format!("the unknown member {id}"), |name| format!("the one on {name}"))
+    history.members.get(id).map_or_else(
+        || format!("the unknown member {id}"),
+        |name| format!("the one on {name}"),
+    )
 }
 
 /// Whether a member follows no leader.
@@ -211,11 +285,16 @@ fn leaderless(name: &str, member: &Member<'_>, history: &History) -> Judgement {
         Member::Answers(Etcd { leader, member, .. }) if leader == member => {
             Judgement::False(format!("the etcd member on {name} leads"))
         }
-        Member::Answers(Etcd { leader: Some(leader), .. }) => {
-            Judgement::False(format!("the etcd member on {name} follows {}", called(history, leader)))
-        }
+        Member::Answers(Etcd {
+            leader: Some(leader),
+            ..
+        }) => Judgement::False(format!(
+            "the etcd member on {name} follows {}",
+            called(history, leader)
+        )),
         Member::Mute(error) => {
-            let reason = format!("the etcd member on {name} does not say whether it has a leader: {error}");
+            let reason =
+                format!("the etcd member on {name} does not say whether it has a leader: {error}");
             Judgement::unknown(Obstacle::Cluster, reason)
         }
         Member::Unknown(doubt) => doubt.clone().into(),
@@ -235,8 +314,15 @@ fn alarmed(all: &[(&str, Member<'_>)]) -> Result<Judgement, Doubt> {
         }
     }
     if is_known {
-        return Ok(Judgement::False("no etcd member has raised an alarm".into()));
+        return Ok(Judgement::False(
+            "no etcd member has raised an alarm".into(),
+        ));
     }
-    let silent = || Doubt::new(Obstacle::Cluster, "no etcd member with a leader answers, so the alarms are unknown");
+    let silent = || {
+        Doubt::new(
+            Obstacle::Cluster,
+            "no etcd member with a leader answers, so the alarms are unknown",
+        )
+    };
     Err(doubts.into_iter().reduce(Doubt::and).unwrap_or_else(silent))
 }

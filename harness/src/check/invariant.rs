@@ -1,4 +1,5 @@
-//! Invariants: checks and limits that must hold for the whole scenario, and how they are written. `limit` judges them.
+//! Invariants: checks and limits that must hold for the whole scenario, and how they are written.
+//! `limit` judges them.
 
 use std::fmt;
 use std::time::Duration;
@@ -61,19 +62,29 @@ pub enum Traffic {
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
 pub struct Share(pub(crate) f64);
 
-static TRUE: Words<()> = Words { what: "`true`", words: &[("true", ())] };
+static TRUE: Words<()> = Words {
+    what: "`true`",
+    words: &[("true", ())],
+};
 
 fn true_schema() -> Json {
     json!({ "const": true })
 }
 
 /// Whether requests reuse a connection.
-static CONNECTION: Words<bool> = Words { what: "a kind of connection", words: &[("new", false), ("reused", true)] };
+static CONNECTION: Words<bool> = Words {
+    what: "a kind of connection",
+    words: &[("new", false), ("reused", true)],
+};
 
 static API: Table = Table {
     what: "`api`",
     fields: &[
-        Field::optional("outage-below: 15s", "Every outage of the API is shorter than this", duration::schema),
+        Field::optional(
+            "outage-below: 15s",
+            "Every outage of the API is shorter than this",
+            duration::schema,
+        ),
         Field::optional(
             "error-share-below: 5%",
             "The share of failed requests, over the whole scenario, is smaller than this",
@@ -100,7 +111,11 @@ static API: Table = Table {
 static WRITES: Table = Table {
     what: "`writes`",
     fields: &[
-        Field::optional("none-lost: true", "All acknowledged writes can be read back, in order", true_schema),
+        Field::optional(
+            "none-lost: true",
+            "All acknowledged writes can be read back, in order",
+            true_schema,
+        ),
         Field::optional(
             "pause-below: 10s",
             "Every time in which no write is acknowledged is shorter than this",
@@ -116,8 +131,16 @@ static WRITES: Table = Table {
 static WATCH: Table = Table {
     what: "`watch`",
     fields: &[
-        Field::optional("none-missed: true", "The watch delivers every acknowledged write", true_schema),
-        Field::optional("none-repeated: true", "The watch delivers nothing twice", true_schema),
+        Field::optional(
+            "none-missed: true",
+            "The watch delivers every acknowledged write",
+            true_schema,
+        ),
+        Field::optional(
+            "none-repeated: true",
+            "The watch delivers nothing twice",
+            true_schema,
+        ),
         Field::optional(
             "gap-below: 30s",
             "Every interruption or delay of the watch is shorter than this. An outage of the API counts too",
@@ -128,11 +151,21 @@ static WATCH: Table = Table {
 
 /// The keys whose values are limits. `api` and `writes` can also be checks.
 static LIMITS: [Field; 6] = [
-    Field::required("api: { outage-below: 15s }", "Limits on requests to the API", || limits_schema(&API)),
-    Field::required("writes: { none-lost: true }", "Guarantees for writes to the API", || limits_schema(&WRITES)),
-    Field::required("watch: { none-missed: true }", "Guarantees for a long-lived watch through the balancer", || {
-        limits_schema(&WATCH)
-    }),
+    Field::required(
+        "api: { outage-below: 15s }",
+        "Limits on requests to the API",
+        || limits_schema(&API),
+    ),
+    Field::required(
+        "writes: { none-lost: true }",
+        "Guarantees for writes to the API",
+        || limits_schema(&WRITES),
+    ),
+    Field::required(
+        "watch: { none-missed: true }",
+        "Guarantees for a long-lived watch through the balancer",
+        || limits_schema(&WATCH),
+    ),
     Field::required(
         "http: { url: \"http://shop.example.com/health\", outage-below: 10s }",
         "Requests to an application from this host, four a second, each over a new connection",
@@ -143,9 +176,11 @@ static LIMITS: [Field; 6] = [
         "TCP connections to an application",
         || limits_schema(&app::TCP),
     ),
-    Field::required("lookup: { name: shop.example.com, outage-below: 10s }", "DNS lookups of a name", || {
-        limits_schema(&app::LOOKUP)
-    }),
+    Field::required(
+        "lookup: { name: shop.example.com, outage-below: 10s }",
+        "DNS lookups of a name",
+        || limits_schema(&app::LOOKUP),
+    ),
 ];
 
 /// The limits that one of these keys can have.
@@ -160,17 +195,27 @@ fn table(key: &Field) -> &'static Table {
     }
 }
 
-/// An invariant for each limit, as scenarios write it: alone, and with each key that changes the client.
+/// An invariant for each limit, as scenarios write it: alone, and with each key that changes the
+/// client.
 #[cfg(test)]
 pub(crate) fn examples() -> Vec<String> {
     let mut examples = Vec::new();
     for key in &LIMITS {
         let fields = || table(key).fields.iter();
-        let required: String = fields().filter(|it| it.required).map(|it| format!("{}, ", it.example)).collect();
-        let clients = fields().filter(|it| !it.required && limits(table(key)).all(|limit| limit.name != it.name));
-        for client in [String::new()].into_iter().chain(clients.map(|it| format!("{}, ", it.example))) {
-            examples
-                .extend(limits(table(key)).map(|it| format!("{}: {{ {required}{client}{} }}", key.name, it.example)));
+        let required: String = fields()
+            .filter(|it| it.required)
+            .map(|it| format!("{}, ", it.example))
+            .collect();
+        let clients = fields()
+            .filter(|it| !it.required && limits(table(key)).all(|limit| limit.name != it.name));
+        for client in [String::new()]
+            .into_iter()
+            .chain(clients.map(|it| format!("{}, ", it.example)))
+        {
+            examples.extend(
+                limits(table(key))
+                    .map(|it| format!("{}: {{ {required}{client}{} }}", key.name, it.example)),
+            );
         }
     }
     examples
@@ -178,36 +223,55 @@ pub(crate) fn examples() -> Vec<String> {
 
 /// The mapping with one of these keys.
 fn mapping(key: &'static Field) -> Table {
-    Table { what: "an invariant", fields: std::slice::from_ref(key) }
+    Table {
+        what: "an invariant",
+        fields: std::slice::from_ref(key),
+    }
 }
 
 /// The keys that are limits, and do not say what the limits are about.
 fn limits(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
-    table.fields.iter().filter(|field| !field.required && !["connection", "from"].contains(&field.name))
+    table
+        .fields
+        .iter()
+        .filter(|field| !field.required && !["connection", "from"].contains(&field.name))
 }
 
 /// The schema of a mapping with at least one limit.
 fn limits_schema(table: &Table) -> Json {
     let mut schema = table.schema();
-    schema["anyOf"] = limits(table).map(|limit| json!({ "required": [limit.name] })).collect();
+    schema["anyOf"] = limits(table)
+        .map(|limit| json!({ "required": [limit.name] }))
+        .collect();
     schema
 }
 
 pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
     let items = list(node, problems)?.iter();
-    Some(items.filter_map(|item| decode_one(item, scope, problems)).flatten().collect())
+    Some(
+        items
+            .filter_map(|item| decode_one(item, scope, problems))
+            .flatten()
+            .collect(),
+    )
 }
 
 fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
-    let always = |invariant, node: &Node| Always { invariant, line: node.place.line_number() };
+    let always = |invariant, node: &Node| Always {
+        invariant,
+        line: node.place.line_number(),
+    };
     // The words after `api` and `writes` that make them a check.
-    let is_state = |word: &str| api::STATES.get(word).is_some() || writes::STATES.get(word).is_some();
+    let is_state =
+        |word: &str| api::STATES.get(word).is_some() || writes::STATES.get(word).is_some();
     let is_check = |value: &Node| value.scalar().is_some_and(is_state);
     let has_limits = |key: &&Field| node.get(key.name).is_some_and(|value| !is_check(value));
     let Some(key) = LIMITS.iter().find(has_limits) else {
         let check = key::decode(&key::INVARIANT, node, scope, problems)?;
         if let Some(instead) = check.facts().instead_of_always {
-            problems.error(&node.place, "this check cannot be an invariant").fix(instead);
+            problems
+                .error(&node.place, "this check cannot be an invariant")
+                .fix(instead);
             return None;
         }
         return Some(vec![always(Invariant::Stays(check), node)]);
@@ -218,41 +282,65 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     let on = match key.name {
         "writes" => Traffic::Writes,
         "watch" => Traffic::Watch,
-        // If the application is invalid, the file is rejected, but errors in its limits are still reported.
-        "http" | "tcp" | "lookup" => app::decode(table, &fields, scope, problems).map_or(Traffic::Api, Traffic::App),
+        // If the application is invalid, the file is rejected, but errors in its limits are still
+        // reported.
+        "http" | "tcp" | "lookup" => {
+            app::decode(table, &fields, scope, problems).map_or(Traffic::Api, Traffic::App)
+        }
         _ => client(&fields, scope, problems).map_or(Traffic::Api, Traffic::App),
     };
     let given = limits(table).filter_map(|limit| Some((limit.name, fields.get(limit.name)?)));
-    if given.clone().next().is_none() && value.entries()?.iter().all(|entry| table.has(&entry.key)) {
+    if given.clone().next().is_none() && value.entries()?.iter().all(|entry| table.has(&entry.key))
+    {
         let examples = listed(limits(table).map(|limit| limit.example));
-        problems.error(&value.place, format!("{} has no limit", table.what)).fix(format!("add one of {examples}"));
+        problems
+            .error(&value.place, format!("{} has no limit", table.what))
+            .fix(format!("add one of {examples}"));
     }
-    let decode = |(name, node)| Some(always(decode_limit(on.clone(), name, node, problems)?, node));
+    let decode = |(name, node)| {
+        Some(always(
+            decode_limit(on.clone(), name, node, problems)?,
+            node,
+        ))
+    };
     Some(given.filter_map(decode).collect())
 }
 
 /// Reads which client of the API the limits are about, unless it is the usual one.
 fn client(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Option<App> {
-    let reused = fields.read("connection", problems, |n, p| CONNECTION.decode(n, p)).unwrap_or_default();
-    let Some(machine) = fields.read("from", problems, |n, p| target::decode_node(n, scope, p)) else {
+    let reused = fields
+        .read("connection", problems, |n, p| CONNECTION.decode(n, p))
+        .unwrap_or_default();
+    let Some(machine) = fields.read("from", problems, |n, p| target::decode_node(n, scope, p))
+    else {
         return reused.then_some(App::ReusedConnection);
     };
     if reused {
         let problem = "requests from a pod cannot reuse a connection";
-        problems.error(&fields.get("connection")?.place, problem).fix("remove `connection`, or `from`");
+        problems
+            .error(&fields.get("connection")?.place, problem)
+            .fix("remove `connection`, or `from`");
     }
     Some(App::ApiFromPod(machine))
 }
 
-fn decode_limit(on: Traffic, name: &str, node: &Node, problems: &mut Problems) -> Option<Invariant> {
+fn decode_limit(
+    on: Traffic,
+    name: &str,
+    node: &Node,
+    problems: &mut Problems,
+) -> Option<Invariant> {
     Some(match name {
         "outage-below" | "pause-below" | "gap-below" => {
             let bound = duration::decode(node, problems)?;
             let least = on.shortest_outage();
             if bound < least {
                 let least = format_duration(least);
-                let problem = format!("Quorate cannot see outages of {on} that are shorter than {least}");
-                problems.error(&node.place, problem).fix(format!("write `{name}: {least}` or more"));
+                let problem =
+                    format!("Quorate cannot see outages of {on} that are shorter than {least}");
+                problems
+                    .error(&node.place, problem)
+                    .fix(format!("write `{name}: {least}` or more"));
             }
             Invariant::OutageBelow(on, bound)
         }
@@ -261,15 +349,24 @@ fn decode_limit(on: Traffic, name: &str, node: &Node, problems: &mut Problems) -
             let bound = duration::decode(node, problems)?;
             if bound >= ANSWER_TIMEOUT {
                 let timeout = format_duration(ANSWER_TIMEOUT);
-                let problem =
-                    format!("this limit always holds: a request that takes {timeout} counts as failed, not as slow");
-                problems.warning(&node.place, problem).fix("write a lower limit, such as `latency-p99-below: 2s`");
+                let problem = format!(
+                    "this limit always holds: a request that takes {timeout} counts as failed, not as slow"
+                );
+                problems
+                    .warning(&node.place, problem)
+                    .fix("write a lower limit, such as `latency-p99-below: 2s`");
             }
             Invariant::LatencyBelow(on, bound)
         }
-        "none-lost" => TRUE.decode(node, problems).map(|()| Invariant::WritesNoneLost)?,
-        "none-missed" => TRUE.decode(node, problems).map(|()| Invariant::WatchNoneMissed)?,
-        _ => TRUE.decode(node, problems).map(|()| Invariant::WatchNoneRepeated)?,
+        "none-lost" => TRUE
+            .decode(node, problems)
+            .map(|()| Invariant::WritesNoneLost)?,
+        "none-missed" => TRUE
+            .decode(node, problems)
+            .map(|()| Invariant::WatchNoneMissed)?,
+        _ => TRUE
+            .decode(node, problems)
+            .map(|()| Invariant::WatchNoneRepeated)?,
     })
 }
 
@@ -282,13 +379,19 @@ pub(crate) fn schema() -> Json {
 impl Invariant {
     /// The check that must always be true, if it is one.
     pub fn check(&self) -> Option<&Check> {
-        if let Self::Stays(check) = self { Some(check) } else { None }
+        if let Self::Stays(check) = self {
+            Some(check)
+        } else {
+            None
+        }
     }
 
     /// The client that it is about, unless it is a check.
     pub(crate) fn traffic(&self) -> Option<&Traffic> {
         match self {
-            Self::OutageBelow(on, _) | Self::ErrorShareBelow(on, _) | Self::LatencyBelow(on, _) => Some(on),
+            Self::OutageBelow(on, _) | Self::ErrorShareBelow(on, _) | Self::LatencyBelow(on, _) => {
+                Some(on)
+            }
             Self::WritesNoneLost => Some(&Traffic::Writes),
             Self::WatchNoneMissed | Self::WatchNoneRepeated => Some(&Traffic::Watch),
             Self::Stays(_) => None,
@@ -297,13 +400,17 @@ impl Invariant {
 
     /// The application that it limits, if it is about one.
     pub(crate) fn app(&self) -> Option<&App> {
-        if let Traffic::App(app) = self.traffic()? { Some(app) } else { None }
+        if let Traffic::App(app) = self.traffic()? {
+            Some(app)
+        } else {
+            None
+        }
     }
 }
 
 impl Traffic {
-    /// The shortest outage that cannot go unnoticed. The reused connection carries one request a second, and the watch counts as late
-    /// after a second.
+    /// The shortest outage that cannot go unnoticed. The reused connection carries one request a
+    /// second, and the watch counts as late after a second.
     fn shortest_outage(&self) -> Duration {
         match self {
             Self::App(App::ReusedConnection) => Duration::from_secs(2),
@@ -345,11 +452,20 @@ impl fmt::Display for Invariant {
             Self::ErrorShareBelow(Traffic::App(app), bound) => {
                 write!(f, "less than {bound} of all attempts to use {app} fail")
             }
-            Self::ErrorShareBelow(_, bound) => write!(f, "less than {bound} of all API requests fail"),
-            Self::LatencyBelow(on, bound) => {
-                write!(f, "the p99 latency of {on} stays below {}", format_duration(*bound))
+            Self::ErrorShareBelow(_, bound) => {
+                write!(f, "less than {bound} of all API requests fail")
             }
-            Self::WritesNoneLost => write!(f, "no acknowledged write to the API is lost or out of order"),
+            Self::LatencyBelow(on, bound) => {
+                write!(
+                    f,
+                    "the p99 latency of {on} stays below {}",
+                    format_duration(*bound)
+                )
+            }
+            Self::WritesNoneLost => write!(
+                f,
+                "no acknowledged write to the API is lost or out of order"
+            ),
             Self::WatchNoneMissed => write!(f, "a watch misses no acknowledged write to the API"),
             Self::WatchNoneRepeated => write!(f, "a watch repeats no write to the API"),
             Self::Stays(check) => write!(f, "{check}"),

@@ -1,4 +1,5 @@
-//! The three answers to a check: it is true, it is false, or nobody could look. The third is never evidence for one of the others.
+//! The three answers to a check: it is true, it is false, or nobody could look. The third is never
+//! evidence for one of the others.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,13 +28,15 @@ pub struct Doubt {
     pub since: Option<f64>,
 }
 
-/// What keeps Quorate from looking. It decides the verdict if the doubt lasts. Of several obstacles, the last in this list counts.
+/// What keeps Quorate from looking. It decides the verdict if the doubt lasts. Of several
+/// obstacles, the last in this list counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Obstacle {
     /// The evidence has not arrived yet. The run is broken.
     TooEarly,
-    /// The cluster does not show its state, for example because its API is down. The run has failed.
+    /// The cluster does not show its state, for example because its API is down. The run has
+    /// failed.
     Cluster,
     /// Quorate or its host has a problem. The run is broken.
     Quorate,
@@ -43,14 +46,26 @@ pub enum Obstacle {
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum StoredDoubt {
-    Whole { obstacle: Obstacle, reason: String, since: Option<f64> },
+    Whole {
+        obstacle: Obstacle,
+        reason: String,
+        since: Option<f64>,
+    },
     Reason(String),
 }
 
 impl From<StoredDoubt> for Doubt {
     fn from(stored: StoredDoubt) -> Self {
         match stored {
-            StoredDoubt::Whole { obstacle, reason, since } => Self { obstacle, reason, since },
+            StoredDoubt::Whole {
+                obstacle,
+                reason,
+                since,
+            } => Self {
+                obstacle,
+                reason,
+                since,
+            },
             StoredDoubt::Reason(reason) => Self::new(Obstacle::TooEarly, reason),
         }
     }
@@ -58,16 +73,30 @@ impl From<StoredDoubt> for Doubt {
 
 impl Doubt {
     pub(crate) fn new(obstacle: Obstacle, reason: impl Into<String>) -> Self {
-        Self { obstacle, reason: reason.into(), since: None }
+        Self {
+            obstacle,
+            reason: reason.into(),
+            since: None,
+        }
     }
 
     /// The same doubt, if the last evidence arrived at this time.
     pub(crate) fn since(self, at: f64) -> Self {
-        Self { since: Some(at), ..self }
+        Self {
+            since: Some(at),
+            ..self
+        }
     }
 
     /// Both doubts as one.
-    pub(super) fn and(self, Self { obstacle, reason, since }: Self) -> Self {
+    pub(super) fn and(
+        self,
+        Self {
+            obstacle,
+            reason,
+            since,
+        }: Self,
+    ) -> Self {
         Self {
             obstacle: self.obstacle.max(obstacle),
             reason: format!("{}; {reason}", self.reason),
@@ -95,12 +124,14 @@ impl Judgement {
 
     /// False if any part is false. Otherwise unknown if any part is unknown.
     pub(crate) fn all(parts: impl IntoIterator<Item = Self>) -> Self {
-        parts.into_iter().fold(Self::True, |all, part| match (all, part) {
-            (Self::False(one), Self::False(other)) => Self::False(format!("{one}; {other}")),
-            (Self::False(reason), _) | (_, Self::False(reason)) => Self::False(reason),
-            (Self::Unknown(one), Self::Unknown(other)) => Self::Unknown(one.and(other)),
-            (Self::True, part) | (part, Self::True) => part,
-        })
+        parts
+            .into_iter()
+            .fold(Self::True, |all, part| match (all, part) {
+                (Self::False(one), Self::False(other)) => Self::False(format!("{one}; {other}")),
+                (Self::False(reason), _) | (_, Self::False(reason)) => Self::False(reason),
+                (Self::Unknown(one), Self::Unknown(other)) => Self::Unknown(one.and(other)),
+                (Self::True, part) | (part, Self::True) => part,
+            })
     }
 
     /// The opposite, which is false for this reason. The opposite of unknown is unknown.
@@ -124,19 +155,34 @@ mod tests {
         let hidden = || Doubt::new(Obstacle::Cluster, "hidden").since(3.0).into();
         let own = || Judgement::unknown(Obstacle::Quorate, "own");
         assert_eq!(Judgement::all([]), Judgement::True);
-        assert_eq!(Judgement::all([wrong("a"), own(), Judgement::True, wrong("b")]), wrong("a; b"));
+        assert_eq!(
+            Judgement::all([wrong("a"), own(), Judgement::True, wrong("b")]),
+            wrong("a; b")
+        );
         assert_eq!(Judgement::all([own(), wrong("a")]), wrong("a"));
         let both = Doubt::new(Obstacle::Cluster, "early; hidden").since(3.0);
-        assert_eq!(Judgement::all([early(), Judgement::True, hidden()]), both.into());
-        assert_eq!(Judgement::all([own(), hidden()]), Judgement::unknown(Obstacle::Quorate, "own; hidden"));
+        assert_eq!(
+            Judgement::all([early(), Judgement::True, hidden()]),
+            both.into()
+        );
+        assert_eq!(
+            Judgement::all([own(), hidden()]),
+            Judgement::unknown(Obstacle::Quorate, "own; hidden")
+        );
     }
 
     #[test]
     fn the_answers_in_old_and_new_logs_can_be_read() {
         let read = |text: &str| serde_json::from_str::<Judgement>(text).unwrap();
         assert_eq!(read(r#"{"result":"holds"}"#), Judgement::True);
-        assert_eq!(read(r#"{"result":"not-yet","reason":"no"}"#), Judgement::False("no".to_owned()));
-        assert_eq!(read(r#"{"result":"unknown","reason":"wait"}"#), Judgement::unknown(Obstacle::TooEarly, "wait"));
+        assert_eq!(
+            read(r#"{"result":"not-yet","reason":"no"}"#),
+            Judgement::False("no".to_owned())
+        );
+        assert_eq!(
+            read(r#"{"result":"unknown","reason":"wait"}"#),
+            Judgement::unknown(Obstacle::TooEarly, "wait")
+        );
         let new = Judgement::unknown(Obstacle::Quorate, "no ssh");
         assert_eq!(read(&serde_json::to_string(&new).unwrap()), new);
     }

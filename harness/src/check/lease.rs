@@ -8,23 +8,35 @@ use crate::syntax::table::{Field, Words};
 
 static COMPONENTS: Words<Service> = Words {
     what: "a component with a lease",
-    words: &[("kube-scheduler", Service::KubeScheduler), ("kube-controller-manager", Service::KubeControllerManager)],
+    words: &[
+        ("kube-scheduler", Service::KubeScheduler),
+        ("kube-controller-manager", Service::KubeControllerManager),
+    ],
 };
-static MOVED: Words<()> = Words { what: "`moved`", words: &[("moved", ())] };
+static MOVED: Words<()> = Words {
+    what: "`moved`",
+    words: &[("moved", ())],
+};
 
 pub(super) static KEY: Key = Key {
     fields: &[
-        Field::required("lease: kube-scheduler", "Control plane component that holds the lease", || {
-            COMPONENTS.schema()
-        }),
-        Field::required("is: moved", "The lease has moved to another machine since the latest fault", || {
-            MOVED.schema()
-        }),
+        Field::required(
+            "lease: kube-scheduler",
+            "Control plane component that holds the lease",
+            || COMPONENTS.schema(),
+        ),
+        Field::required(
+            "is: moved",
+            "The lease has moved to another machine since the latest fault",
+            || MOVED.schema(),
+        ),
     ],
     decode: |given, problems| {
         let component = given.word("lease", &COMPONENTS, problems);
         given.word("is", &MOVED, problems)?;
-        Some(Check::LeaseMoved(LeaseMoved { component: component? }))
+        Some(Check::LeaseMoved(LeaseMoved {
+            component: component?,
+        }))
     },
 };
 
@@ -37,13 +49,19 @@ pub struct LeaseMoved {
 impl Definition for LeaseMoved {
     fn facts(&self) -> Facts<'_> {
         let words = format!("the lease of {} moved", self.component);
-        Facts { instead_of_always: Some(IN_A_STEP), watches: &[COMPONENT_LEASES], ..Facts::new(words) }
+        Facts {
+            instead_of_always: Some(IN_A_STEP),
+            watches: &[COMPONENT_LEASES],
+            ..Facts::new(words)
+        }
     }
 
     fn judge(&self, _: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
         let name = self.component.as_str();
         let Some(fault) = &history.last_fault else {
-            let reason = format!("no fault has been injected yet, so the lease of {name} had no reason to move");
+            let reason = format!(
+                "no fault has been injected yet, so the lease of {name} had no reason to move"
+            );
             return Err(Doubt::new(Obstacle::Quorate, reason));
         };
         let verb = fault.verb.as_str();
@@ -53,9 +71,9 @@ impl Definition for LeaseMoved {
         };
         Ok(match history.leaders.get(name) {
             None => Judgement::False(format!("nobody holds the lease of {name}")),
-            Some(now) if now == before => {
-                Judgement::False(format!("{now} still holds the lease of {name}, as before `{verb}`"))
-            }
+            Some(now) if now == before => Judgement::False(format!(
+                "{now} still holds the lease of {name}, as before `{verb}`"
+            )),
             Some(_) => Judgement::True,
         })
     }

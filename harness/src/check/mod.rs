@@ -1,8 +1,9 @@
-//! Checks and invariants, and how they are judged. Recorded runs can be judged again: the result depends only on the [`History`].
+//! Checks and invariants, and how they are judged. Recorded runs can be judged again: the result
+//! depends only on the [`History`].
 //!
-//! Every check has a module with all that Quorate knows about it: how it is written in a scenario, its words, what it needs, and how it is
-//! judged or tested. The lists of all checks are here: a new one is a module, a variant of [`Check`], and its line in `KEYS` and in
-//! `Check::definition`.
+//! Every check has a module with all that Quorate knows about it: how it is written in a scenario,
+//! its words, what it needs, and how it is judged or tested. The lists of all checks are here: a
+//! new one is a module, a variant of [`Check`], and its line in `KEYS` and in `Check::definition`.
 
 mod api;
 mod app;
@@ -60,11 +61,13 @@ pub(crate) use writes::WritesAre;
 /// A statement about the cluster. It is true or false, or nobody could look: see [`Judgement`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum Check {
-    /// Nodes are in a state. To be Ready, they must have renewed their leases since the last fault on their machine.
+    /// Nodes are in a state. To be Ready, they must have renewed their leases since the last fault
+    /// on their machine.
     Node(Node),
     /// A DaemonSet has one Running and Ready pod on every machine of a kind, and no others.
     DaemonSet(DaemonSet),
-    /// A Deployment or a StatefulSet has a number of Running and Ready pods on some machines, and no others.
+    /// A Deployment or a StatefulSet has a number of Running and Ready pods on some machines, and
+    /// no others.
     Replicas(Replicas),
     /// The etcd cluster is in a state.
     Etcd(EtcdIs),
@@ -128,7 +131,11 @@ impl Check {
 
     /// The check itself, without `not`.
     pub(crate) fn inner(&self) -> &Self {
-        if let Self::Not(check) = self { check } else { self }
+        if let Self::Not(check) = self {
+            check
+        } else {
+            self
+        }
     }
 
     /// What it says and needs, without `not`.
@@ -136,7 +143,8 @@ impl Check {
         self.definition().facts()
     }
 
-    /// Tests the cluster for this check, without `not`. Only for checks whose facts say `is_tested`.
+    /// Tests the cluster for this check, without `not`. Only for checks whose facts say
+    /// `is_tested`.
     pub(crate) async fn test(&self, context: &TestContext<'_>) -> Tested {
         self.definition().test(context).await
     }
@@ -148,14 +156,22 @@ impl Check {
 
     /// Whether it is about an object outside the `default` namespace.
     pub(crate) fn needs_all_namespaces(&self) -> bool {
-        self.facts().workload.is_some_and(|(_, name)| name.contains('/'))
+        self.facts()
+            .workload
+            .is_some_and(|(_, name)| name.contains('/'))
     }
 }
 
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self, self.facts()) {
-            (Self::Not(_), Facts { negated: Some(words), .. }) => f.write_str(words),
+            (
+                Self::Not(_),
+                Facts {
+                    negated: Some(words),
+                    ..
+                },
+            ) => f.write_str(words),
             (Self::Not(_), Facts { words, .. }) => write!(f, "not {words}"),
             (_, Facts { words, .. }) => f.write_str(&words),
         }
@@ -163,20 +179,42 @@ impl fmt::Display for Check {
 }
 
 /// Judges a check. Only what was seen since `since`, in seconds of the run, counts as current.
-pub(crate) fn judge(check: &Check, topology: &Topology, history: &History, since: f64) -> Judgement {
+pub(crate) fn judge(
+    check: &Check,
+    topology: &Topology,
+    history: &History,
+    since: f64,
+) -> Judgement {
     let facts = check.facts();
-    if let Err(doubt) = facts.watches.iter().try_for_each(|of| evidence::watched(of, history, since)) {
+    if let Err(doubt) = facts
+        .watches
+        .iter()
+        .try_for_each(|of| evidence::watched(of, history, since))
+    {
         return doubt.into();
     }
     if check.awaits_choice(topology, history) {
         return Judgement::unknown(Obstacle::Quorate, "no machine has been chosen");
     }
-    let judged = check.definition().judge(topology, history, since).unwrap_or_else(Judgement::Unknown);
-    if let Check::Not(check) = check { judged.negated(|| check.to_string()) } else { judged }
+    let judged = check
+        .definition()
+        .judge(topology, history, since)
+        .unwrap_or_else(Judgement::Unknown);
+    if let Check::Not(check) = check {
+        judged.negated(|| check.to_string())
+    } else {
+        judged
+    }
 }
 
-/// Details for the message of a failed check. They change with every request, so they are not a part of the [`Judgement`].
-pub(crate) fn details(check: &Check, topology: &Topology, history: &History, since: f64) -> Option<String> {
+/// Details for the message of a failed check. They change with every request, so they are not a
+/// part of the [`Judgement`].
+pub(crate) fn details(
+    check: &Check,
+    topology: &Topology,
+    history: &History,
+    since: f64,
+) -> Option<String> {
     check.definition().details(topology, history, since)
 }
 
@@ -184,12 +222,23 @@ pub(crate) fn details(check: &Check, topology: &Topology, history: &History, sin
 const IN_A_STEP: &str = "move it into a step with `expect` or `hold`";
 
 /// The machines that a target currently selects, or all nodes if there is no target.
-fn targeted<'a>(target: Option<&'a Target>, topology: &'a Topology, history: &'a History) -> Vec<&'a str> {
+fn targeted<'a>(
+    target: Option<&'a Target>,
+    topology: &'a Topology,
+    history: &'a History,
+) -> Vec<&'a str> {
     match target {
-        None => topology.nodes().map(|machine| machine.name.as_str()).collect(),
+        None => topology
+            .nodes()
+            .map(|machine| machine.name.as_str())
+            .collect(),
         Some(Target::Machines(machines)) => machines.iter().map(MachineName::as_str).collect(),
         Some(Target::Part { .. }) => history.chosen(None).iter().map(String::as_str).collect(),
-        Some(Target::Chosen(name)) => history.chosen(name.as_deref()).iter().map(String::as_str).collect(),
+        Some(Target::Chosen(name)) => history
+            .chosen(name.as_deref())
+            .iter()
+            .map(String::as_str)
+            .collect(),
     }
 }
 

@@ -9,11 +9,21 @@ use crate::model::{Service, Target, Topology};
 use crate::syntax::table::{Field, Words};
 use crate::syntax::target;
 
-static READY: Words<Node> = Words { what: "`ready`", words: &[("ready", Node::ALL_READY)] };
-static STATES: Words<NodeState> = Words { what: "a node state", words: NodeState::WORDS };
+static READY: Words<Node> = Words {
+    what: "`ready`",
+    words: &[("ready", Node::ALL_READY)],
+};
+static STATES: Words<NodeState> = Words {
+    what: "a node state",
+    words: NodeState::WORDS,
+};
 
 pub(super) static ALL: Key = Key {
-    fields: &[Field::required("nodes: ready", "All masters and workers are Ready", || READY.schema())],
+    fields: &[Field::required(
+        "nodes: ready",
+        "All masters and workers are Ready",
+        || READY.schema(),
+    )],
     decode: |given, problems| given.word("nodes", &READY, problems).map(Check::Node),
 };
 
@@ -33,7 +43,10 @@ pub(super) static SOME: Key = Key {
     decode: |given, problems| {
         let node = given.machines("node", key::NODES, problems);
         let is = given.word("is", &STATES, problems);
-        Some(Check::Node(Node { node: Some(node?), is: is? }))
+        Some(Check::Node(Node {
+            node: Some(node?),
+            is: is?,
+        }))
     },
 };
 
@@ -57,7 +70,10 @@ named! {
 
 impl Node {
     /// All nodes are Ready.
-    pub(crate) const ALL_READY: Self = Self { node: None, is: NodeState::Ready };
+    pub(crate) const ALL_READY: Self = Self {
+        node: None,
+        is: NodeState::Ready,
+    };
 }
 
 impl Definition for Node {
@@ -70,26 +86,47 @@ impl Definition for Node {
             Some(node) => format!("{node} {state}"),
             None => format!("all nodes {state}"),
         };
-        Facts { on: self.node.as_ref(), roles: key::NODES, needs, watches: &[NODES, LEASES], ..Facts::new(words) }
+        Facts {
+            on: self.node.as_ref(),
+            roles: key::NODES,
+            needs,
+            watches: &[NODES, LEASES],
+            ..Facts::new(words)
+        }
     }
 
     fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
         let names = targeted(self.node.as_ref(), topology, history);
-        Ok(Judgement::all(names.into_iter().map(|name| has_state(name, self.is, topology, history))))
+        Ok(Judgement::all(
+            names
+                .into_iter()
+                .map(|name| has_state(name, self.is, topology, history)),
+        ))
     }
 }
 
 fn has_state(name: &str, state: NodeState, topology: &Topology, history: &History) -> Judgement {
-    let Some(node) = history.nodes.get(name).filter(|node| node.ready != Ready::Absent) else {
+    let Some(node) = history
+        .nodes
+        .get(name)
+        .filter(|node| node.ready != Ready::Absent)
+    else {
         return Judgement::False(format!("{name} is not a node of the cluster"));
     };
     if node.ready != Ready::True {
         let since = node.turns.last().map_or(0.0, |(since, _)| *since);
-        let reason = || format!("{name} has been NotReady since {since:.1} s ({})", node.reason);
+        let reason = || {
+            format!(
+                "{name} has been NotReady since {since:.1} s ({})",
+                node.reason
+            )
+        };
         return Judgement::unless((state == NodeState::Ready).then(reason));
     }
     match kubelet::confirms_node(name, topology, history) {
-        Ok(()) => Judgement::unless((state == NodeState::NotReady).then(|| format!("{name} is still Ready"))),
+        Ok(()) => Judgement::unless(
+            (state == NodeState::NotReady).then(|| format!("{name} is still Ready")),
+        ),
         Err(unconfirmed) => unconfirmed.judgement(format!(
             "nobody has heard from {name} since {:.1} s, but the API still reports it as Ready",
             unconfirmed.since

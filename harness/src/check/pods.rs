@@ -27,7 +27,11 @@ pub(super) fn run_on(
         } else if let Some(reason) = unwell(name, pod, machine, history) {
             missing.push(reason);
         } else if let Err(unconfirmed) = kubelet::confirms_pod(pod, machine, topology, history) {
-            silent.entry(machine).or_insert((unconfirmed, Vec::new())).1.push(name);
+            silent
+                .entry(machine)
+                .or_insert((unconfirmed, Vec::new()))
+                .1
+                .push(name);
         }
     }
     let silent = silent.into_iter().map(|(machine, (unconfirmed, pods))| {
@@ -51,7 +55,10 @@ fn unwell(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<Str
         let ready = if pod.ready { "ready" } else { "not ready" };
         return Some(format!("{name} on {machine} is {} and {ready}", pod.phase));
     }
-    let booted = history.disturbed.get(machine).and_then(|disturbance| disturbance.booted)?;
+    let booted = history
+        .disturbed
+        .get(machine)
+        .and_then(|disturbance| disturbance.booted)?;
     (!kubelet::has_started_since(pod, booted)).then(|| {
         format!("the API says that {name} on {machine} is Running, but that status dates from before {machine} booted")
     })

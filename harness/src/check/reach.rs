@@ -19,7 +19,10 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The port that the DaemonSet `sh-cgi` listens on.
 const PORT: u16 = 8080;
 
-static CONNECTED: Words<()> = Words { what: "`connected`", words: &[("connected", ())] };
+static CONNECTED: Words<()> = Words {
+    what: "`connected`",
+    words: &[("connected", ())],
+};
 
 pub(super) static KEY: Key = Key {
     fields: &[
@@ -29,11 +32,19 @@ pub(super) static KEY: Key = Key {
             || CONNECTED.schema(),
         ),
         Field::required("of: sh-cgi", "Name of the DaemonSet", name::object_schema),
-        Field::optional("port: 8080", "Port that the pods listen on. Default: 8080", || number_schema(1, 65_535)),
+        Field::optional(
+            "port: 8080",
+            "Port that the pods listen on. Default: 8080",
+            || number_schema(1, 65_535),
+        ),
     ],
     decode: |given, problems| {
         let of = given.object("of", "DaemonSet", problems);
-        let port = given.read("port", problems, |node, problems| number(node, 1, 65_535, problems)).unwrap_or(PORT);
+        let port = given
+            .read("port", problems, |node, problems| {
+                number(node, 1, 65_535, problems)
+            })
+            .unwrap_or(PORT);
         given.word("pods", &CONNECTED, problems)?;
         Some(Check::PodsConnected(PodsConnected { of: of?, port }))
     },
@@ -57,9 +68,17 @@ struct PodAddress {
 #[async_trait(?Send)]
 impl Definition for PodsConnected {
     fn facts(&self) -> Facts<'_> {
-        let port = if self.port == PORT { String::new() } else { format!(" on port {}", self.port) };
+        let port = if self.port == PORT {
+            String::new()
+        } else {
+            format!(" on port {}", self.port)
+        };
         let words = format!("the pods of {} connected{port}", self.of);
-        Facts { workload: Some(("DaemonSet", self.of.as_str())), is_tested: true, ..Facts::new(words) }
+        Facts {
+            workload: Some(("DaemonSet", self.of.as_str())),
+            is_tested: true,
+            ..Facts::new(words)
+        }
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
@@ -67,19 +86,34 @@ impl Definition for PodsConnected {
             Ok(pods) => pods,
             Err(judgement) => return (judgement, json!({ "machines": [] })),
         };
-        let each = join_all(pods.iter().map(|pod| reach_from(pod, &pods, self.port, context))).await;
+        let each = join_all(
+            pods.iter()
+                .map(|pod| reach_from(pod, &pods, self.port, context)),
+        )
+        .await;
         let machines: Vec<_> = pods.iter().map(|pod| pod.machine.as_str()).collect();
         (Judgement::all(each), json!({ "machines": machines }))
     }
 }
 
 impl PodsConnected {
-    /// The pods that should reach each other, as the API last reported them. Fails with the answer if there is nothing to test.
+    /// The pods that should reach each other, as the API last reported them. Fails with the answer
+    /// if there is nothing to test.
     fn pods(&self, topology: &Topology, history: &History) -> Result<Vec<PodAddress>, Judgement> {
-        if history.listed.get(PODS).is_none_or(|listing| listing.at.is_none()) {
-            return Err(Judgement::unknown(Obstacle::TooEarly, "the API has not listed the pods yet"));
+        if history
+            .listed
+            .get(PODS)
+            .is_none_or(|listing| listing.at.is_none())
+        {
+            return Err(Judgement::unknown(
+                Obstacle::TooEarly,
+                "the API has not listed the pods yet",
+            ));
         }
-        let running = history.pods.values().filter(|pod| pod.owner == self.of && pod.phase == "Running");
+        let running = history
+            .pods
+            .values()
+            .filter(|pod| pod.owner == self.of && pod.phase == "Running");
         let mut pods = Vec::new();
         for pod in running.filter(|pod| !pod.terminating) {
             let machine = MachineName(pod.node.clone().unwrap_or_default());
@@ -87,10 +121,14 @@ impl PodsConnected {
                 continue;
             }
             if let Some(state) = history.halted(machine.as_str()) {
-                return Err(Judgement::False(format!("the pod on {machine} does not run: its machine is {state}")));
+                return Err(Judgement::False(format!(
+                    "the pod on {machine} does not run: its machine is {state}"
+                )));
             }
             let Some(address) = pod.address.clone() else {
-                return Err(Judgement::False(format!("the pod on {machine} has no address yet")));
+                return Err(Judgement::False(format!(
+                    "the pod on {machine} has no address yet"
+                )));
             };
             pods.push(PodAddress { machine, address });
         }
@@ -103,8 +141,16 @@ impl PodsConnected {
 }
 
 /// Whether a pod reaches all pods on other machines.
-async fn reach_from(from: &PodAddress, pods: &[PodAddress], port: u16, context: &TestContext<'_>) -> Judgement {
-    let others: Vec<_> = pods.iter().filter(|pod| pod.machine != from.machine).collect();
+async fn reach_from(
+    from: &PodAddress,
+    pods: &[PodAddress],
+    port: u16,
+    context: &TestContext<'_>,
+) -> Judgement {
+    let others: Vec<_> = pods
+        .iter()
+        .filter(|pod| pod.machine != from.machine)
+        .collect();
     let port = port.to_string();
     let mut args = vec![from.address.as_str(), &port];
     args.extend(others.iter().map(|pod| pod.address.as_str()));
@@ -112,23 +158,42 @@ async fn reach_from(from: &PodAddress, pods: &[PodAddress], port: u16, context: 
         Ok(session) => session,
         Err(error) => return Judgement::unknown(Obstacle::Quorate, error.to_string()),
     };
-    let script = session.script(include_str!("reach.sh"), &args).label("reach.sh");
-    match script.deadline(context.fleet.timeout(TIMEOUT)).run_async(context.cancel).await {
-        Ok(output) => Judgement::all(others.iter().map(|to| reached(&from.machine, to, &output.stdout))),
+    let script = session
+        .script(include_str!("reach.sh"), &args)
+        .label("reach.sh");
+    match script
+        .deadline(context.fleet.timeout(TIMEOUT))
+        .run_async(context.cancel)
+        .await
+    {
+        Ok(output) => Judgement::all(
+            others
+                .iter()
+                .map(|to| reached(&from.machine, to, &output.stdout)),
+        ),
         Err(error) => doubt(&from.machine, &error).into(),
     }
 }
 
-/// Whether a pod was reached. The output of the script has one line for each address, with an error or nothing.
+/// Whether a pod was reached. The output of the script has one line for each address, with an error
+/// or nothing.
 fn reached(from: &MachineName, to: &PodAddress, output: &str) -> Judgement {
-    let mut lines = output.lines().map(|line| line.split_once(' ').unwrap_or((line, "")));
+    let mut lines = output
+        .lines()
+        .map(|line| line.split_once(' ').unwrap_or((line, "")));
     let PodAddress { machine, address } = to;
-    match lines.find(|(other, _)| other == address).map(|(_, error)| error.trim()) {
+    match lines
+        .find(|(other, _)| other == address)
+        .map(|(_, error)| error.trim())
+    {
         Some("") => Judgement::True,
-        Some(error) => {
-            Judgement::False(format!("the pod on {from} does not reach the pod on {machine} ({address}): {error}"))
-        }
-        None => Judgement::unknown(Obstacle::Quorate, format!("the pod on {from} sent no request to {address}")),
+        Some(error) => Judgement::False(format!(
+            "the pod on {from} does not reach the pod on {machine} ({address}): {error}"
+        )),
+        None => Judgement::unknown(
+            Obstacle::Quorate,
+            format!("the pod on {from} sent no request to {address}"),
+        ),
     }
 }
 
@@ -140,39 +205,84 @@ mod tests {
 
     #[test]
     fn only_running_pods_with_an_address_on_two_machines_are_tested() {
-        let pods = |story: Story| PodsConnected { of: "sh-cgi".into(), port: PORT }.pods(&topology(), &story.0);
+        let pods = |story: Story| {
+            PodsConnected {
+                of: "sh-cgi".into(),
+                port: PORT,
+            }
+            .pods(&topology(), &story.0)
+        };
         let wrong = |story| match pods(story) {
             Err(Judgement::False(reason)) => reason,
             other => panic!("{other:?}"),
         };
         let addressed = |mut story: Story| {
-            story.0.pods.values_mut().for_each(|pod| pod.address = Some("10.244.0.5".into()));
+            story
+                .0
+                .pods
+                .values_mut()
+                .for_each(|pod| pod.address = Some("10.244.0.5".into()));
             story
         };
         assert!(matches!(pods(Story::default()), Err(Judgement::Unknown(_))));
-        assert_eq!(wrong(Story::healthy()), "the pod on master1 has no address yet");
+        assert_eq!(
+            wrong(Story::healthy()),
+            "the pod on master1 has no address yet"
+        );
         assert_eq!(pods(addressed(Story::healthy())).unwrap().len(), 3);
         let others = Story::healthy()
             .owned_pod("other", 11.0, "other-a", Some("master1"), 8.0)
             .deleted_pod("sh-cgi", 11.0, "sh-cgi-old", "master1")
-            .pod_as(11.0, "sh-cgi-new", Some("master1"), 8.0, "Pending", false, false)
-            .pod(11.0, "sh-cgi-elsewhere", Some("not-in-the-cluster-file"), 8.0);
+            .pod_as(
+                11.0,
+                "sh-cgi-new",
+                Some("master1"),
+                8.0,
+                "Pending",
+                false,
+                false,
+            )
+            .pod(
+                11.0,
+                "sh-cgi-elsewhere",
+                Some("not-in-the-cluster-file"),
+                8.0,
+            );
         assert_eq!(pods(addressed(others)).unwrap().len(), 3);
         let off = addressed(Story::healthy()).machine(11.0, "master2", State::Stopped);
-        assert_eq!(wrong(off), "the pod on master2 does not run: its machine is stopped");
-        let alone = addressed(Story::default().listed(10.0).pod(10.0, "sh-cgi-a", Some("master1"), 8.0));
-        let untested = Judgement::unknown(Obstacle::Cluster, "sh-cgi does not have running pods on two machines");
+        assert_eq!(
+            wrong(off),
+            "the pod on master2 does not run: its machine is stopped"
+        );
+        let alone = addressed(Story::default().listed(10.0).pod(
+            10.0,
+            "sh-cgi-a",
+            Some("master1"),
+            8.0,
+        ));
+        let untested = Judgement::unknown(
+            Obstacle::Cluster,
+            "sh-cgi does not have running pods on two machines",
+        );
         assert_eq!(pods(alone).unwrap_err(), untested);
     }
 
     #[test]
     fn only_a_request_that_was_sent_can_have_failed() {
-        let to = PodAddress { machine: MachineName("master2".into()), address: "10.244.1.5".into() };
+        let to = PodAddress {
+            machine: MachineName("master2".into()),
+            address: "10.244.1.5".into(),
+        };
         let reached = |output| reached(&MachineName("master1".into()), &to, output);
-        assert_eq!(reached("10.244.2.5 curl: (7) refused\n10.244.1.5 \n"), Judgement::True);
-        let failed =
-            "the pod on master1 does not reach the pod on master2 (10.244.1.5): curl: (28) Connection timed out";
-        assert_eq!(reached("10.244.1.5 curl: (28) Connection timed out\n"), Judgement::False(failed.to_owned()));
+        assert_eq!(
+            reached("10.244.2.5 curl: (7) refused\n10.244.1.5 \n"),
+            Judgement::True
+        );
+        let failed = "the pod on master1 does not reach the pod on master2 (10.244.1.5): curl: (28) Connection timed out";
+        assert_eq!(
+            reached("10.244.1.5 curl: (28) Connection timed out\n"),
+            Judgement::False(failed.to_owned())
+        );
         assert!(matches!(reached("10.244.2.5 \n"), Judgement::Unknown(_)));
     }
 }

@@ -5,7 +5,10 @@ use crate::history::History;
 use crate::model::Topology;
 use crate::syntax::table::{Field, Words};
 
-static HELD: Words<Check> = Words { what: "`held`", words: &[("held", Check::VirtualAddressHeld)] };
+static HELD: Words<Check> = Words {
+    what: "`held`",
+    words: &[("held", Check::VirtualAddressHeld)],
+};
 
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
@@ -20,17 +23,34 @@ pub(super) struct Held;
 
 impl Definition for Held {
     fn facts(&self) -> Facts<'_> {
-        let instead = "write `api: { outage-below: 15s }`, because the address needs some time to move";
-        Facts { instead_of_always: Some(instead), ..Facts::new("the virtual address on exactly one machine") }
+        let instead =
+            "write `api: { outage-below: 15s }`, because the address needs some time to move";
+        Facts {
+            instead_of_always: Some(instead),
+            ..Facts::new("the virtual address on exactly one machine")
+        }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
         let mut holders = Vec::new();
         let mut doubts = Vec::new();
-        let names = topology.address_candidates().map(|machine| machine.name.as_str());
+        let names = topology
+            .address_candidates()
+            .map(|machine| machine.name.as_str());
         for name in names.filter(|name| history.halted(name).is_none()) {
             let what = format!("the virtual address on {name}");
-            match evidence::latest(&what, history.addressed.get(name), evidence::ANSWER, history, since) {
+            match evidence::latest(
+                &what,
+                history.addressed.get(name),
+                evidence::ANSWER,
+                history,
+                since,
+            ) {
                 Ok(held) if **held => holders.push(name),
                 Ok(_) => {}
                 Err(doubt) => doubts.push(doubt),
@@ -44,7 +64,11 @@ impl Definition for Held {
         }
         match doubts.into_iter().reduce(Doubt::and) {
             Some(doubt) => Err(doubt),
-            None => Ok(Judgement::unless(holders.is_empty().then(|| "no machine has the virtual address".to_owned()))),
+            None => Ok(Judgement::unless(
+                holders
+                    .is_empty()
+                    .then(|| "no machine has the virtual address".to_owned()),
+            )),
         }
     }
 }

@@ -1,10 +1,14 @@
-//! Whether writes through the balancer are acknowledged, and whether acknowledged writes are still there.
+//! Whether writes through the balancer are acknowledged, and whether acknowledged writes are still
+//! there.
 
 use async_trait::async_trait;
 use serde_json::Value as Json;
 
 use super::definition::latest_test;
-use super::{Check, Definition, Doubt, Facts, IN_A_STEP, Judgement, Key, Obstacle, TestContext, Tested, evidence};
+use super::{
+    Check, Definition, Doubt, Facts, IN_A_STEP, Judgement, Key, Obstacle, TestContext, Tested,
+    evidence,
+};
 use crate::event::WritesAudit;
 use crate::history::History;
 use crate::model::{Service, Topology};
@@ -49,9 +53,10 @@ pub enum WritesAre {
 impl Definition for WritesAre {
     fn facts(&self) -> Facts<'_> {
         match self {
-            Self::Acknowledged => {
-                Facts { needs: Some(Service::Haproxy), ..Facts::new("writes to the API acknowledged") }
-            }
+            Self::Acknowledged => Facts {
+                needs: Some(Service::Haproxy),
+                ..Facts::new("writes to the API acknowledged")
+            },
             Self::Stopped => Facts {
                 negated: Some("some write to the API acknowledged"),
                 instead_of_always: Some(IN_A_STEP),
@@ -59,7 +64,11 @@ impl Definition for WritesAre {
             },
             Self::Present => {
                 let instead_of_always = Some("write `writes: { none-lost: true }`");
-                Facts { instead_of_always, is_tested: true, ..Facts::new("all acknowledged writes to the API present") }
+                Facts {
+                    instead_of_always,
+                    is_tested: true,
+                    ..Facts::new("all acknowledged writes to the API present")
+                }
             }
         }
     }
@@ -73,14 +82,24 @@ impl Definition for WritesAre {
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
-        (context.observers.audit().await.map_or_else(Judgement::Unknown, |audit| present(&audit)), Json::Null)
+        (
+            context
+                .observers
+                .audit()
+                .await
+                .map_or_else(Judgement::Unknown, |audit| present(&audit)),
+            Json::Null,
+        )
     }
 }
 
 /// Whether an audit has found all acknowledged writes.
 fn present(audit: &WritesAudit) -> Judgement {
     if audit.acknowledged == 0 {
-        return Judgement::unknown(Obstacle::TooEarly, "no write to the API has been acknowledged yet");
+        return Judgement::unknown(
+            Obstacle::TooEarly,
+            "no write to the API has been acknowledged yet",
+        );
     }
     Judgement::unless(wrong(audit))
 }
@@ -88,21 +107,27 @@ fn present(audit: &WritesAudit) -> Judgement {
 /// Whether the latest write was acknowledged.
 fn acknowledged(history: &History, since: f64) -> Result<Judgement, Doubt> {
     let (last, _) = evidence::requests(WRITE, &history.writes, history, since)?;
-    Ok(Judgement::unless((!last.ok).then(|| format!("the last {WRITE} was not acknowledged: {}", last.why()))))
+    Ok(Judgement::unless((!last.ok).then(|| {
+        format!("the last {WRITE} was not acknowledged: {}", last.why())
+    })))
 }
 
 /// Whether writes were tried since the step began and none was acknowledged.
 fn stopped(history: &History, since: f64) -> Result<Judgement, Doubt> {
     let (last, mut writes) = evidence::requests(WRITE, &history.writes, history, since)?;
     if let Some(write) = writes.clone().rfind(|write| write.ok) {
-        return Ok(Judgement::False(format!("a {WRITE} that was sent at {:.1} s was acknowledged", write.sent)));
+        return Ok(Judgement::False(format!(
+            "a {WRITE} that was sent at {:.1} s was acknowledged",
+            write.sent
+        )));
     }
     let tried = last.done - writes.next().unwrap_or(last).sent;
     if tried >= STOPPED {
         return Ok(Judgement::True);
     }
-    let reason =
-        format!("writes have been tried for only {tried:.1} s since the step began; it takes {STOPPED} s to tell");
+    let reason = format!(
+        "writes have been tried for only {tried:.1} s since the step began; it takes {STOPPED} s to tell"
+    );
     Err(Doubt::new(Obstacle::TooEarly, reason))
 }
 
@@ -114,11 +139,21 @@ pub(super) fn lost(history: &History) -> Option<String> {
 /// Whether all acknowledged writes have been read back.
 pub(super) fn is_audited(history: &History) -> bool {
     let acknowledged = history.writes.iter().filter(|write| write.ok).count();
-    history.audit.as_ref().is_some_and(|audit| audit.acknowledged > 0 && audit.acknowledged >= acknowledged)
+    history
+        .audit
+        .as_ref()
+        .is_some_and(|audit| audit.acknowledged > 0 && audit.acknowledged >= acknowledged)
 }
 
 fn wrong(audit: &WritesAudit) -> Option<String> {
-    let WritesAudit { acknowledged, lost, disordered, leftover, examples, .. } = audit;
+    let WritesAudit {
+        acknowledged,
+        lost,
+        disordered,
+        leftover,
+        examples,
+        ..
+    } = audit;
     let what = match (lost, disordered) {
         (0, 0) => None,
         (lost, 0) => Some(format!("{lost} lost")),
@@ -126,7 +161,11 @@ fn wrong(audit: &WritesAudit) -> Option<String> {
         (lost, disordered) => Some(format!("{lost} lost, {disordered} out of order")),
     };
     let what = what.map(|what| format!("{what} of {acknowledged} acknowledged writes to the API"));
-    let writes = if *leftover == 1 { "write from after the snapshot is" } else { "writes from after the snapshot are" };
+    let writes = if *leftover == 1 {
+        "write from after the snapshot is"
+    } else {
+        "writes from after the snapshot are"
+    };
     let leftover = (*leftover > 0).then(|| format!("{leftover} {writes} still there"));
     let wrong: Vec<String> = what.into_iter().chain(leftover).collect();
     (!wrong.is_empty()).then(|| format!("{} ({})", wrong.join("; "), examples.join(", ")))

@@ -11,7 +11,8 @@ use crate::problem::Problem;
 
 /// Save the numbers of runs as a baseline
 ///
-/// If the file exists, its samples are replaced and its limits are kept. Only runs that passed are used.
+/// If the file exists, its samples are replaced and its limits are kept. Only runs that passed are
+/// used.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Baseline file, such as baselines/kill-master2.yaml
@@ -25,7 +26,9 @@ pub(crate) struct Args {
 pub(crate) fn run(args: &Args) -> Exit {
     if !args.file.exists() && which::find(&args.file.to_string_lossy()).is_ok() {
         let fix = "name the file first: `quorate baseline FILE RUN…`";
-        return Err(Problem::new(format!("{} is a run, not a file", args.file.display()), fix).into());
+        return Err(
+            Problem::new(format!("{} is a run, not a file", args.file.display()), fix).into(),
+        );
     }
     let mut baseline = which::baseline(args.runs.iter().map(String::as_str))?;
     if args.file.exists() {
@@ -34,9 +37,11 @@ pub(crate) fn run(args: &Args) -> Exit {
             let file = args.file.display();
             let old = old.scenario;
             let new = baseline.scenario;
-            return Err(
-                Problem::new(format!("{file} is a baseline of {old}, not of {new}"), "write to another file").into()
-            );
+            return Err(Problem::new(
+                format!("{file} is a baseline of {old}, not of {new}"),
+                "write to another file",
+            )
+            .into());
         }
         baseline = baseline.with_bounds_of(&old);
     }
@@ -45,6 +50,10 @@ pub(crate) fn run(args: &Args) -> Exit {
     let runs = baseline.runs.len();
     let scenario = &baseline.scenario;
     let s = if runs == 1 { "" } else { "s" };
-    writeln!(output::stdout(), "saved {file}: {} figures from {runs} run{s} of {scenario}", baseline.figures.len())?;
+    writeln!(
+        output::stdout(),
+        "saved {file}: {} figures from {runs} run{s} of {scenario}",
+        baseline.figures.len()
+    )?;
     Ok(ExitCode::SUCCESS)
 }

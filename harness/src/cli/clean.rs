@@ -40,7 +40,11 @@ pub(crate) struct Args {
 /// Continues after errors of single runs and files, and reports them in the exit code.
 pub(crate) async fn run(args: Args) -> Exit {
     let folders = Folder::all()?;
-    if let Some(unknown) = args.runs.iter().find(|run| !folders.iter().any(|folder| folder.run() == *run)) {
+    if let Some(unknown) = args
+        .runs
+        .iter()
+        .find(|run| !folders.iter().any(|folder| folder.run() == *run))
+    {
         let fix = "`quorate ls` lists the runs that left something behind";
         return Err(Problem::new(format!("no run `{unknown}`"), fix).into());
     }
@@ -57,7 +61,10 @@ pub(crate) async fn run(args: Args) -> Exit {
         let _ = writeln!(out, "no machines to remove");
     }
     if args.older_than.is_some() || args.keep_size.is_some() {
-        for deleted in tidy(args.older_than.unwrap_or(Duration::MAX), args.keep_size.unwrap_or(u64::MAX))? {
+        for deleted in tidy(
+            args.older_than.unwrap_or(Duration::MAX),
+            args.keep_size.unwrap_or(u64::MAX),
+        )? {
             let _ = writeln!(out, "{deleted}");
         }
     }
@@ -73,7 +80,11 @@ pub(crate) async fn run(args: Args) -> Exit {
 }
 
 /// Removes the machines of a run if it has any and the arguments select it. Returns whether it did.
-async fn remove_machines(args: &Args, folder: &Folder, out: &mut impl Write) -> Result<bool, StoreError> {
+async fn remove_machines(
+    args: &Args,
+    folder: &Folder,
+    out: &mut impl Write,
+) -> Result<bool, StoreError> {
     let named = args.runs.iter().any(|run| run == folder.run());
     if !named && !args.runs.is_empty() {
         return Ok(false);
@@ -86,7 +97,12 @@ async fn remove_machines(args: &Args, folder: &Folder, out: &mut impl Write) -> 
         Owner::Alive | Owner::Elsewhere if named => true,
         Owner::Alive => false,
         Owner::Elsewhere => {
-            let _ = writeln!(out, "skipping run {}: {}", folder.run(), folder.remains().await?.join(", "));
+            let _ = writeln!(
+                out,
+                "skipping run {}: {}",
+                folder.run(),
+                folder.remains().await?.join(", ")
+            );
             false
         }
     };
@@ -101,7 +117,11 @@ async fn remove_machines(args: &Args, folder: &Folder, out: &mut impl Write) -> 
 
 fn unused_for(text: &str) -> Result<Duration, &'static str> {
     let age = retention::age(text)?;
-    if age < DAY { Err("write `1d` or more: a run may still need recently used files") } else { Ok(age) }
+    if age < DAY {
+        Err("write `1d` or more: a run may still need recently used files")
+    } else {
+        Ok(age)
+    }
 }
 
 #[cfg(test)]

@@ -44,7 +44,9 @@ enum Format {
 pub(crate) fn run(args: &Args) -> Exit {
     let path = Path::new(&args.before);
     let is_file = path.is_file() && which::find(&args.before).is_err()
-        || path.extension().is_some_and(|end| end == "yaml" || end == "yml");
+        || path
+            .extension()
+            .is_some_and(|end| end == "yaml" || end == "yml");
     let (before, file) = if is_file {
         (Baseline::read(path)?, Some(args.before.clone()))
     } else {
@@ -57,5 +59,9 @@ pub(crate) fn run(args: &Args) -> Exit {
         Format::Markdown => regression::markdown(&comparison),
         Format::Json => serde_json::to_string_pretty(&comparison)? + "\n",
     })?;
-    Ok(if comparison.regressed() { ExitCode::from(REGRESSED) } else { printed })
+    Ok(if comparison.regressed() {
+        ExitCode::from(REGRESSED)
+    } else {
+        printed
+    })
 }

@@ -25,8 +25,8 @@ Exit codes:
   1  no provider works, or the one that you chose does not
   2  the input is invalid")]
 pub(crate) struct Args {
-    /// Check the host for this scenario or topology: a name from `quorate scenarios`, or a file [default: three masters and a
-    /// balancer]
+    /// Check the host for this scenario or topology: a name from `quorate scenarios`, or a file
+    /// [default: three masters and a balancer]
     #[arg(value_name = "SCENARIO")]
     file: Option<PathBuf>,
     /// Check only this provider: docker, libvirt or virtualbox
@@ -43,25 +43,39 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let topology = scenario::load_topology(args.file.as_deref(), &args.software.load_options(args.network))?;
-    let mut examination = doctor::examine(&Host::here(), args.provider.as_deref(), &topology).await?;
+    let topology = scenario::load_topology(
+        args.file.as_deref(),
+        &args.software.load_options(args.network),
+    )?;
+    let mut examination =
+        doctor::examine(&Host::here(), args.provider.as_deref(), &topology).await?;
     examination.host.extend(killed_runs());
     let kubernetes = topology.recipe().map(|recipe| recipe.kubernetes.clone());
     let request = Request {
-        version: kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.clone()),
+        version: kubernetes
+            .as_ref()
+            .and_then(|kubernetes| kubernetes.version.clone()),
         calico: kubernetes.and_then(|kubernetes| kubernetes.network_plugin.into_calico()),
         sources: args.software.sources,
         ..Request::default()
     };
-    examination.kubernetes = request.default_kubernetes(&CancellationToken::new()).await?;
+    examination.kubernetes = request
+        .default_kubernetes(&CancellationToken::new())
+        .await?;
     let printed = super::print(&examination, args.json);
-    if examination.takes.is_none() { Ok(ExitCode::from(1)) } else { printed }
+    if examination.takes.is_none() {
+        Ok(ExitCode::from(1))
+    } else {
+        printed
+    }
 }
 
 /// Machines of killed runs still use memory and networks.
 fn killed_runs() -> Option<Finding> {
     let folders = Folder::all().ok()?;
-    let killed = folders.iter().filter(|folder| matches!(folder.owner(), Ok(Owner::Orphaned) | Err(_)));
+    let killed = folders
+        .iter()
+        .filter(|folder| matches!(folder.owner(), Ok(Owner::Orphaned) | Err(_)));
     let killed: Vec<&str> = killed.map(Folder::run).collect();
     (!killed.is_empty()).then(|| Finding::earlier_runs(&killed))
 }

@@ -14,20 +14,32 @@ const FIRST: &str = "kill-one-master";
 
 /// The other files, by their path in the repository.
 const FILES: &[(&str, &str)] = &[
-    ("failover/scenarios/topologies/cluster.yaml", include_str!("init/topology.yaml")),
+    (
+        "failover/scenarios/topologies/cluster.yaml",
+        include_str!("init/topology.yaml"),
+    ),
     ("failover/README.md", include_str!("init/README.md")),
     // Cargo would treat the folder of a `Cargo.toml` as a package.
     ("failover/Cargo.toml", include_str!("init/Cargo.toml.txt")),
-    ("failover/tests/scenarios.rs", include_str!("init/scenarios.rs")),
-    ("failover/.config/nextest.toml", include_str!("init/nextest.toml")),
+    (
+        "failover/tests/scenarios.rs",
+        include_str!("init/scenarios.rs"),
+    ),
+    (
+        "failover/.config/nextest.toml",
+        include_str!("init/nextest.toml"),
+    ),
     ("failover/.gitignore", include_str!("init/gitignore")),
-    (".github/workflows/failover-nightly.yml", include_str!("init/nightly.yml")),
+    (
+        ".github/workflows/failover-nightly.yml",
+        include_str!("init/nightly.yml"),
+    ),
 ];
 
 /// Set up scenarios in your own repository
 ///
-/// You get a first scenario, a topology, a Rust package that runs scenarios as tests, and a nightly GitHub workflow. If one of the
-/// files exists, nothing is written.
+/// You get a first scenario, a topology, a Rust package that runs scenarios as tests, and a nightly
+/// GitHub workflow. If one of the files exists, nothing is written.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Folder of the repository
@@ -51,7 +63,9 @@ pub(crate) fn run(args: &Args) -> Exit {
 
 /// Creates all files, or none if one of them exists. Returns their paths.
 fn create_all(folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let files: Vec<(PathBuf, String)> = files().map(|(name, text)| (folder.join(name), text)).collect();
+    let files: Vec<(PathBuf, String)> = files()
+        .map(|(name, text)| (folder.join(name), text))
+        .collect();
     for (path, _) in &files {
         let problem = match path.parent().map_or(Ok(()), std::fs::create_dir_all) {
             Err(error) => error.to_string(),
@@ -59,21 +73,37 @@ fn create_all(folder: &Path) -> Result<Vec<PathBuf>, String> {
             Ok(()) => continue,
         };
         let fix = "move it away, or name another folder";
-        return Err(
-            Problem::new(format!("cannot create {}, so nothing was written: {problem}", path.display()), fix).into()
-        );
+        return Err(Problem::new(
+            format!(
+                "cannot create {}, so nothing was written: {problem}",
+                path.display()
+            ),
+            fix,
+        )
+        .into());
     }
     for (path, text) in &files {
-        std::fs::write(path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        std::fs::write(path, text)
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     }
     Ok(files.into_iter().map(|(path, _)| path).collect())
 }
 
 /// All files with their texts.
 fn files() -> impl Iterator<Item = (String, String)> {
-    let scenario = Shipped::all().filter(|scenario| scenario.name == FIRST).map(|scenario| {
-        // The user describes the cluster in `topologies/cluster.yaml`. The spaces keep the comments aligned.
-        (format!("failover/scenarios/{FIRST}.yaml"), scenario.text().replace("stacked-3", "cluster  "))
-    });
-    scenario.chain(FILES.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())))
+    let scenario = Shipped::all()
+        .filter(|scenario| scenario.name == FIRST)
+        .map(|scenario| {
+            // The user describes the cluster in `topologies/cluster.yaml`. The spaces keep the
+            // comments aligned.
+            (
+                format!("failover/scenarios/{FIRST}.yaml"),
+                scenario.text().replace("stacked-3", "cluster  "),
+            )
+        });
+    scenario.chain(
+        FILES
+            .iter()
+            .map(|(path, text)| ((*path).to_owned(), (*text).to_owned())),
+    )
 }

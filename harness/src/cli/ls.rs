@@ -26,17 +26,27 @@ pub(crate) async fn run(_args: Args) -> Exit {
             continue;
         }
         empty = false;
-        let state = owner.as_ref().map_or_else(|_| "unknown".to_owned(), Owner::to_string);
+        let state = owner
+            .as_ref()
+            .map_or_else(|_| "unknown".to_owned(), Owner::to_string);
         let age = Timestamp::now().duration_since(folder.started().unwrap_or_else(Timestamp::now));
-        let (scenario, age) =
-            (folder.scenario().unwrap_or("unknown scenario".to_owned()), text::time(age.as_secs_f64()));
-        let _ = writeln!(out, "{}  {state:<9} {scenario}, started {age} ago", folder.run());
+        let (scenario, age) = (
+            folder.scenario().unwrap_or("unknown scenario".to_owned()),
+            text::time(age.as_secs_f64()),
+        );
+        let _ = writeln!(
+            out,
+            "{}  {state:<9} {scenario}, started {age} ago",
+            folder.run()
+        );
         let remains = match owner {
             Ok(_) => folder.remains().await,
             Err(error) => Err(error),
         };
         match remains {
-            Ok(remains) => remains.iter().for_each(|item| drop(writeln!(out, "    {item}"))),
+            Ok(remains) => remains
+                .iter()
+                .for_each(|item| drop(writeln!(out, "    {item}"))),
             Err(error) => code = super::fail(error),
         }
     }

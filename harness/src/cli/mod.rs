@@ -80,13 +80,17 @@ fn provider(name: &str) -> Result<String, MachineError> {
 
 /// Reads `--network`.
 fn network(text: &str) -> Result<Ipv4Net, &'static str> {
-    text.parse().map_err(|_| "write an address and a prefix length, such as `172.27.12.0/24`")
+    text.parse()
+        .map_err(|_| "write an address and a prefix length, such as `172.27.12.0/24`")
 }
 
 /// Runs the command with the arguments of the process.
 pub fn main() -> ExitCode {
     if let Ok(filter) = EnvFilter::try_from_env("QUORATE_LOG") {
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
+        tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_writer(std::io::stderr)
+            .init();
     }
     let cli = Cli::parse();
     if let Ok(slowness) = std::env::var("QUORATE_SLOWNESS")
@@ -120,8 +124,12 @@ pub fn main() -> ExitCode {
 }
 
 fn block_on(command: impl Future<Output = Exit>) -> Exit {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?.block_on(command)
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime
+        .map_err(|error| format!("cannot start the async runtime: {error}"))?
+        .block_on(command)
 }
 
 /// Prints an error. The exit code is that of `broken`.
@@ -129,11 +137,18 @@ fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
     let error = error.into();
     if let Some(problems) = error.downcast_ref() {
         print_problems(problems);
-    } else if error.downcast_ref().is_some_and(|error: &std::io::Error| error.kind() == ErrorKind::BrokenPipe) {
+    } else if error
+        .downcast_ref()
+        .is_some_and(|error: &std::io::Error| error.kind() == ErrorKind::BrokenPipe)
+    {
         // The reader closed the pipe early, like `head`.
         return ExitCode::SUCCESS;
     } else {
-        let _ = writeln!(output::stderr(), "error: {}", output::without_number(&error.to_string()));
+        let _ = writeln!(
+            output::stderr(),
+            "error: {}",
+            output::without_number(&error.to_string())
+        );
     }
     ExitCode::from(Verdict::Broken.exit_code())
 }
@@ -141,13 +156,21 @@ fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
 /// Prints what is wrong with scenario and topology files.
 fn print_problems(problems: &Problems) {
     if !problems.is_empty() {
-        let _ = output::stderr().write_all(problems.render(Rendering::for_stream(&std::io::stderr())).as_bytes());
+        let _ = output::stderr().write_all(
+            problems
+                .render(Rendering::for_stream(&std::io::stderr()))
+                .as_bytes(),
+        );
     }
 }
 
 /// Prints a value as text or as JSON.
 fn print(value: &(impl Display + Serialize), json: bool) -> Exit {
-    print_text(&if json { serde_json::to_string_pretty(value)? + "\n" } else { value.to_string() })
+    print_text(&if json {
+        serde_json::to_string_pretty(value)? + "\n"
+    } else {
+        value.to_string()
+    })
 }
 
 fn print_text(text: &str) -> Exit {
@@ -160,9 +183,15 @@ struct Signals(Vec<Signal>);
 
 impl Signals {
     fn listen() -> Result<Self, String> {
-        let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
+        let kinds = [
+            SignalKind::interrupt(),
+            SignalKind::terminate(),
+            SignalKind::hangup(),
+        ];
         let signals = kinds.into_iter().map(signal).collect::<Result<_, _>>();
-        signals.map(Self).map_err(|error| format!("cannot handle signals: {error}"))
+        signals
+            .map(Self)
+            .map_err(|error| format!("cannot handle signals: {error}"))
     }
 
     async fn next(&mut self) {
@@ -179,7 +208,11 @@ mod tests {
         let cli = super::Cli::command();
         cli.clone().debug_assert();
         for command in cli.get_subcommands() {
-            let line = format!("  {:<9}  {}\n", command.get_name(), command.get_about().unwrap());
+            let line = format!(
+                "  {:<9}  {}\n",
+                command.get_name(),
+                command.get_about().unwrap()
+            );
             assert!(super::HELP.contains(&line), "missing: {line}");
         }
     }

@@ -38,16 +38,27 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let options = LoadOptions { network: args.network, cluster: args.cluster, ..LoadOptions::default() };
+    let options = LoadOptions {
+        network: args.network,
+        cluster: args.cluster,
+        ..LoadOptions::default()
+    };
     let Some(mut scenario) = load(&args.scenario, &options) else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    let provider = args.provider.as_deref().map(providers::by_name).transpose()?;
+    let provider = args
+        .provider
+        .as_deref()
+        .map(providers::by_name)
+        .transpose()?;
     match plan::unsupported(&scenario, provider.as_deref(), &CancellationToken::new()).await {
         Ok(problems) if problems.is_empty() => {}
         Ok(problems) => return Err(problems.into()),
         Err(error) if scenario.topology.attachment().is_some() => {
-            let _ = writeln!(output::stderr(), "warning: this plan is not checked against the machines: {error}");
+            let _ = writeln!(
+                output::stderr(),
+                "warning: this plan is not checked against the machines: {error}"
+            );
         }
         Err(error) => return Err(error.to_string().into()),
     }

@@ -12,7 +12,8 @@ use crate::run::store::EVENTS;
 /// Show the report of a run
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Run: its id or the beginning of it, `last`, the name of its scenario, its folder, or its events.jsonl
+    /// Run: its id or the beginning of it, `last`, the name of its scenario, its folder, or its
+    /// events.jsonl
     #[arg(default_value = "last")]
     run: String,
     /// Print the report in this format
@@ -50,7 +51,9 @@ pub(crate) fn run(args: &Args) -> Exit {
         Format::Html => out.write_all(html::html(&log)?.as_bytes())?,
         Format::Markdown => out.write_all(markdown::markdown(&log, Some(&folder)).as_bytes())?,
         Format::Text => {
-            let width = console::Term::stdout().size_checked().map(|(_, columns)| columns.into());
+            let width = console::Term::stdout()
+                .size_checked()
+                .map(|(_, columns)| columns.into());
             for line in text::report(&log, Some(&folder), width) {
                 writeln!(out, "{line}")?;
             }

@@ -31,9 +31,9 @@ const OUTPUT: &str = "Output";
 
 /// Run scenarios on a real cluster
 ///
-/// Quorate builds a cluster, runs the steps of the scenario, and removes the cluster again. With `--cluster`, it uses your own
-/// cluster instead, and never removes its machines. Several scenarios share a cluster if
-/// they need the same one.
+/// Quorate builds a cluster, runs the steps of the scenario, and removes the cluster again. With
+/// `--cluster`, it uses your own cluster instead, and never removes its machines. Several scenarios
+/// share a cluster if they need the same one.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
@@ -89,8 +89,8 @@ pub(crate) struct Args {
     keep: bool,
     /// Use the cluster that the last run with --reuse left running, and leave it running again
     ///
-    /// Quorate builds a new cluster if there is none, or if it is unhealthy or differs from what the scenario needs.
-    /// `quorate clean RUN` removes it.
+    /// Quorate builds a new cluster if there is none, or if it is unhealthy or differs from what
+    /// the scenario needs. `quorate clean RUN` removes it.
     #[arg(long, conflicts_with_all = ["keep", "fresh"], help_heading = CLUSTER)]
     reuse: bool,
     /// Build a new cluster for every run (the default when there is only one scenario)
@@ -156,24 +156,39 @@ impl Args {
             ("--box", self.vm_box.clone()),
         ];
         let options = options.into_iter().chain(self.software.written());
-        options.filter_map(|(name, value)| Some([name.to_owned(), value?])).flatten().collect()
+        options
+            .filter_map(|(name, value)| Some([name.to_owned(), value?]))
+            .flatten()
+            .collect()
     }
 }
 
 fn count(text: &str) -> Result<u32, &'static str> {
-    text.parse().ok().filter(|count| *count > 0).ok_or("write a whole number, at least 1")
+    text.parse()
+        .ok()
+        .filter(|count| *count > 0)
+        .ok_or("write a whole number, at least 1")
 }
 
 pub(crate) async fn run(mut args: Args) -> Exit {
     if args.suite {
-        args.scenarios = Shipped::all().filter(|scenario| scenario.in_suite).map(Shipped::path).collect();
+        args.scenarios = Shipped::all()
+            .filter(|scenario| scenario.in_suite)
+            .map(Shipped::path)
+            .collect();
     }
     if args.scenarios.is_empty() {
         let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
         return Err(Problem::new("which scenario?", fix).into());
     }
-    for folder in args.summary.iter().chain(&args.junit).filter_map(|file| file.parent()) {
-        std::fs::create_dir_all(folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+    for folder in args
+        .summary
+        .iter()
+        .chain(&args.junit)
+        .filter_map(|file| file.parent())
+    {
+        std::fs::create_dir_all(folder)
+            .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
     }
     args.software.kubernetes_version = args.to.take().or(args.software.kubernetes_version);
     let options = LoadOptions {
@@ -189,10 +204,18 @@ pub(crate) async fn run(mut args: Args) -> Exit {
             }
         }
         // If none fits, all of them report why.
-        args.scenarios = if fitting.is_empty() { args.scenarios } else { fitting };
+        args.scenarios = if fitting.is_empty() {
+            args.scenarios
+        } else {
+            fitting
+        };
     }
     // Load all files before giving up, to report all problems at once.
-    let scenarios: Vec<_> = args.scenarios.iter().map(|scenario| load(scenario, &options)).collect();
+    let scenarios: Vec<_> = args
+        .scenarios
+        .iter()
+        .map(|scenario| load(scenario, &options))
+        .collect();
     let Some(scenarios) = scenarios.into_iter().collect::<Option<Vec<_>>>() else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
@@ -207,7 +230,11 @@ pub(crate) async fn run(mut args: Args) -> Exit {
         .into());
     }
     if scenarios.len() > 1 && (args.keep || args.baseline.is_some()) {
-        return Err(Problem::new("`--keep` and `--baseline` work with one scenario only", "name one scenario").into());
+        return Err(Problem::new(
+            "`--keep` and `--baseline` work with one scenario only",
+            "name one scenario",
+        )
+        .into());
     }
     let mut series = Series::new(&scenarios[0].name, args.baseline.as_deref())?;
     let count = match args.count {
@@ -218,7 +245,10 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     let signals = Signals::listen()?;
     let interrupt = Interrupt::default();
     let listener = tokio::spawn(interrupt.clone().listen(signals, args.ending()));
-    let runs: Vec<_> = group_by_cluster(scenarios).into_iter().flat_map(|it| vec![it; count]).collect();
+    let runs: Vec<_> = group_by_cluster(scenarios)
+        .into_iter()
+        .flat_map(|it| vec![it; count])
+        .collect();
     let result = run_all(&args, &runs, &mut series, &interrupt).await;
     listener.abort();
     let reported = series.report(args.mode(), args.summary.as_deref(), args.junit.as_deref());
@@ -228,7 +258,11 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     result?;
     let missing = runs.len() - series.folders.len();
     if missing > 0 {
-        let _ = writeln!(output::stderr(), "interrupted: {missing} of {} runs were not started", runs.len());
+        let _ = writeln!(
+            output::stderr(),
+            "interrupted: {missing} of {} runs were not started",
+            runs.len()
+        );
         return Ok(ExitCode::from(Verdict::Interrupted.exit_code()));
     }
     Ok(reported.map_err(|error| format!("cannot write the report: {error}"))?)
@@ -238,7 +272,8 @@ pub(crate) async fn run(mut args: Args) -> Exit {
 pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
     let (loaded, mut problems) = prepare(file, options);
     if let (None, Some(cluster)) = (&loaded, &options.cluster)
-        && Shipped::all().any(|scenario| [scenario.path().as_path(), Path::new(scenario.name)].contains(&file))
+        && Shipped::all()
+            .any(|scenario| [scenario.path().as_path(), Path::new(scenario.name)].contains(&file))
     {
         problems.option_error("this scenario does not fit your cluster").fix(format!(
             "run `kill-one-master`, which fits every cluster, or all that fit: `quorate run --suite --cluster {}`",
@@ -250,7 +285,10 @@ pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
 }
 
 fn prepare(file: &Path, options: &LoadOptions) -> (Option<Scenario>, Problems) {
-    let Loaded { scenario, warnings: mut problems } = match scenario::load(file, options) {
+    let Loaded {
+        scenario,
+        warnings: mut problems,
+    } = match scenario::load(file, options) {
         Ok(loaded) => loaded,
         Err(problems) => return (None, problems),
     };
@@ -276,14 +314,21 @@ async fn fits(file: &Path, options: &LoadOptions) -> Result<bool, Box<dyn Error>
 fn group_by_cluster(scenarios: Vec<Scenario>) -> Vec<Scenario> {
     let mut grouped: Vec<Scenario> = Vec::new();
     for scenario in scenarios {
-        let last = grouped.iter().rposition(|other| can_share_cluster(other, &scenario));
+        let last = grouped
+            .iter()
+            .rposition(|other| can_share_cluster(other, &scenario));
         grouped.insert(last.map_or(grouped.len(), |last| last + 1), scenario);
     }
     grouped
 }
 
 /// Runs the scenarios in order, and passes the cluster on to the next run where possible.
-async fn run_all(args: &Args, runs: &[Scenario], series: &mut Series, interrupt: &Interrupt) -> Result<(), StoreError> {
+async fn run_all(
+    args: &Args,
+    runs: &[Scenario],
+    series: &mut Series,
+    interrupt: &Interrupt,
+) -> Result<(), StoreError> {
     let share = args.reuse || args.scenarios.len() > 1 && !args.fresh;
     let mut cluster: Option<Cluster> = None;
     let mut result = Ok(());
@@ -304,7 +349,9 @@ async fn run_all(args: &Args, runs: &[Scenario], series: &mut Series, interrupt:
             as_written: args.for_cluster(),
         };
         let opened = Session::open(scenario.clone(), options, interrupt.cancel.child_token());
-        let Ok(session) = opened.map_err(|error| result = Err(error)) else { break };
+        let Ok(session) = opened.map_err(|error| result = Err(error)) else {
+            break;
+        };
         series.folders.push(session.path().to_owned());
         cluster = run_one(session, cluster, args.mode(), interrupt).await;
         if interrupt.cancel.is_cancelled() {
@@ -327,9 +374,16 @@ async fn run_all(args: &Args, runs: &[Scenario], series: &mut Series, interrupt:
 }
 
 /// Runs one scenario and returns the cluster that it left.
-async fn run_one(session: Session, cluster: Option<Cluster>, mode: Mode, interrupt: &Interrupt) -> Option<Cluster> {
+async fn run_one(
+    session: Session,
+    cluster: Option<Cluster>,
+    mode: Mode,
+    interrupt: &Interrupt,
+) -> Option<Cluster> {
     let folder = session.path().to_owned();
-    interrupt.recorder.send_replace(Some(session.recorder.clone()));
+    interrupt
+        .recorder
+        .send_replace(Some(session.recorder.clone()));
     let terminal = show(Terminal::new(mode), &session.recorder);
     let left = session.run(cluster).await;
     // The terminal ends when the last recorder is dropped.
@@ -346,7 +400,10 @@ async fn run_one(session: Session, cluster: Option<Cluster>, mode: Mode, interru
 }
 
 /// Shows all events until the last clone of the recorder is dropped.
-pub(super) fn show(mut terminal: Terminal, recorder: &Recorder) -> tokio::task::JoinHandle<Terminal> {
+pub(super) fn show(
+    mut terminal: Terminal,
+    recorder: &Recorder,
+) -> tokio::task::JoinHandle<Terminal> {
     let (mut events, clock) = (recorder.follow(), recorder.clock());
     tokio::spawn(async move {
         let mut ticks = tokio::time::interval(Duration::from_secs(1));
@@ -377,7 +434,9 @@ impl Interrupt {
         let (doing, rest) = match ending {
             Ending::Restore => ("restoring the cluster", "leave that to `quorate clean`"),
             Ending::Keep => ("reverting the faults", "stop at once"),
-            Ending::Remove | Ending::Leave => ("removing the machines", "leave them to `quorate clean`"),
+            Ending::Remove | Ending::Leave => {
+                ("removing the machines", "leave them to `quorate clean`")
+            }
         };
         signals.next().await;
         self.notice(&format!("interrupted: collecting the evidence and {doing}"));

@@ -26,13 +26,29 @@ pub(crate) fn run(Args { limit }: &Args) -> Exit {
         writeln!(out, "no runs yet")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let width = console::Term::stdout().size_checked().map_or(usize::MAX, |(_, columns)| columns.into());
+    let width = console::Term::stdout()
+        .size_checked()
+        .map_or(usize::MAX, |(_, columns)| columns.into());
     let cut = |line: String| console::truncate_str(&line, width, "…").into_owned();
-    writeln!(out, "{}", line("RUN", "VERDICT", "TIME", "OUTAGE", "SCENARIO"))?;
+    writeln!(
+        out,
+        "{}",
+        line("RUN", "VERDICT", "TIME", "OUTAGE", "SCENARIO")
+    )?;
     for folder in runs.iter().take(*limit) {
         match log::read(&folder.path().join(EVENTS)) {
             Ok(log) => writeln!(out, "{}", cut(row(folder.run(), &log.summary())))?,
-            Err(error) => writeln!(out, "{}", cut(line(folder.run(), "unreadable", "-", "-", &error.to_string())))?,
+            Err(error) => writeln!(
+                out,
+                "{}",
+                cut(line(
+                    folder.run(),
+                    "unreadable",
+                    "-",
+                    "-",
+                    &error.to_string()
+                ))
+            )?,
         }
     }
     if runs.len() > *limit {
@@ -43,14 +59,30 @@ pub(crate) fn run(Args { limit }: &Args) -> Exit {
 
 /// A run with its longest outage, and with the first line of the reason if it did not pass.
 fn row(run: &str, summary: &Summary) -> String {
-    let regressed = summary.comparisons.last().is_some_and(Comparison::regressed);
-    let verdict = if regressed { "regressed".to_owned() } else { summary.verdict.to_string() };
-    let outage = summary.api.as_ref().map_or("-".to_owned(), |api| text::time(api.longest_outage));
+    let regressed = summary
+        .comparisons
+        .last()
+        .is_some_and(Comparison::regressed);
+    let verdict = if regressed {
+        "regressed".to_owned()
+    } else {
+        summary.verdict.to_string()
+    };
+    let outage = summary
+        .api
+        .as_ref()
+        .map_or("-".to_owned(), |api| text::time(api.longest_outage));
     let mut scenario = summary.run.scenario.clone();
     if summary.verdict != Verdict::Passed {
         scenario = format!("{scenario}: {}", summary.why());
     }
-    line(run, &verdict, &text::time(summary.run.seconds), &outage, &scenario)
+    line(
+        run,
+        &verdict,
+        &text::time(summary.run.seconds),
+        &outage,
+        &scenario,
+    )
 }
 
 fn line(run: &str, verdict: &str, time: &str, outage: &str, scenario: &str) -> String {

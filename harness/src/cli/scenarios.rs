@@ -16,7 +16,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let Some(name) = &args.name else { return list() };
+    let Some(name) = &args.name else {
+        return list();
+    };
     let mut problems = Problems::default();
     match Shipped::named(name, &mut problems) {
         Some(scenario) => super::print_text(scenario.text()),
@@ -28,7 +30,14 @@ fn list() -> Exit {
     let mut out = output::stdout();
     for (title, scenarios) in &SCENARIOS {
         writeln!(out, "{title}")?;
-        for Shipped { name, question, minutes, in_suite, .. } in *scenarios {
+        for Shipped {
+            name,
+            question,
+            minutes,
+            in_suite,
+            ..
+        } in *scenarios
+        {
             let mark = if *in_suite { '*' } else { ' ' };
             writeln!(out, "{mark} {name:<22}  {minutes} min  {question}")?;
         }

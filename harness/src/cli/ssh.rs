@@ -15,7 +15,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "RUN")]
     run: Option<String>,
     /// Run this command instead of a shell
-    #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
+    #[arg(
+        trailing_var_arg = true,
+        allow_hyphen_values = true,
+        value_name = "COMMAND"
+    )]
     command: Vec<String>,
 }
 
@@ -27,13 +31,18 @@ pub(crate) fn run(args: &Args) -> Exit {
     // `quorate ls` reports runs that cannot be read.
     let has_machines = |folder: &Folder| folder.owner().is_ok_and(|owner| owner != Owner::Nothing);
     let mut folders = Folder::all()?.into_iter().rev();
-    let folder = folders.find(|folder| is_meant(folder) && has_machines(folder)).ok_or_else(|| {
-        Problem::new(
-            "there are no machines to log in to",
-            "`quorate run --keep SCENARIO` keeps those of a run; `quorate ls` lists them",
-        )
-    })?;
-    let config = folder.path().join("ssh").join(format!("{}.conf", args.machine));
+    let folder = folders
+        .find(|folder| is_meant(folder) && has_machines(folder))
+        .ok_or_else(|| {
+            Problem::new(
+                "there are no machines to log in to",
+                "`quorate run --keep SCENARIO` keeps those of a run; `quorate ls` lists them",
+            )
+        })?;
+    let config = folder
+        .path()
+        .join("ssh")
+        .join(format!("{}.conf", args.machine));
     if !config.is_file() {
         let machine = &args.machine;
         let run = folder.run();
@@ -44,14 +53,22 @@ pub(crate) fn run(args: &Args) -> Exit {
         )
         .into());
     }
-    let ssh = Command::new("ssh").arg("-F").arg(config).arg(&args.machine).args(&args.command);
+    let ssh = Command::new("ssh")
+        .arg("-F")
+        .arg(config)
+        .arg(&args.machine)
+        .args(&args.command);
     Err(format!("cannot start ssh: {}", ssh.exec()).into())
 }
 
 /// The machines that the run can log in to. Runs on a reused cluster have no machines of their own.
 fn machines(folder: &Folder) -> Vec<String> {
-    let files = std::fs::read_dir(folder.path().join("ssh")).into_iter().flatten().flatten();
-    let names = files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".conf")?.to_owned()));
+    let files = std::fs::read_dir(folder.path().join("ssh"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let names =
+        files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".conf")?.to_owned()));
     let mut names: Vec<String> = names.collect();
     names.sort();
     names

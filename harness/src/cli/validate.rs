@@ -24,7 +24,10 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let options = LoadOptions { cluster: args.cluster.clone(), ..LoadOptions::default() };
+    let options = LoadOptions {
+        cluster: args.cluster.clone(),
+        ..LoadOptions::default()
+    };
     let mut problems = Problems::default();
     let mut good = Vec::new();
     for file in &args.files {
@@ -38,12 +41,17 @@ pub(crate) fn run(args: &Args) -> Exit {
     for file in good {
         let _ = writeln!(output::stdout(), "{}: ok", file.display());
     }
-    Ok(if problems.has_errors() { ExitCode::from(Verdict::Broken.exit_code()) } else { ExitCode::SUCCESS })
+    Ok(if problems.has_errors() {
+        ExitCode::from(Verdict::Broken.exit_code())
+    } else {
+        ExitCode::SUCCESS
+    })
 }
 
 /// The errors and warnings about a file.
 fn check(file: &Path, options: &LoadOptions) -> Problems {
-    let (scenario, mut problems) = scenario::validate(file, options).unwrap_or_else(|problems| (None, problems));
+    let (scenario, mut problems) =
+        scenario::validate(file, options).unwrap_or_else(|problems| (None, problems));
     problems.extend(scenario.as_ref().map(plan::check).unwrap_or_default());
     problems
 }

@@ -14,31 +14,46 @@ use crate::run::store::{EVENTS, Folder, StoreError};
 /// Finds the folder of a run, or of the newest run of a scenario.
 pub(super) fn find(run: &str) -> Result<PathBuf, Box<dyn Error>> {
     if let Ok(path) = Path::new(run).canonicalize() {
-        let folder = if path.is_file() { path.parent().unwrap_or(&path) } else { &path };
+        let folder = if path.is_file() {
+            path.parent().unwrap_or(&path)
+        } else {
+            &path
+        };
         if has_log(folder) {
             return Ok(folder.to_owned());
         }
     }
     let folders = all()?;
     let ids: Vec<&str> = folders.iter().map(Folder::run).collect();
-    let is_of_scenario = |folder: &Folder| folder.scenario().is_some_and(|scenario| scenario == run);
-    let found = choose(&ids, run).or_else(|error| folders.iter().position(is_of_scenario).ok_or(error))?;
+    let is_of_scenario =
+        |folder: &Folder| folder.scenario().is_some_and(|scenario| scenario == run);
+    let found =
+        choose(&ids, run).or_else(|error| folders.iter().position(is_of_scenario).ok_or(error))?;
     Ok(folders[found].path().to_owned())
 }
 
 /// All runs with an event log, newest first.
 pub(super) fn all() -> Result<Vec<Folder>, StoreError> {
-    Ok(Folder::all()?.into_iter().rev().filter(|folder| has_log(folder.path())).collect())
+    Ok(Folder::all()?
+        .into_iter()
+        .rev()
+        .filter(|folder| has_log(folder.path()))
+        .collect())
 }
 
 /// The baseline of some runs. Warns about those that did not pass, because it ignores them.
-pub(super) fn baseline<'a>(runs: impl IntoIterator<Item = &'a str>) -> Result<Baseline, Box<dyn Error>> {
+pub(super) fn baseline<'a>(
+    runs: impl IntoIterator<Item = &'a str>,
+) -> Result<Baseline, Box<dyn Error>> {
     let mut summaries = Vec::new();
     for run in runs {
         let summary = log::read(&find(run)?.join(EVENTS))?.summary();
         if summary.verdict != Verdict::Passed {
             let (run, verdict) = (&summary.run.id, summary.verdict);
-            let _ = writeln!(output::stderr(), "ignoring run {run}, which did not pass: {verdict}");
+            let _ = writeln!(
+                output::stderr(),
+                "ignoring run {run}, which did not pass: {verdict}"
+            );
         }
         summaries.push(summary);
     }
@@ -54,10 +69,11 @@ fn choose(ids: &[&str], run: &str) -> Result<usize, String> {
     let begins = |id: &str| run == "last" || !run.is_empty() && id.starts_with(run);
     let found: Vec<usize> = (0..ids.len()).filter(|index| begins(ids[*index])).collect();
     match found[..] {
-        [] if run == "last" => {
-            Err(Problem::new("there are no runs yet", "start one, for example with `quorate run kill-one-master`")
-                .into())
-        }
+        [] if run == "last" => Err(Problem::new(
+            "there are no runs yet",
+            "start one, for example with `quorate run kill-one-master`",
+        )
+        .into()),
         [] => Err(Problem::new(format!("no run `{run}`"), "`quorate runs` lists all runs").into()),
         [newest, ..] if run == "last" || found.len() == 1 => Ok(newest),
         _ => Err(Problem::new(

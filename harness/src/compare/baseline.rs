@@ -1,4 +1,5 @@
-//! Baseline files: the figures of several runs of a scenario. People review them and may edit the limits.
+//! Baseline files: the figures of several runs of a scenario. People review them and may edit the
+//! limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -80,19 +81,39 @@ impl Allow {
 }
 
 impl Baseline {
-    /// The baseline of those runs that passed. Others ended early, so their numbers cannot be compared. All must have the same scenario
-    /// and settings.
+    /// The baseline of those runs that passed. Others ended early, so their numbers cannot be
+    /// compared. All must have the same scenario and settings.
     pub(crate) fn of(runs: &[Summary]) -> Result<Self, String> {
-        Self::combined(runs.iter().filter(|run| run.verdict == Verdict::Passed).map(Self::of_run))
+        Self::combined(
+            runs.iter()
+                .filter(|run| run.verdict == Verdict::Passed)
+                .map(Self::of_run),
+        )
     }
 
     fn of_run(summary: &Summary) -> Self {
         let mut made_of = summary.settings.clone();
         made_of.insert("quorate".to_owned(), summary.run.version.clone());
-        made_of.extend(summary.provider.iter().map(|it| ("provider".to_owned(), it.name.clone())));
-        made_of.extend(summary.artifacts.iter().map(|it| (it.name.clone(), it.version.clone())));
+        made_of.extend(
+            summary
+                .provider
+                .iter()
+                .map(|it| ("provider".to_owned(), it.name.clone())),
+        );
+        made_of.extend(
+            summary
+                .artifacts
+                .iter()
+                .map(|it| (it.name.clone(), it.version.clone())),
+        );
         let (scenario, runs) = (summary.run.scenario.clone(), vec![summary.run.id.clone()]);
-        Self { quorate_baseline: FORMAT, scenario, made_of, runs, figures: figure::of(summary) }
+        Self {
+            quorate_baseline: FORMAT,
+            scenario,
+            made_of,
+            runs,
+            figures: figure::of(summary),
+        }
     }
 
     fn combined(mut runs: impl Iterator<Item = Self>) -> Result<Self, String> {
@@ -106,7 +127,11 @@ impl Baseline {
             if let Some(difference) = all.differences(&run).first() {
                 let (one, other) = (&all.runs[0], &run.runs[0]);
                 let fix = "choose runs of the same scenario with the same settings";
-                return Err(Problem::new(format!("cannot combine runs {one} and {other}: {difference}"), fix).into());
+                return Err(Problem::new(
+                    format!("cannot combine runs {one} and {other}: {difference}"),
+                    fix,
+                )
+                .into());
             }
             all.add(&run);
         }
@@ -118,19 +143,32 @@ impl Baseline {
         let runs = self.runs.len();
         self.runs.extend_from_slice(&other.runs);
         for (id, entry) in &other.figures {
-            let new = || Entry { samples: FlowSeq(vec![None; runs]), ..entry.clone() };
+            let new = || Entry {
+                samples: FlowSeq(vec![None; runs]),
+                ..entry.clone()
+            };
             let samples = &mut self.figures.entry(id.clone()).or_insert_with(new).samples.0;
             samples.extend_from_slice(&entry.samples.0);
         }
-        self.figures.values_mut().for_each(|entry| entry.samples.0.resize(self.runs.len(), None));
+        self.figures
+            .values_mut()
+            .for_each(|entry| entry.samples.0.resize(self.runs.len(), None));
     }
 
     /// What differs between the runs of both: the scenario, and settings sorted by name.
     pub(super) fn differences(&self, other: &Self) -> Vec<Difference> {
         let scenarios = ("scenario", Some(&self.scenario), Some(&other.scenario));
         let names: BTreeSet<&String> = self.made_of.keys().chain(other.made_of.keys()).collect();
-        let settings = names.into_iter().map(|name| (name.as_str(), self.made_of.get(name), other.made_of.get(name)));
-        let different = std::iter::once(scenarios).chain(settings).filter(|(_, before, after)| before != after);
+        let settings = names.into_iter().map(|name| {
+            (
+                name.as_str(),
+                self.made_of.get(name),
+                other.made_of.get(name),
+            )
+        });
+        let different = std::iter::once(scenarios)
+            .chain(settings)
+            .filter(|(_, before, after)| before != after);
         different
             .map(|(name, before, after)| Difference {
                 setting: name.to_owned(),
@@ -154,14 +192,17 @@ impl Baseline {
     /// Reads a file.
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
         let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
-        text.and_then(|text| Self::parse(&text)).map_err(|problem| unusable(path, &problem))
+        text.and_then(|text| Self::parse(&text))
+            .map_err(|problem| unusable(path, &problem))
     }
 
     /// Writes a file, and replaces it if it exists.
     pub(crate) fn write(&self, path: &Path) -> Result<(), String> {
         let text = self.text().map_err(|problem| unusable(path, &problem))?;
         let folder = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-        folder.and_then(|()| std::fs::write(path, text)).map_err(|error| unusable(path, &error.to_string()))
+        folder
+            .and_then(|()| std::fs::write(path, text))
+            .map_err(|error| unusable(path, &error.to_string()))
     }
 
     fn text(&self) -> Result<String, String> {
@@ -170,13 +211,24 @@ impl Baseline {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let baseline: Self = serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string())?;
+        let baseline: Self =
+            serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string())?;
         if baseline.quorate_baseline != FORMAT {
-            return Err(format!("format {} is not supported, only {FORMAT}", baseline.quorate_baseline));
+            return Err(format!(
+                "format {} is not supported, only {FORMAT}",
+                baseline.quorate_baseline
+            ));
         }
         let runs = baseline.runs.len();
-        match baseline.figures.iter().find(|(_, entry)| entry.samples.0.len() != runs) {
-            Some((id, entry)) => Err(format!("{id} has {} samples for {runs} runs", entry.samples.0.len())),
+        match baseline
+            .figures
+            .iter()
+            .find(|(_, entry)| entry.samples.0.len() != runs)
+        {
+            Some((id, entry)) => Err(format!(
+                "{id} has {} samples for {runs} runs",
+                entry.samples.0.len()
+            )),
             None => Ok(baseline),
         }
     }
@@ -184,7 +236,11 @@ impl Baseline {
 
 fn unusable(path: &Path, problem: &str) -> String {
     let fix = "check the file, or create a baseline with `quorate baseline FILE RUN…`";
-    Problem::new(format!("cannot use the baseline {}: {problem}", path.display()), fix).into()
+    Problem::new(
+        format!("cannot use the baseline {}: {problem}", path.display()),
+        fix,
+    )
+    .into()
 }
 
 #[cfg(test)]
@@ -208,29 +264,52 @@ mod tests {
     #[test]
     fn edited_limits_are_kept() {
         let mut old = baseline();
-        old.figures[0].allow = Allow { percent: 99.0, at_least: 9.0 };
+        old.figures[0].allow = Allow {
+            percent: 99.0,
+            at_least: 9.0,
+        };
         old.figures[0].worse = Worse::Lower;
         let new = testing::baseline(&[1.0, 2.0], 2).with_bounds_of(&old);
-        assert_eq!((new.figures[0].allow, new.figures[0].worse), (old.figures[0].allow, Worse::Lower));
+        assert_eq!(
+            (new.figures[0].allow, new.figures[0].worse),
+            (old.figures[0].allow, Worse::Lower)
+        );
         assert_eq!(new.figures[0].samples.0, [Some(1.0), Some(2.0)]);
     }
 
     #[test]
     fn runs_with_different_settings_cannot_be_combined() {
         let (one, mut other) = (testing::baseline(&[1.0], 1), testing::baseline(&[2.0], 2));
-        let combined = |other: &Baseline| Baseline::combined([one.clone(), other.clone()].into_iter());
-        assert_eq!(combined(&other).unwrap().figures[0].samples.0, [Some(1.0), Some(2.0)]);
-        other.made_of.insert("load-balancer.fall".to_owned(), "10".to_owned());
+        let combined =
+            |other: &Baseline| Baseline::combined([one.clone(), other.clone()].into_iter());
+        assert_eq!(
+            combined(&other).unwrap().figures[0].samples.0,
+            [Some(1.0), Some(2.0)]
+        );
+        other
+            .made_of
+            .insert("load-balancer.fall".to_owned(), "10".to_owned());
         let error = combined(&other).unwrap_err();
         assert!(error.contains("load-balancer.fall: 3 → 10\n"), "{error}");
         other.scenario = "other".to_owned();
-        assert!(combined(&other).unwrap_err().contains("scenario: kill → other"));
-        assert!(Baseline::of(&[]).unwrap_err().contains("none of these runs passed"));
+        assert!(
+            combined(&other)
+                .unwrap_err()
+                .contains("scenario: kill → other")
+        );
+        assert!(
+            Baseline::of(&[])
+                .unwrap_err()
+                .contains("none of these runs passed")
+        );
     }
 
     #[test]
     fn the_larger_limit_applies() {
-        let allow = Allow { percent: 25.0, at_least: 1.0 };
+        let allow = Allow {
+            percent: 25.0,
+            at_least: 1.0,
+        };
         for (median, allowed) in [(0.0, 1.0), (2.0, 1.0), (40.0, 10.0), (-40.0, 10.0)] {
             assert!((allow.of(median) - allowed).abs() < 1e-9);
         }
@@ -240,8 +319,16 @@ mod tests {
     fn a_malformed_baseline_is_an_error() {
         let text = baseline().text().unwrap();
         for (from, to, problem) in [
-            ("quorate-baseline: 1", "quorate-baseline: 2", "format 2 is not supported"),
-            ("scenario: kill", "scenario: kill\nspaceship: 1", "spaceship"),
+            (
+                "quorate-baseline: 1",
+                "quorate-baseline: 2",
+                "format 2 is not supported",
+            ),
+            (
+                "scenario: kill",
+                "scenario: kill\nspaceship: 1",
+                "spaceship",
+            ),
             ("71.25,", "", "bring-up has 2 samples for 3 runs"),
             ("unit: s", "unit: parsec", "parsec"),
         ] {

@@ -13,17 +13,31 @@ const MAX_RUNS: usize = 1000;
 const MAX_DEFAULT_RUNS: usize = 5;
 
 /// Compares the new runs `after` with the earlier runs `before`, which come from `file`.
-pub(crate) fn compare(before: &Baseline, file: Option<String>, after: &Baseline) -> Result<Comparison, String> {
+pub(crate) fn compare(
+    before: &Baseline,
+    file: Option<String>,
+    after: &Baseline,
+) -> Result<Comparison, String> {
     check_scenarios(&before.scenario, &after.scenario)?;
     let (earlier, new) = (before.runs.len(), after.runs.len());
     let mut all = before.clone();
     all.add(after);
     let p_values = p_values(&all.figures, earlier + new, new);
-    let findings = all.figures.iter().zip(p_values).map(|((id, entry), p)| finding(id, entry, earlier, p));
+    let findings = all
+        .figures
+        .iter()
+        .zip(p_values)
+        .map(|((id, entry), p)| finding(id, entry, earlier, p));
     Ok(Comparison {
         scenario: before.scenario.clone(),
-        before: Side { file, runs: before.runs.clone() },
-        after: Side { file: None, runs: after.runs.clone() },
+        before: Side {
+            file,
+            runs: before.runs.clone(),
+        },
+        after: Side {
+            file: None,
+            runs: after.runs.clone(),
+        },
         differences: before.differences(after),
         alpha: ALPHA,
         needed: needed(earlier).filter(|needed| new < *needed),
@@ -36,7 +50,11 @@ pub(crate) fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
     let fix = "choose runs of one scenario; `quorate runs` lists them";
     match before == after {
         true => Ok(()),
-        false => Err(Problem::new(format!("cannot compare scenario {after} with scenario {before}"), fix).into()),
+        false => Err(Problem::new(
+            format!("cannot compare scenario {after} with scenario {before}"),
+            fix,
+        )
+        .into()),
     }
 }
 
@@ -59,7 +77,8 @@ fn needed(earlier: usize) -> Option<usize> {
 /// Judges a figure. Its first samples are of the `earlier` runs.
 fn finding(id: &str, entry: &Entry, earlier: usize, p: f64) -> Finding {
     let (before, after) = entry.samples.0.split_at(earlier);
-    let [before, after] = [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<f64>>());
+    let [before, after] =
+        [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<f64>>());
     let change = change(&before, &after);
     let (before, after) = (Spread::of(before), Spread::of(after));
     let allowed = entry.allow.of(before.map_or(0.0, |before| before.median));
@@ -71,14 +90,18 @@ fn finding(id: &str, entry: &Entry, earlier: usize, p: f64) -> Finding {
         change,
         allowed,
         p: change.map(|_| p),
-        judgement: change.map_or(Judgement::Absent, |change| judge(entry.worse, change, allowed, p <= ALPHA)),
+        judgement: change.map_or(Judgement::Absent, |change| {
+            judge(entry.worse, change, allowed, p <= ALPHA)
+        }),
     }
 }
 
-/// How much higher `after` is than `before`: the Hodges-Lehmann estimate, which is the median of all differences between a new
-/// and an old value. None if either is empty.
+/// How much higher `after` is than `before`: the Hodges-Lehmann estimate, which is the median of
+/// all differences between a new and an old value. None if either is empty.
 fn change(before: &[f64], after: &[f64]) -> Option<f64> {
-    let differences = after.iter().flat_map(|after| before.iter().map(move |before| after - before));
+    let differences = after
+        .iter()
+        .flat_map(|after| before.iter().map(move |before| after - before));
     Spread::of(differences.collect()).map(|differences| differences.median)
 }
 

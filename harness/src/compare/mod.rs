@@ -1,8 +1,9 @@
 //! Compares runs with earlier runs of the same scenario, and tells a regression from noise.
 //!
-//! A run has `figure`s: its numbers, each with a unit and the direction in which it gets worse. A [`baseline`] stores the
-//! figures of several runs. [`judge`] compares two baselines; `docs/explanation/statistics.md` explains the method. The result is a
-//! [`Comparison`], which the event log of the new runs stores.
+//! A run has `figure`s: its numbers, each with a unit and the direction in which it gets worse. A
+//! [`baseline`] stores the figures of several runs. [`judge`] compares two baselines;
+//! `docs/explanation/statistics.md` explains the method. The result is a [`Comparison`], which the
+//! event log of the new runs stores.
 
 pub(crate) mod baseline;
 mod figure;
@@ -117,7 +118,12 @@ impl Spread {
         values.sort_by(f64::total_cmp);
         let (count, upper) = (values.len(), values.len() / 2);
         let median = f64::midpoint(*values.get(upper)?, values[(count - 1) / 2]);
-        Some(Self { count, min: values[0], median, max: values[count - 1] })
+        Some(Self {
+            count,
+            min: values[0],
+            median,
+            max: values[count - 1],
+        })
     }
 }
 
@@ -142,7 +148,9 @@ pub enum Judgement {
 impl Comparison {
     /// Whether any figure regressed.
     pub(crate) fn regressed(&self) -> bool {
-        self.findings.iter().any(|finding| finding.judgement == Judgement::Regressed)
+        self.findings
+            .iter()
+            .any(|finding| finding.judgement == Judgement::Regressed)
     }
 }
 
@@ -162,7 +170,13 @@ impl std::fmt::Display for Judgement {
 impl std::fmt::Display for Difference {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let value = |side: &Option<String>| side.clone().unwrap_or_else(|| "unknown".to_owned());
-        write!(f, "{}: {} → {}", self.setting, value(&self.before), value(&self.after))
+        write!(
+            f,
+            "{}: {} → {}",
+            self.setting,
+            value(&self.before),
+            value(&self.after)
+        )
     }
 }
 

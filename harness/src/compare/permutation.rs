@@ -1,11 +1,13 @@
 //! The probability that figures differ this much by chance: a permutation test.
 //!
-//! If nothing changed, it does not matter which runs are the new ones. So we try every way to pick them, and count the picks
-//! that differ at least as much as the real one. For each pick, only its largest difference in any figure counts, so the result
-//! holds for all figures together (step-down maxT, Westfall and Young, Resampling-Based Multiple Testing, 1993).
+//! If nothing changed, it does not matter which runs are the new ones. So we try every way to pick
+//! them, and count the picks that differ at least as much as the real one. For each pick, only its
+//! largest difference in any figure counts, so the result holds for all figures together (step-down
+//! maxT, Westfall and Young, Resampling-Based Multiple Testing, 1993).
 //!
-//! Differences are measured in standard errors plus the allowed change (after Tusher, Tibshirani and Chu, PNAS 98, 2001).
-//! Without the allowed change, a tiny change of a very stable figure would hide a large change of another one.
+//! Differences are measured in standard errors plus the allowed change (after Tusher, Tibshirani
+//! and Chu, PNAS 98, 2001). Without the allowed change, a tiny change of a very stable figure would
+//! hide a large change of another one.
 
 use indexmap::IndexMap;
 use rand::rngs::StdRng;
@@ -15,7 +17,8 @@ use serde_saphyr::FlowSeq;
 use super::Spread;
 use super::baseline::Entry;
 
-/// If there are more picks than this, we try this many random ones. That is exact to about 0.001 at a p-value of 0.02.
+/// If there are more picks than this, we try this many random ones. That is exact to about 0.001 at
+/// a p-value of 0.02.
 const MAX_PICKS: usize = 20_000;
 /// A fixed seed makes results reproducible.
 const SEED: u64 = 0x0051_756f_7261_7465;
@@ -26,7 +29,10 @@ const EPSILON: f64 = 1e-9;
 pub(super) fn p_values(figures: &IndexMap<String, Entry>, runs: usize, after: usize) -> Vec<f64> {
     let columns: Vec<Centered> = figures.values().map(Centered::of).collect();
     let new: Vec<usize> = (runs - after..runs).collect();
-    let observed: Vec<f64> = columns.iter().map(|column| column.difference(&new)).collect();
+    let observed: Vec<f64> = columns
+        .iter()
+        .map(|column| column.difference(&new))
+        .collect();
     let mut order: Vec<usize> = (0..columns.len()).collect();
     order.sort_by(|one, other| observed[*one].total_cmp(&observed[*other]));
     let mut reached = vec![0_usize; columns.len()];
@@ -57,7 +63,8 @@ pub(super) fn lowest_p_value(before: usize, after: usize) -> f64 {
     equal / (binomial(before + after, after) as f64).min(MAX_PICKS as f64)
 }
 
-/// The samples of a figure minus their mean. Then the sum of the picked values is enough to compute a difference.
+/// The samples of a figure minus their mean. Then the sum of the picked values is enough to compute
+/// a difference.
 struct Centered {
     values: Vec<Option<f64>>,
     count: f64,
@@ -68,16 +75,35 @@ struct Centered {
 }
 
 impl Centered {
-    fn of(Entry { samples: FlowSeq(samples), allow, .. }: &Entry) -> Self {
+    fn of(
+        Entry {
+            samples: FlowSeq(samples),
+            allow,
+            ..
+        }: &Entry,
+    ) -> Self {
         let present: Vec<f64> = samples.iter().flatten().copied().collect();
         let count = present.len() as f64;
         let mean = present.iter().sum::<f64>() / count;
-        let scale = present.iter().fold(0.0_f64, |scale, value| scale.max(value.abs()));
-        let centered = |value: f64| if (value - mean).abs() <= scale * EPSILON { 0.0 } else { value - mean };
+        let scale = present
+            .iter()
+            .fold(0.0_f64, |scale, value| scale.max(value.abs()));
+        let centered = |value: f64| {
+            if (value - mean).abs() <= scale * EPSILON {
+                0.0
+            } else {
+                value - mean
+            }
+        };
         let values: Vec<Option<f64>> = samples.iter().map(|value| value.map(centered)).collect();
         let squares = values.iter().flatten().map(|value| value * value).sum();
         let allowed = allow.of(Spread::of(present).map_or(0.0, |spread| spread.median));
-        Self { values, count, squares, allowed }
+        Self {
+            values,
+            count,
+            squares,
+            allowed,
+        }
     }
 
     /// The difference of the means, divided by its standard error plus the allowed change.
@@ -97,7 +123,11 @@ impl Centered {
         let error = (within / freedom * share).sqrt();
         let scale = error + self.allowed;
         let difference = sum.abs() * share;
-        if scale <= difference * EPSILON { f64::INFINITY } else { difference / scale }
+        if scale <= difference * EPSILON {
+            f64::INFINITY
+        } else {
+            difference / scale
+        }
     }
 }
 
@@ -113,7 +143,13 @@ fn each_pick(runs: usize, after: usize, mut visit: impl FnMut(&[usize])) {
     }
 }
 
-fn all_picks(picked: &mut Vec<usize>, from: usize, runs: usize, left: usize, visit: &mut impl FnMut(&[usize])) {
+fn all_picks(
+    picked: &mut Vec<usize>,
+    from: usize,
+    runs: usize,
+    left: usize,
+    visit: &mut impl FnMut(&[usize]),
+) {
     if left == 0 {
         return visit(picked);
     }
@@ -126,7 +162,9 @@ fn all_picks(picked: &mut Vec<usize>, from: usize, runs: usize, left: usize, vis
 
 /// The number of ways to pick `some` of `all`.
 fn binomial(all: usize, some: usize) -> usize {
-    (0..some.min(all - some)).fold(1_usize, |ways, index| ways.saturating_mul(all - index) / (index + 1))
+    (0..some.min(all - some)).fold(1_usize, |ways, index| {
+        ways.saturating_mul(all - index) / (index + 1)
+    })
 }
 
 #[cfg(test)]
@@ -139,12 +177,27 @@ mod tests {
         values.iter().copied().map(Some).collect()
     }
 
-    fn p_values<const N: usize>(columns: [Vec<Option<f64>>; N], runs: usize, after: usize) -> Vec<f64> {
+    fn p_values<const N: usize>(
+        columns: [Vec<Option<f64>>; N],
+        runs: usize,
+        after: usize,
+    ) -> Vec<f64> {
         let figures = columns.into_iter().enumerate().map(|(column, samples)| {
             let unit = Unit::Seconds;
             let worse = Worse::Higher;
-            let allow = Allow { percent: 5.0, at_least: 0.1 };
-            (column.to_string(), Entry { unit, worse, allow, samples: FlowSeq(samples) })
+            let allow = Allow {
+                percent: 5.0,
+                at_least: 0.1,
+            };
+            (
+                column.to_string(),
+                Entry {
+                    unit,
+                    worse,
+                    allow,
+                    samples: FlowSeq(samples),
+                },
+            )
         });
         super::p_values(&figures.collect(), runs, after)
     }
@@ -157,15 +210,27 @@ mod tests {
         assert!((found[1] - 2.0 / 252.0).abs() < 1e-9, "{found:?}");
         assert!(found[0] > 0.5, "{found:?}");
         // The last three are the new ones: 1 of 120 picks.
-        let found = p_values([column(&[10.0, 10.2, 9.9, 10.1, 10.0, 9.8, 10.3, 15.0, 15.2, 15.1])], 10, 3);
+        let found = p_values(
+            [column(&[
+                10.0, 10.2, 9.9, 10.1, 10.0, 9.8, 10.3, 15.0, 15.2, 15.1,
+            ])],
+            10,
+            3,
+        );
         assert!((found[0] - 1.0 / 120.0).abs() < 1e-9, "{found:?}");
     }
 
     #[test]
     fn a_stable_figure_does_not_hide_a_change_of_another() {
         // The first column is almost constant, but some pick of three runs splits it perfectly.
-        let still = column(&[10.000_01, 10.0, 10.000_01, 10.0, 10.000_01, 10.0, 10.000_01, 10.0]);
-        let found = p_values([still, column(&[4.4, 4.0, 9.9, 4.3, 6.6, 17.0, 16.6, 18.1])], 8, 3);
+        let still = column(&[
+            10.000_01, 10.0, 10.000_01, 10.0, 10.000_01, 10.0, 10.000_01, 10.0,
+        ]);
+        let found = p_values(
+            [still, column(&[4.4, 4.0, 9.9, 4.3, 6.6, 17.0, 16.6, 18.1])],
+            8,
+            3,
+        );
         assert!((found[1] - 1.0 / 56.0).abs() < 1e-9, "{found:?}");
     }
 
@@ -184,12 +249,20 @@ mod tests {
     #[test]
     fn the_lowest_possible_p_value_is_a_lower_bound() {
         for (before, after) in [(5, 1), (5, 2), (3, 3), (4, 4), (19, 1), (30, 30)] {
-            let values = (0..before).map(f64::from).chain((0..after).map(|new| f64::from(new) + 1e3));
+            let values = (0..before)
+                .map(f64::from)
+                .chain((0..after).map(|new| f64::from(new) + 1e3));
             let runs = (before + after) as usize;
             let found = p_values([values.map(Some).collect()], runs, after as usize)[0];
             let least = lowest_p_value(before as usize, after as usize);
-            assert!(found >= least / 2.0 - 1e-9, "{before} {after}: {found} {least}");
-            assert!(runs > 50 || (found - least).abs() < 1e-9, "{before} {after}: {found} {least}");
+            assert!(
+                found >= least / 2.0 - 1e-9,
+                "{before} {after}: {found} {least}"
+            );
+            assert!(
+                runs > 50 || (found - least).abs() < 1e-9,
+                "{before} {after}: {found} {least}"
+            );
         }
     }
 }

@@ -9,7 +9,10 @@ use crate::report::{Summary, regression};
 
 /// The worst verdict of all runs.
 pub(crate) fn verdict(runs: &[Summary]) -> Verdict {
-    runs.iter().map(|run| run.verdict).max_by_key(|verdict| verdict.exit_code()).unwrap_or(Verdict::Passed)
+    runs.iter()
+        .map(|run| run.verdict)
+        .max_by_key(|verdict| verdict.exit_code())
+        .unwrap_or(Verdict::Passed)
 }
 
 /// The summary for a terminal.
@@ -19,16 +22,28 @@ pub(crate) fn lines(runs: &[Summary]) -> Vec<String> {
         let (verdict, why) = (summary.verdict, summary.why());
         let separator = if why.is_empty() { "" } else { ": " };
         let name = format!("{}  {}", summary.run.id, summary.run.scenario);
-        [name, time(summary.run.seconds), format!("{verdict}{separator}{why}")]
+        [
+            name,
+            time(summary.run.seconds),
+            format!("{verdict}{separator}{why}"),
+        ]
     })));
     if let Ok(baseline) = Baseline::of(runs) {
         let row = |(id, entry): (String, Entry)| {
             let values = Spread::of(entry.samples.0.into_iter().flatten().collect())?;
-            Some([id, values.count.to_string(), regression::spread(values, entry.unit)])
+            Some([
+                id,
+                values.count.to_string(),
+                regression::spread(values, entry.unit),
+            ])
         };
         let head = ["FIGURE", "RUNS", "MEDIAN [MIN–MAX]"].map(str::to_owned);
         lines.push(String::new());
-        lines.extend(aligned([head].into_iter().chain(baseline.figures.into_iter().filter_map(row))));
+        lines.extend(aligned(
+            [head]
+                .into_iter()
+                .chain(baseline.figures.into_iter().filter_map(row)),
+        ));
     }
     lines
 }
@@ -73,7 +88,10 @@ mod tests {
     #[test]
     fn the_worst_verdict_counts() {
         let mut runs = runs();
-        assert_eq!((verdict(&runs), Baseline::of(&runs).unwrap().runs.len()), (Verdict::Failed, 2));
+        assert_eq!(
+            (verdict(&runs), Baseline::of(&runs).unwrap().runs.len()),
+            (Verdict::Failed, 2)
+        );
         runs.push(Summary::of(&testing::broken()));
         assert_eq!(verdict(&runs), Verdict::Broken);
         runs.push(Summary::of(&testing::interrupted()));

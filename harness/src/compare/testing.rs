@@ -19,14 +19,27 @@ pub(super) fn baseline(bring_ups: &[f64], series: usize) -> Baseline {
 pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], series: usize) -> Baseline {
     let figure = |(column, id): (usize, &&str)| {
         let samples = FlowSeq(rows.iter().map(|row| Some(row[column])).collect());
-        let allow = Allow { percent: 25.0, at_least: 1.0 };
-        ((*id).to_owned(), Entry { unit: Unit::Seconds, worse: Worse::Higher, allow, samples })
+        let allow = Allow {
+            percent: 25.0,
+            at_least: 1.0,
+        };
+        (
+            (*id).to_owned(),
+            Entry {
+                unit: Unit::Seconds,
+                worse: Worse::Higher,
+                allow,
+                samples,
+            },
+        )
     };
     Baseline {
         quorate_baseline: FORMAT,
         scenario: "kill".to_owned(),
         made_of: BTreeMap::from([("load-balancer.fall".to_owned(), "3".to_owned())]),
-        runs: (0..rows.len()).map(|run| format!("{series}-{run}")).collect(),
+        runs: (0..rows.len())
+            .map(|run| format!("{series}-{run}"))
+            .collect(),
         figures: ids.iter().enumerate().map(figure).collect(),
     }
 }
@@ -48,7 +61,8 @@ impl Noise {
         let busy = if self.0.random_bool(0.1) { 1.3 } else { 1.0 };
         let mut row: Vec<f64> = (0..figures)
             .map(|_| {
-                // A sum of three is almost bell-shaped, and its square is skewed like measured times.
+                // A sum of three is almost bell-shaped, and its square is skewed like measured
+                // times.
                 let bell: f64 = (0..3).map(|_| self.0.random_range(-1.0..1.0)).sum();
                 10.0 * busy * (1.0 + 0.03 * bell).powi(2)
             })

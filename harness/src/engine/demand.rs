@@ -1,4 +1,5 @@
-//! Tests of the cluster that are too expensive to run all the time. They run only while a check needs them.
+//! Tests of the cluster that are too expensive to run all the time. They run only while a check
+//! needs them.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -15,7 +16,11 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 impl Engine<'_> {
     /// Awaits `work`, and meanwhile runs the tests that the checks need.
-    pub(super) async fn test_during<T>(&self, checks: &[&Check], work: impl Future<Output = T>) -> T {
+    pub(super) async fn test_during<T>(
+        &self,
+        checks: &[&Check],
+        work: impl Future<Output = T>,
+    ) -> T {
         let cancel = self.cancel.child_token();
         let _cancels_when_dropped = cancel.clone().drop_guard();
         let tested = checks.iter().filter(|check| check.facts().is_tested);
@@ -36,7 +41,12 @@ impl Engine<'_> {
             let began = self.recorder.now();
             let history = self.monitor.history().clone();
             let (judgement, found) = self.world.test(check, history, cancel).await;
-            self.recorder.record(What::Test(Test { check: check.inner().to_string(), began, judgement, found }));
+            self.recorder.record(What::Test(Test {
+                check: check.inner().to_string(),
+                began,
+                judgement,
+                found,
+            }));
             tokio::time::sleep(PAUSE).await;
         }
     }

@@ -1,4 +1,5 @@
-//! Why a run did not pass. A cluster that misbehaved is never confused with a harness that could not do its job.
+//! Why a run did not pass. A cluster that misbehaved is never confused with a harness that could
+//! not do its job.
 
 use std::any::Any;
 use std::fmt::Display;
@@ -59,7 +60,12 @@ impl Failure {
 }
 
 /// The failure when nobody could look for too long. The run has failed only if the cluster is why.
-pub(crate) fn unseen(problem: &str, Doubt { obstacle, reason, .. }: Doubt) -> Failure {
+pub(crate) fn unseen(
+    problem: &str,
+    Doubt {
+        obstacle, reason, ..
+    }: Doubt,
+) -> Failure {
     let reason = format!("{problem}: {reason}");
     match obstacle {
         Obstacle::Cluster => Failure::Failed(reason),
@@ -72,16 +78,27 @@ pub(crate) fn broken(error: impl Display) -> Failure {
     Failure::Broken(error.to_string())
 }
 
-/// Like [`broken`], but [`Failure::Interrupted`] if the run was interrupted, because errors are expected then.
+/// Like [`broken`], but [`Failure::Interrupted`] if the run was interrupted, because errors are
+/// expected then.
 pub(crate) fn stopped(error: &impl Display, cancel: &CancellationToken) -> Failure {
-    if cancel.is_cancelled() { Failure::Interrupted } else { broken(error) }
+    if cancel.is_cancelled() {
+        Failure::Interrupted
+    } else {
+        broken(error)
+    }
 }
 
 /// Turns a panic into a failure.
 pub(crate) fn bug(panic: &(dyn Any + Send)) -> Failure {
-    let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+    let message = panic
+        .downcast_ref::<String>()
+        .map(String::as_str)
+        .or(panic.downcast_ref::<&str>().copied());
     broken(Problem::new(
-        format!("bug in Quorate: {}", message.unwrap_or("panic without a message")),
+        format!(
+            "bug in Quorate: {}",
+            message.unwrap_or("panic without a message")
+        ),
         "please report it",
     ))
 }
@@ -90,8 +107,16 @@ pub(crate) fn bug(panic: &(dyn Any + Send)) -> Failure {
 pub(crate) fn last_event(ended: Result<()>) -> What {
     let violated = matches!(ended, Err(Failure::Violated(_)));
     match ended {
-        Ok(()) => What::RunEnded { verdict: Verdict::Passed, reason: "all checks passed".to_owned(), violated },
-        Err(failure) => What::RunEnded { verdict: failure.verdict(), reason: failure.reason(), violated },
+        Ok(()) => What::RunEnded {
+            verdict: Verdict::Passed,
+            reason: "all checks passed".to_owned(),
+            violated,
+        },
+        Err(failure) => What::RunEnded {
+            verdict: failure.verdict(),
+            reason: failure.reason(),
+            violated,
+        },
     }
 }
 
@@ -111,7 +136,10 @@ pub(crate) async fn within<T>(
     cancel: &CancellationToken,
     work: impl Future<Output = Result<T>>,
 ) -> Result<T> {
-    match cancel.run_until_cancelled(tokio::time::timeout(limit, work)).await {
+    match cancel
+        .run_until_cancelled(tokio::time::timeout(limit, work))
+        .await
+    {
         Some(done) => done.unwrap_or_else(|_| Err(Failure::Broken(span.overdue(limit)))),
         None => Err(Failure::Interrupted),
     }

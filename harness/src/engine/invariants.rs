@@ -16,7 +16,8 @@ use crate::scenario::{Action, Step, format_duration};
 
 /// How long the first step waits for an application that a later step may bring up.
 const GLANCE: Duration = Duration::from_secs(5);
-/// How long the end of a run waits for more requests. The slowest client sends enough of them in 40 s.
+/// How long the end of a run waits for more requests. The slowest client sends enough of them in 40
+/// s.
 const SAMPLING: Duration = Duration::from_secs(60);
 /// How long the end of a run tries to read back all writes.
 const AUDIT: Duration = Duration::from_secs(45);
@@ -33,13 +34,19 @@ impl Engine<'_> {
         let since = self.recorder.now();
         let track = |invariant: Invariant| {
             let may_be_missing = invariant.check().is_none() || self.may_come_later(&invariant);
-            let tracker = if may_be_missing { Tracker::once_true } else { Tracker::at_once };
+            let tracker = if may_be_missing {
+                Tracker::once_true
+            } else {
+                Tracker::at_once
+            };
             self.monitor.track(tracker(invariant, since))
         };
-        self.invariants.replace(self.scenario.invariants().into_iter().map(track).collect());
+        self.invariants
+            .replace(self.scenario.invariants().into_iter().map(track).collect());
         self.world.refresh();
         let seen = async {
-            self.await_first_evidence(TOLERANCE, |invariant| !self.may_come_later(invariant)).await?;
+            self.await_first_evidence(TOLERANCE, |invariant| !self.may_come_later(invariant))
+                .await?;
             match self.await_first_evidence(GLANCE, |_| true).await {
                 Err(Failure::Broken(_)) => self.no_breach(),
                 other => other,
@@ -47,21 +54,31 @@ impl Engine<'_> {
         };
         end(&span, seen.await)?;
         // Reports count requests from the first step on, and must agree with the verdict.
-        for tracked in self.invariants.borrow().iter().filter(|it| it.borrow().subject.check().is_none()) {
+        for tracked in self
+            .invariants
+            .borrow()
+            .iter()
+            .filter(|it| it.borrow().subject.check().is_none())
+        {
             tracked.borrow_mut().since = self.recorder.now();
         }
         Ok(())
     }
 
-    /// Whether an invariant is about an application that a `run` step may bring up. It is watched from its first answer.
+    /// Whether an invariant is about an application that a `run` step may bring up. It is watched
+    /// from its first answer.
     fn may_come_later(&self, invariant: &Invariant) -> bool {
         let is_application = match (invariant.check(), invariant.app()) {
-            (Some(check), _) => {
-                check.facts().workload.is_some_and(|(kind, name)| !self.scenario.topology.has_object(kind, name))
+            (Some(check), _) => check
+                .facts()
+                .workload
+                .is_some_and(|(kind, name)| !self.scenario.topology.has_object(kind, name)),
+            (None, app) => {
+                app.is_some_and(|app| !matches!(app, App::ReusedConnection | App::ApiFromPod(_)))
             }
-            (None, app) => app.is_some_and(|app| !matches!(app, App::ReusedConnection | App::ApiFromPod(_))),
         };
-        let is_command = |step: &Step| matches!(step.action, Action::Run(_)) && step.upgrade().is_none();
+        let is_command =
+            |step: &Step| matches!(step.action, Action::Run(_)) && step.upgrade().is_none();
         is_application && self.scenario.steps.iter().any(is_command)
     }
 
@@ -70,51 +87,82 @@ impl Engine<'_> {
         self.await_first_evidence(TOLERANCE, |_| true).await
     }
 
-    /// Waits until these invariants have been seen to hold. Otherwise the scenario cannot test them, and the run is broken.
-    async fn await_first_evidence(&self, limit: Duration, is_meant: impl Fn(&Invariant) -> bool) -> Result<()> {
+    /// Waits until these invariants have been seen to hold. Otherwise the scenario cannot test
+    /// them, and the run is broken.
+    async fn await_first_evidence(
+        &self,
+        limit: Duration,
+        is_meant: impl Fn(&Invariant) -> bool,
+    ) -> Result<()> {
         let topology = &self.scenario.topology;
         let lacking = |history: &History| {
             let is_lacking = |tracked: &&Tracked| {
-                let Tracker { subject, first_true, .. } = &*tracked.borrow();
+                let Tracker {
+                    subject,
+                    first_true,
+                    ..
+                } = &*tracked.borrow();
                 first_true.is_none()
                     && is_meant(subject)
-                    && !subject.check().is_some_and(|it| it.awaits_choice(topology, history))
+                    && !subject
+                        .check()
+                        .is_some_and(|it| it.awaits_choice(topology, history))
             };
             self.invariants.borrow().iter().find(is_lacking).cloned()
         };
-        self.wait(limit * slowness(), |history| lacking(history).is_none().then_some(())).await?;
-        let Some(tracked) = lacking(&self.monitor.history()) else { return Ok(()) };
-        let tracker = tracked.borrow();
-        let (Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. })) = &tracker.latest else {
+        self.wait(limit * slowness(), |history| {
+            lacking(history).is_none().then_some(())
+        })
+        .await?;
+        let Some(tracked) = lacking(&self.monitor.history()) else {
             return Ok(());
         };
-        Err(Failure::Broken(format!("cannot watch `{}`: {reason}", tracker.subject)))
+        let tracker = tracked.borrow();
+        let (Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. })) = &tracker.latest
+        else {
+            return Ok(());
+        };
+        Err(Failure::Broken(format!(
+            "cannot watch `{}`: {reason}",
+            tracker.subject
+        )))
     }
 
     /// Fails if an invariant has been breached.
     pub(super) fn no_breach(&self) -> Result<()> {
         let invariants = self.invariants.borrow();
-        let breached = invariants.iter().find_map(|tracked| Some((tracked.borrow().breach.clone()?, tracked.borrow())));
-        let Some((breach, tracker)) = breached else { return Ok(()) };
+        let breached = invariants
+            .iter()
+            .find_map(|tracked| Some((tracked.borrow().breach.clone()?, tracked.borrow())));
+        let Some((breach, tracker)) = breached else {
+            return Ok(());
+        };
         let invariant = &tracker.subject;
         Err(match breach {
-            Breach::False(Violation { message, began }) if invariant.check().is_some() => self.violate(
-                invariant,
-                Violation { message: format!("expected {invariant} at all times, but {message}"), began },
-            ),
+            Breach::False(Violation { message, began }) if invariant.check().is_some() => self
+                .violate(
+                    invariant,
+                    Violation {
+                        message: format!("expected {invariant} at all times, but {message}"),
+                        began,
+                    },
+                ),
             Breach::False(violation) => self.violate(invariant, violation),
             Breach::Unseen(doubt) => {
                 let limit = format_duration(TOLERANCE * slowness());
                 self.unproven(
                     invariant,
-                    &format!("expected {invariant} at all times, but nobody could tell for {limit}"),
+                    &format!(
+                        "expected {invariant} at all times, but nobody could tell for {limit}"
+                    ),
                     doubt,
                 )
             }
         })
     }
 
-    /// Records the violation of an invariant, unless the run has one already, and returns it as a failure.
+    /// Records the violation of an invariant, unless the run has one already, and returns it as a
+    /// failure.
     fn violate(&self, invariant: &Invariant, Violation { message, began }: Violation) -> Failure {
         let message = self.violation.get_or_init(|| {
             self.recorder.record(What::Violation {
@@ -148,23 +196,45 @@ impl Engine<'_> {
             let audited = self.audit(&span).await;
             self.judge_limits(stopped, &audited)
         };
-        end(&span, self.cancel.run_until_cancelled(judge).await.unwrap_or(Err(Failure::Interrupted)))
+        end(
+            &span,
+            self.cancel
+                .run_until_cancelled(judge)
+                .await
+                .unwrap_or(Err(Failure::Interrupted)),
+        )
     }
 
     /// Waits until new evidence shows that all checks are still true.
     async fn confirm_checks(&self) -> Result<()> {
         let since = self.recorder.now();
-        let checks = self.scenario.invariants().into_iter().filter(|invariant| invariant.check().is_some());
-        let confirmations: Vec<Tracked> =
-            checks.map(|check| self.monitor.track(Tracker::at_once(check, since))).collect();
-        self.invariants.borrow_mut().extend(confirmations.iter().cloned());
+        let checks = self
+            .scenario
+            .invariants()
+            .into_iter()
+            .filter(|invariant| invariant.check().is_some());
+        let confirmations: Vec<Tracked> = checks
+            .map(|check| self.monitor.track(Tracker::at_once(check, since)))
+            .collect();
+        self.invariants
+            .borrow_mut()
+            .extend(confirmations.iter().cloned());
         self.world.refresh();
-        let unconfirmed = || confirmations.iter().find(|tracked| tracked.borrow().first_true.is_none());
-        self.wait(2 * TOLERANCE * slowness(), |_| unconfirmed().is_none().then_some(())).await?;
+        let unconfirmed = || {
+            confirmations
+                .iter()
+                .find(|tracked| tracked.borrow().first_true.is_none())
+        };
+        self.wait(2 * TOLERANCE * slowness(), |_| {
+            unconfirmed().is_none().then_some(())
+        })
+        .await?;
         match unconfirmed().map(|tracked| tracked.borrow()).as_deref() {
-            Some(Tracker { subject, latest: Judgement::Unknown(doubt), .. }) => {
-                Err(self.unjudged(subject, doubt.clone()))
-            }
+            Some(Tracker {
+                subject,
+                latest: Judgement::Unknown(doubt),
+                ..
+            }) => Err(self.unjudged(subject, doubt.clone())),
             _ => Ok(()),
         }
     }
@@ -172,25 +242,42 @@ impl Engine<'_> {
     /// The limits, each with the time from which it applies.
     fn limits(&self) -> Vec<(Invariant, f64)> {
         let invariants = self.invariants.borrow();
-        let limits = invariants.iter().map(|tracked| tracked.borrow()).filter(|it| it.subject.check().is_none());
-        limits.map(|tracker| (tracker.subject.clone(), tracker.since)).collect()
+        let limits = invariants
+            .iter()
+            .map(|tracked| tracked.borrow())
+            .filter(|it| it.subject.check().is_none());
+        limits
+            .map(|tracker| (tracker.subject.clone(), tracker.since))
+            .collect()
     }
 
-    /// Waits until the limits have enough requests, and until an outage that is under way has ended or is too long.
+    /// Waits until the limits have enough requests, and until an outage that is under way has ended
+    /// or is too long.
     async fn await_requests(&self, span: &Span) -> Result<()> {
         let ended = self.recorder.now();
         for (limit, since) in self.limits() {
-            let longest = if let Invariant::OutageBelow(_, bound) = limit { bound } else { Duration::ZERO };
+            let longest = if let Invariant::OutageBelow(_, bound) = limit {
+                bound
+            } else {
+                Duration::ZERO
+            };
             let mut reported = false;
             let enough = |history: &History| {
                 let lacking = limit.has_enough_requests(history, since, ended).err();
-                if let Some(doubt) = lacking.as_ref().filter(|_| !reported && history.now > ended + 1.0) {
+                if let Some(doubt) = lacking
+                    .as_ref()
+                    .filter(|_| !reported && history.now > ended + 1.0)
+                {
                     span.progress(format!("waiting for `{limit}`: {}", doubt.reason));
                     reported = true;
                 }
                 lacking.is_none().then_some(())
             };
-            if self.wait(longest + SAMPLING * slowness(), enough).await?.is_none() {
+            if self
+                .wait(longest + SAMPLING * slowness(), enough)
+                .await?
+                .is_none()
+            {
                 let lacking = limit.has_enough_requests(&self.monitor.history(), since, ended);
                 lacking.map_err(|doubt| self.unjudged(&limit, doubt))?;
             }
@@ -200,7 +287,10 @@ impl Engine<'_> {
 
     /// Reads back all writes. Tries again for a while if an invariant needs that.
     async fn audit(&self, span: &Span) -> Result<(), Doubt> {
-        let is_needed = self.scenario.invariants().contains(&Invariant::WritesNoneLost);
+        let is_needed = self
+            .scenario
+            .invariants()
+            .contains(&Invariant::WritesNoneLost);
         let end = self.recorder.now() + (AUDIT * slowness()).as_secs_f64();
         loop {
             match self.world.audit().await {
@@ -211,7 +301,8 @@ impl Engine<'_> {
         }
     }
 
-    /// Judges the limits over the whole run. What was seen to be wrong comes before what nobody could see.
+    /// Judges the limits over the whole run. What was seen to be wrong comes before what nobody
+    /// could see.
     fn judge_limits(&self, stopped: f64, audited: &Result<(), Doubt>) -> Result<()> {
         let history = self.monitor.history();
         self.no_breach()?;
@@ -222,7 +313,11 @@ impl Engine<'_> {
             }
         }
         for (limit, since) in &limits {
-            let audited = if *limit == Invariant::WritesNoneLost { audited.clone() } else { Ok(()) };
+            let audited = if *limit == Invariant::WritesNoneLost {
+                audited.clone()
+            } else {
+                Ok(())
+            };
             let observed = audited.and_then(|()| limit.was_observed(&history, *since, stopped));
             observed.map_err(|doubt| self.unjudged(limit, doubt))?;
         }

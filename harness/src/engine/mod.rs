@@ -1,8 +1,9 @@
-//! Runs the steps of a scenario on a cluster that is up, and decides the verdict. It knows the cluster only as a [`World`] and by its
-//! events, so verdicts can be tested without machines.
+//! Runs the steps of a scenario on a cluster that is up, and decides the verdict. It knows the
+//! cluster only as a [`World`] and by its events, so verdicts can be tested without machines.
 //!
-//! `monitor` follows the events, and a `tracker` says what they mean for one check. `gate` proves the cluster healthy, `invariants`
-//! watches `always`, `choice` turns targets into machines, and `demand` runs the tests that some checks need.
+//! `monitor` follows the events, and a `tracker` says what they mean for one check. `gate` proves
+//! the cluster healthy, `invariants` watches `always`, `choice` turns targets into machines, and
+//! `demand` runs the tests that some checks need.
 
 mod choice;
 mod demand;
@@ -34,7 +35,8 @@ use monitor::Tracked;
 use tracker::{Breach, Tracker};
 pub(crate) use world::{Inspection, World};
 
-/// How long the check of a `hold` may take to become true. After a fault, a kubelet may take 21 s to confirm its pods.
+/// How long the check of a `hold` may take to become true. After a fault, a kubelet may take 21 s
+/// to confirm its pods.
 const FIRST: Duration = Duration::from_secs(25);
 /// How long a step whose time is up waits for requests that are under way.
 const LATE: Duration = Duration::from_secs(10);
@@ -54,7 +56,8 @@ pub(crate) struct Engine<'a> {
     violation: OnceCell<String>,
 }
 
-/// Records the steps and the invariants of a scenario, so that reports also list those that were not reached.
+/// Records the steps and the invariants of a scenario, so that reports also list those that were
+/// not reached.
 pub(crate) fn record_plan(scenario: &Scenario, recorder: &Recorder) {
     for (index, step) in scenario.steps.iter().enumerate() {
         recorder.record(What::StepPlanned {
@@ -101,7 +104,12 @@ impl<'a> Engine<'a> {
 
     /// Runs the steps, repeats the gate, and judges the invariants. Stops at the first failure.
     pub(crate) async fn run(&self) -> Result<()> {
-        let checks: Vec<&Check> = self.scenario.always.iter().filter_map(|always| always.invariant.check()).collect();
+        let checks: Vec<&Check> = self
+            .scenario
+            .always
+            .iter()
+            .filter_map(|always| always.invariant.check())
+            .collect();
         let work = async {
             self.watch_invariants().await?;
             self.each_step().await?;
@@ -116,12 +124,16 @@ impl<'a> Engine<'a> {
                 ended = async { self.breach().await; std::future::pending().await } => ended,
             }
         };
-        self.monitor.follow(self.test_during(&checks, watched)).await
+        self.monitor
+            .follow(self.test_during(&checks, watched))
+            .await
     }
 
     async fn each_step(&self) -> Result<()> {
         for (index, step) in self.scenario.steps.iter().enumerate() {
-            let span = self.recorder.span_about(Phase::Scenario, step.to_string(), None, Some(index));
+            let span =
+                self.recorder
+                    .span_about(Phase::Scenario, step.to_string(), None, Some(index));
             let ended = end(&span, self.step(index, step, &span).await);
             let place = format!("step {} (line {}, {step})", index + 1, step.line());
             ended.map_err(|failure| failure.map(|reason| format!("{place}: {reason}")))?;
@@ -134,7 +146,9 @@ impl<'a> Engine<'a> {
         let active: Vec<String> = {
             let history = self.monitor.history();
             let active = history.faults.iter().filter(|fault| fault.over.is_none());
-            active.map(|fault| format!("`{}`", fault::describe(&fault.verb, &fault.machine))).collect()
+            active
+                .map(|fault| format!("`{}`", fault::describe(&fault.verb, &fault.machine)))
+                .collect()
         };
         if active.is_empty() {
             return gate::pass(self, Phase::Scenario).await;
@@ -152,7 +166,10 @@ impl<'a> Engine<'a> {
         }
         let ended = match &step.action {
             Action::Expect { check, within } => self.expect(check, *within, span).await,
-            Action::Hold { check: Some(check), time } => self.hold(check, *time, span).await,
+            Action::Hold {
+                check: Some(check),
+                time,
+            } => self.hold(check, *time, span).await,
             Action::Hold { check: None, time } => self.wait(*time, |_| None::<()>).await.map(drop),
             Action::Run(procedure) => self.run_step(index, procedure, span).await,
             Action::Fault(Fault { verb, on }) => self.inject(index, verb, on, span).await.map(drop),
@@ -163,7 +180,8 @@ impl<'a> Engine<'a> {
     /// Waits until a check is true.
     async fn expect(&self, check: &Check, within: Duration, span: &Span) -> Result<()> {
         let tracked = self.look(check, Tracker::once_true);
-        self.test_during(&[check], self.await_true(check, &tracked, within, span)).await
+        self.test_during(&[check], self.await_true(check, &tracked, within, span))
+            .await
     }
 
     /// Waits until a check is true, and then fails unless it stays true for some time.
@@ -171,7 +189,9 @@ impl<'a> Engine<'a> {
         let tracked = self.look(check, Tracker::once_true);
         let held = async {
             self.await_true(check, &tracked, FIRST, span).await?;
-            self.wait(time, |_| self.check_breach(check, &tracked)).await?.map_or(Ok(()), Err)?;
+            self.wait(time, |_| self.check_breach(check, &tracked))
+                .await?
+                .map_or(Ok(()), Err)?;
             // Nobody may have looked for a while, so new evidence must confirm it.
             let confirmation = self.look(check, Tracker::at_once);
             let confirmed = |_: &History| match self
@@ -189,19 +209,29 @@ impl<'a> Engine<'a> {
 
     /// Tracks a check, by what the observers see from now on.
     fn look(&self, check: &Check, tracker: fn(Invariant, f64) -> Tracker) -> Tracked {
-        let tracked = self.monitor.track(tracker(Invariant::Stays(check.clone()), self.recorder.now()));
+        let tracked = self.monitor.track(tracker(
+            Invariant::Stays(check.clone()),
+            self.recorder.now(),
+        ));
         self.world.refresh();
         tracked
     }
 
     /// Waits until a check has been true. The span reports what is still missing.
-    async fn await_true(&self, check: &Check, tracked: &Tracked, within: Duration, span: &Span) -> Result<()> {
+    async fn await_true(
+        &self,
+        check: &Check,
+        tracked: &Tracked,
+        within: Duration,
+        span: &Span,
+    ) -> Result<()> {
         let within = within * slowness();
         let deadline = self.recorder.now() + within.as_secs_f64();
         let mut reported = String::new();
         let is_true = |_: &History| {
             let tracker = tracked.borrow();
-            if let Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) = &tracker.latest
+            if let Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) =
+                &tracker.latest
                 && *reason != reported
             {
                 span.progress(reason);
@@ -214,25 +244,41 @@ impl<'a> Engine<'a> {
             return Ok(());
         }
         if self.has_stalled_before(deadline, within) {
-            return Err(Failure::Broken("the host did not let Quorate run for a part of this time".to_owned()));
+            return Err(Failure::Broken(
+                "the host did not let Quorate run for a part of this time".to_owned(),
+            ));
         }
         if seen.is_some() {
             return Ok(());
         }
-        // Requests that hang are still under way. If they fail, the cluster was too slow, not the time too short.
+        // Requests that hang are still under way. If they fail, the cluster was too slow, not the
+        // time too short.
         let unmet = self.unmet(check, &tracked.borrow());
-        let is_early =
-            || matches!(tracked.borrow().latest, Judgement::Unknown(Doubt { obstacle: Obstacle::TooEarly, .. }));
-        self.wait(LATE * slowness(), |_| (!is_early()).then_some(())).await?;
+        let is_early = || {
+            matches!(
+                tracked.borrow().latest,
+                Judgement::Unknown(Doubt {
+                    obstacle: Obstacle::TooEarly,
+                    ..
+                })
+            )
+        };
+        self.wait(LATE * slowness(), |_| (!is_early()).then_some(()))
+            .await?;
         let tracker = tracked.borrow();
-        Err(if tracker.first_true.is_some() { unmet } else { self.unmet(check, &tracker) })
+        Err(if tracker.first_true.is_some() {
+            unmet
+        } else {
+            self.unmet(check, &tracker)
+        })
     }
 
     /// Whether Quorate did not run when a time limit ended, or for a quarter of it.
     fn has_stalled_before(&self, deadline: f64, within: Duration) -> bool {
         let history = self.monitor.history();
         let within = within.as_secs_f64();
-        history.has_stalled(deadline, deadline) || history.stalled(deadline - within, deadline) > within / 4.0
+        history.has_stalled(deadline, deadline)
+            || history.stalled(deadline - within, deadline) > within / 4.0
     }
 
     /// The failure of a check that was not seen to be true in time.
@@ -241,7 +287,10 @@ impl<'a> Engine<'a> {
         match &tracker.latest {
             Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::TooEarly => {
                 let fix = format!("give this check at least {}", format_duration(TOLERANCE));
-                Failure::Broken(format!("the time was too short to tell: {}; {fix}", doubt.reason))
+                Failure::Broken(format!(
+                    "the time was too short to tell: {}; {fix}",
+                    doubt.reason
+                ))
             }
             Judgement::Unknown(doubt) => unseen("nobody could tell", doubt.clone()),
             Judgement::False(reason) => Failure::Failed(format!("{reason} (since {since:.1} s)")),
@@ -255,19 +304,33 @@ impl<'a> Engine<'a> {
         let tracker = tracked.borrow();
         let failure = match tracker.breach.clone()? {
             Breach::False(violation) => Failure::Failed(violation.message),
-            Breach::Unseen(doubt) => {
-                unseen(&format!("nobody could tell for {}", format_duration(TOLERANCE * slowness())), doubt)
-            }
+            Breach::Unseen(doubt) => unseen(
+                &format!(
+                    "nobody could tell for {}",
+                    format_duration(TOLERANCE * slowness())
+                ),
+                doubt,
+            ),
         };
         Some(failure.with_details(self.details(check, &tracker)))
     }
 
     fn details(&self, check: &Check, tracker: &Tracker) -> Option<String> {
-        check::details(check, &self.scenario.topology, &self.monitor.judged(), tracker.since)
+        check::details(
+            check,
+            &self.scenario.topology,
+            &self.monitor.judged(),
+            tracker.since,
+        )
     }
 
-    /// Waits until `find` finds something, or the time is up. Fails if an invariant is breached or the run is interrupted.
-    async fn wait<T>(&self, limit: Duration, find: impl FnMut(&History) -> Option<T>) -> Result<Option<T>> {
+    /// Waits until `find` finds something, or the time is up. Fails if an invariant is breached or
+    /// the run is interrupted.
+    async fn wait<T>(
+        &self,
+        limit: Duration,
+        find: impl FnMut(&History) -> Option<T>,
+    ) -> Result<Option<T>> {
         tokio::select! {
             biased;
             () = self.cancel.cancelled() => Err(Failure::Interrupted),
@@ -293,17 +356,26 @@ impl<'a> Engine<'a> {
         self.run_procedure(index, procedure, on.as_deref()).await?;
         if let Some((verb, on)) = during {
             let inverse = fault::inverse(verb).unwrap_or(Verb::Restore);
-            self.inject(index, &inverse, &Target::Machines(on), span).await?;
+            self.inject(index, &inverse, &Target::Machines(on), span)
+                .await?;
         }
         match &procedure.repairs {
-            Some(target) => self.expect_repaired(&self.machines(index, target, span).await?).await,
+            Some(target) => {
+                self.expect_repaired(&self.machines(index, target, span).await?)
+                    .await
+            }
             None => Ok(()),
         }
     }
 
-    /// Runs the procedure of a step. A violated invariant stops an upgrade, but not a command of the user's: that could leave their
-    /// cluster half changed.
-    async fn run_procedure(&self, step: usize, procedure: &Procedure, on: Option<&[MachineName]>) -> Result<()> {
+    /// Runs the procedure of a step. A violated invariant stops an upgrade, but not a command of
+    /// the user's: that could leave their cluster half changed.
+    async fn run_procedure(
+        &self,
+        step: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+    ) -> Result<()> {
         let stop = self.cancel.child_token();
         let mut work = pin!(self.world.run(step, procedure, on, &stop));
         let ended = tokio::select! {
@@ -318,23 +390,35 @@ impl<'a> Engine<'a> {
 
     /// Fails if machines still had a fault. They have none afterwards.
     async fn expect_repaired(&self, on: &[MachineName]) -> Result<()> {
-        let Ended { reverted, failed, .. } = self.world.revert(on).await;
+        let Ended {
+            reverted, failed, ..
+        } = self.world.revert(on).await;
         match (failed.as_slice(), reverted.as_slice()) {
             ([], []) => Ok(()),
-            ([], reverted) => Err(Failure::Failed(format!("not repaired: {}", reverted.join(", ")))),
+            ([], reverted) => Err(Failure::Failed(format!(
+                "not repaired: {}",
+                reverted.join(", ")
+            ))),
             (failed, _) => Err(Failure::Broken(failed.join("; "))),
         }
     }
 
     /// Injects or reverts a fault, and returns the machines.
-    async fn inject(&self, step: usize, verb: &Verb, on: &Target, span: &Span) -> Result<Vec<MachineName>> {
+    async fn inject(
+        &self,
+        step: usize,
+        verb: &Verb,
+        on: &Target,
+        span: &Span,
+    ) -> Result<Vec<MachineName>> {
         let deadline = fault::LIMIT * slowness();
         let injected = tokio::time::timeout(deadline, async {
             let mut verb = verb.clone();
             if let Verb::Partition { from, .. } = &mut verb
                 && let Peers::Choice(choice) = from
             {
-                // `chosen` in later steps means the machines with the fault, so these are chosen first.
+                // `chosen` in later steps means the machines with the fault, so these are chosen
+                // first.
                 *from = Peers::Machines(self.machines(step, choice, span).await?);
             }
             let on = self.machines(step, on, span).await?;

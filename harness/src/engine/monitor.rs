@@ -1,4 +1,5 @@
-//! Follows the events of a run, and judges every check and limit that is being tracked after each of them.
+//! Follows the events of a run, and judges every check and limit that is being tracked after each
+//! of them.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::convert::Infallible;
@@ -30,7 +31,8 @@ pub(crate) struct Monitor {
     events: RefCell<mpsc::UnboundedReceiver<Event>>,
     history: RefCell<History>,
     trackers: RefCell<Vec<Weak<RefCell<Tracker>>>>,
-    /// When the history was last brought up to date, in seconds since the run started, while [`Monitor::follow`] runs.
+    /// When the history was last brought up to date, in seconds since the run started, while
+    /// [`Monitor::follow`] runs.
     updated: Cell<Option<f64>>,
     changed: Notify,
 }
@@ -88,7 +90,8 @@ impl Monitor {
         tracked
     }
 
-    /// Waits until `find` finds something in the history or in trackers. Only while [`Monitor::follow`] runs.
+    /// Waits until `find` finds something in the history or in trackers. Only while
+    /// [`Monitor::follow`] runs.
     pub(super) async fn find<T>(&self, mut find: impl FnMut(&History) -> Option<T>) -> T {
         self.update(None);
         loop {
@@ -99,26 +102,37 @@ impl Monitor {
         }
     }
 
-    /// Adds `first` and all other new events to the history, and judges after each: a check may be false for one of them only.
+    /// Adds `first` and all other new events to the history, and judges after each: a check may be
+    /// false for one of them only.
     fn update(&self, first: Option<Event>) {
         let now = self.recorder.now();
         let mut history = self.history.borrow_mut();
         if let Some(before) = self.updated.get() {
             if now - before > (STALL * slowness()).as_secs_f64() {
-                // Requests that ran into their time limit meanwhile may be in the log before this event.
+                // Requests that ran into their time limit meanwhile may be in the log before this
+                // event.
                 history.stall(before, now);
-                self.recorder.record(What::Stall { from: before, to: now });
+                self.recorder.record(What::Stall {
+                    from: before,
+                    to: now,
+                });
             }
             self.updated.set(Some(now));
         }
         let mut trackers = self.trackers.borrow_mut();
         let mut judge = |history: &History| {
             trackers.retain(|tracker| {
-                tracker.upgrade().map(|it| it.borrow_mut().update(&self.topology, history)).is_some()
+                tracker
+                    .upgrade()
+                    .map(|it| it.borrow_mut().update(&self.topology, history))
+                    .is_some()
             });
         };
         let mut events = self.events.borrow_mut();
-        for event in first.into_iter().chain(std::iter::from_fn(|| events.try_recv().ok())) {
+        for event in first
+            .into_iter()
+            .chain(std::iter::from_fn(|| events.try_recv().ok()))
+        {
             history.apply(&event);
             judge(&history);
         }

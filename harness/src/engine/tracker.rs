@@ -1,4 +1,5 @@
-//! Follows one check or limit through time. `expect`, `hold` and `always` differ only in what they wait for.
+//! Follows one check or limit through time. `expect`, `hold` and `always` differ only in what they
+//! wait for.
 
 use crate::check::{self, Check, Doubt, Invariant, Judgement, Obstacle, TOLERANCE, Violation};
 use crate::history::History;
@@ -37,7 +38,10 @@ pub(super) enum Breach {
 impl Tracker {
     /// Follows something that must hold from `since` on.
     pub(super) fn at_once(subject: Invariant, since: f64) -> Self {
-        Self { applies_at_once: true, ..Self::once_true(subject, since) }
+        Self {
+            applies_at_once: true,
+            ..Self::once_true(subject, since)
+        }
     }
 
     /// Follows something that must hold once it has been true.
@@ -70,8 +74,16 @@ impl Tracker {
         };
     }
 
-    fn update_check(&mut self, check: &Check, topology: &Topology, history: &History) -> Option<Breach> {
-        self.note(check::judge(check, topology, history, self.since), history.now);
+    fn update_check(
+        &mut self,
+        check: &Check,
+        topology: &Topology,
+        history: &History,
+    ) -> Option<Breach> {
+        self.note(
+            check::judge(check, topology, history, self.since),
+            history.now,
+        );
         let applies = self.applies() && !check.awaits_choice(topology, history);
         match &self.latest {
             Judgement::False(reason) if applies => Some(Breach::False(reason.clone().into())),
@@ -80,22 +92,28 @@ impl Tracker {
                     Some(evidence) => evidence.max(self.since),
                     None => *self.blind_since.get_or_insert(history.now),
                 };
-                let is_too_long = history.now - blind_since >= (TOLERANCE * slowness()).as_secs_f64();
+                let is_too_long =
+                    history.now - blind_since >= (TOLERANCE * slowness()).as_secs_f64();
                 is_too_long.then(|| Breach::Unseen(doubt.clone().since(blind_since)))
             }
             _ => None,
         }
     }
 
-    /// Whether clients have looked all the time is only known at the end, because requests are recorded when they are over.
+    /// Whether clients have looked all the time is only known at the end, because requests are
+    /// recorded when they are over.
     fn update_limit(&mut self, history: &History) -> Option<Breach> {
         if self.first_true.is_none() {
             self.note(
-                self.subject.has_begun(history).map_or_else(Judgement::Unknown, |()| Judgement::True),
+                self.subject
+                    .has_begun(history)
+                    .map_or_else(Judgement::Unknown, |()| Judgement::True),
                 history.now,
             );
         }
-        self.subject.recent_violation(history, self.since).map(Breach::False)
+        self.subject
+            .recent_violation(history, self.since)
+            .map(Breach::False)
     }
 
     fn note(&mut self, judgement: Judgement, now: f64) {

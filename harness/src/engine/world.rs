@@ -1,4 +1,5 @@
-//! What the engine needs from a cluster. The real one is in `run`, and the tests of verdicts have a scripted one.
+//! What the engine needs from a cluster. The real one is in `run`, and the tests of verdicts have a
+//! scripted one.
 
 use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
@@ -43,7 +44,8 @@ pub(crate) trait World {
     /// Looks once at a part of the cluster.
     async fn inspect(&self, inspection: Inspection) -> Result<()>;
 
-    /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given up.
+    /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given
+    /// up.
     async fn stop_writing(&self) -> Result<()>;
 
     /// Reads back all writes, and records what is missing.

@@ -1,4 +1,5 @@
-//! Tracks active faults, to revert them at the end of a run and to recognize changes that no step caused.
+//! Tracks active faults, to revert them at the end of a run and to recognize changes that no step
+//! caused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -7,7 +8,8 @@ use std::time::{Duration, Instant};
 use super::{FaultError, Verb, conflict, inverse, reverts};
 use crate::model::MachineName;
 
-/// Active faults, in the order in which they were injected. Plans, which may not know the machines yet, have other names for them.
+/// Active faults, in the order in which they were injected. Plans, which may not know the machines
+/// yet, have other names for them.
 #[derive(Debug, Clone)]
 pub(crate) struct ActiveFaults<Name>(pub(crate) Vec<(Name, Verb)>);
 
@@ -29,13 +31,18 @@ impl<Name: PartialEq> ActiveFaults<Name> {
 
     /// Removes the faults that a step reverts, and returns them.
     pub(crate) fn revert(&mut self, machine: &Name, verb: &Verb) -> Vec<Verb> {
-        let reverted = self.0.extract_if(.., |(on, fault)| on == machine && reverts(verb, fault));
+        let reverted = self
+            .0
+            .extract_if(.., |(on, fault)| on == machine && reverts(verb, fault));
         reverted.map(|(_, fault)| fault).collect()
     }
 
     /// The faults of a machine.
     pub(crate) fn on(&self, machine: &Name) -> impl DoubleEndedIterator<Item = &Verb> {
-        self.0.iter().filter(move |(on, _)| on == machine).map(|(_, fault)| fault)
+        self.0
+            .iter()
+            .filter(move |(on, _)| on == machine)
+            .map(|(_, fault)| fault)
     }
 
     /// The fault that prevents a step from acting on a machine, if there is one.
@@ -44,8 +51,13 @@ impl<Name: PartialEq> ActiveFaults<Name> {
     }
 
     /// The faults of a machine that a step is meant to revert.
-    pub(crate) fn awaiting(&self, machine: &Name, verb: &Verb) -> impl DoubleEndedIterator<Item = &Verb> {
-        self.on(machine).filter(move |fault| inverse(fault).as_ref() == Some(verb))
+    pub(crate) fn awaiting(
+        &self,
+        machine: &Name,
+        verb: &Verb,
+    ) -> impl DoubleEndedIterator<Item = &Verb> {
+        self.on(machine)
+            .filter(move |fault| inverse(fault).as_ref() == Some(verb))
     }
 }
 
@@ -72,13 +84,21 @@ impl Active {
         faults: Vec<(MachineName, Verb)>,
         save: impl Fn(&[(MachineName, Verb)]) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
-        let known = Known { faults: ActiveFaults(faults), ..Known::default() };
-        Self { known: Mutex::new(known), save: Some(Box::new(save)) }
+        let known = Known {
+            faults: ActiveFaults(faults),
+            ..Known::default()
+        };
+        Self {
+            known: Mutex::new(known),
+            save: Some(Box::new(save)),
+        }
     }
 
     /// Something other than a fault starts or stops changing these machines.
     pub(crate) fn touch<'a>(&self, machines: impl Iterator<Item = &'a MachineName>, acts: bool) {
-        self.known().touched.extend(machines.map(|machine| (machine.clone(), (Instant::now(), acts))));
+        self.known()
+            .touched
+            .extend(machines.map(|machine| (machine.clone(), (Instant::now(), acts))));
     }
 
     /// A step is about to act on a machine.
@@ -89,9 +109,13 @@ impl Active {
             && let Err(error) = self.save(&known)
         {
             known.faults.0.pop();
-            return Err(FaultError::Refused(format!("cannot record the fault before it is injected: {error}")));
+            return Err(FaultError::Refused(format!(
+                "cannot record the fault before it is injected: {error}"
+            )));
         }
-        known.touched.insert(machine.clone(), (Instant::now(), true));
+        known
+            .touched
+            .insert(machine.clone(), (Instant::now(), true));
         Ok(())
     }
 
@@ -102,7 +126,9 @@ impl Active {
     }
 
     fn save(&self, known: &Known) -> Result<(), String> {
-        self.save.as_ref().map_or(Ok(()), |save| save(&known.faults.0))
+        self.save
+            .as_ref()
+            .map_or(Ok(()), |save| save(&known.faults.0))
     }
 
     /// Saves that faults were reverted. If that fails, they are only reverted once more.
@@ -115,7 +141,9 @@ impl Active {
     /// A step has acted on a machine. Returns the faults that it reverted.
     pub(super) fn end(&self, machine: &MachineName, verb: &Verb) -> Vec<Verb> {
         let mut known = self.known();
-        known.touched.insert(machine.clone(), (Instant::now(), false));
+        known
+            .touched
+            .insert(machine.clone(), (Instant::now(), false));
         let reverted = known.faults.revert(machine, verb);
         self.save_reverted(&known);
         reverted
@@ -124,35 +152,52 @@ impl Active {
     /// One fault of a machine was reverted.
     pub(super) fn forget(&self, machine: &MachineName, verb: &Verb) {
         let mut known = self.known();
-        known.faults.0.retain(|(on, fault)| on != machine || fault != verb);
+        known
+            .faults
+            .0
+            .retain(|(on, fault)| on != machine || fault != verb);
         self.save_reverted(&known);
     }
 
     /// The active faults in words, in the order in which they were injected.
     #[cfg(test)]
     pub(super) fn described(&self) -> Vec<String> {
-        self.known().faults.0.iter().map(|(machine, verb)| format!("`{}`", super::describe(verb, machine))).collect()
+        self.known()
+            .faults
+            .0
+            .iter()
+            .map(|(machine, verb)| format!("`{}`", super::describe(verb, machine)))
+            .collect()
     }
 
     /// Whether a step is acting on a machine, or has done so in the last `within`.
     pub(crate) fn touched(&self, machine: &MachineName, within: Duration) -> bool {
-        self.known().touched.get(machine).is_some_and(|(at, acts)| *acts || at.elapsed() < within)
+        self.known()
+            .touched
+            .get(machine)
+            .is_some_and(|(at, acts)| *acts || at.elapsed() < within)
     }
 
     /// Whether there is no active fault, and no step has acted on any machine in the last `within`.
     pub(crate) fn quiet(&self, within: Duration) -> bool {
         let known = self.known();
-        known.faults.0.is_empty() && known.touched.values().all(|(at, acts)| !acts && at.elapsed() >= within)
+        known.faults.0.is_empty()
+            && known
+                .touched
+                .values()
+                .all(|(at, acts)| !acts && at.elapsed() >= within)
     }
 
     /// Whether a step switched a machine off, or may be doing so.
     pub(crate) fn switched_off(&self, machine: &MachineName) -> bool {
-        self.touched(machine, Duration::ZERO) || self.any(machine, |verb| matches!(verb, Verb::Kill | Verb::Stop))
+        self.touched(machine, Duration::ZERO)
+            || self.any(machine, |verb| matches!(verb, Verb::Kill | Verb::Stop))
     }
 
     /// Whether a step paused a machine, or may be doing so.
     pub(crate) fn paused(&self, machine: &MachineName) -> bool {
-        self.touched(machine, Duration::ZERO) || self.any(machine, |verb| matches!(verb, Verb::Pause))
+        self.touched(machine, Duration::ZERO)
+            || self.any(machine, |verb| matches!(verb, Verb::Pause))
     }
 
     /// Whether a machine has an active fault.
@@ -169,7 +214,10 @@ impl Active {
     pub(super) fn leased(&self) -> BTreeSet<MachineName> {
         let known = self.known();
         let machines = known.faults.0.iter().map(|(machine, _)| machine);
-        machines.filter(|machine| !known.faults.on(machine).any(Verb::halts)).cloned().collect()
+        machines
+            .filter(|machine| !known.faults.on(machine).any(Verb::halts))
+            .cloned()
+            .collect()
     }
 
     /// The active fault that prevents a step from acting on a machine, if there is one.
@@ -179,7 +227,12 @@ impl Active {
 
     /// The active faults of a machine that this step reverts, the latest first.
     pub(super) fn awaiting(&self, machine: &MachineName, verb: &Verb) -> Vec<Verb> {
-        self.known().faults.awaiting(machine, verb).rev().cloned().collect()
+        self.known()
+            .faults
+            .awaiting(machine, verb)
+            .rev()
+            .cloned()
+            .collect()
     }
 
     /// Whether the etcd member of a machine is wiped.
@@ -187,8 +240,9 @@ impl Active {
         self.any(machine, |fault| *fault == Verb::Wipe)
     }
 
-    /// The steps that revert all active faults, latest fault first, without duplicates. Machines with a wiped member come last, because
-    /// etcd accepts a new member only if all others are running.
+    /// The steps that revert all active faults, latest fault first, without duplicates. Machines
+    /// with a wiped member come last, because etcd accepts a new member only if all others are
+    /// running.
     pub(super) fn inverses(&self) -> Vec<(MachineName, Verb)> {
         let mut inverses: Vec<(MachineName, Verb)> = Vec::new();
         for (machine, verb) in self.known().faults.0.iter().rev() {
@@ -220,22 +274,37 @@ mod tests {
     fn active_faults_are_reverted_once_and_the_latest_first() {
         let active = Active::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
-        let stop = Verb::StopService { service: Service::Etcd };
-        for (machine, verb) in [(&one, &stop), (&one, &Verb::Kill), (&two, &Verb::Pause), (&two, &Verb::Reboot)] {
+        let stop = Verb::StopService {
+            service: Service::Etcd,
+        };
+        for (machine, verb) in [
+            (&one, &stop),
+            (&one, &Verb::Kill),
+            (&two, &Verb::Pause),
+            (&two, &Verb::Reboot),
+        ] {
             active.begin(machine, verb).unwrap();
             active.end(machine, verb);
         }
         let expected = [
             (two.clone(), Verb::Resume),
             (one.clone(), Verb::Start),
-            (one.clone(), Verb::StartService { service: Service::Etcd }),
+            (
+                one.clone(),
+                Verb::StartService {
+                    service: Service::Etcd,
+                },
+            ),
         ];
         assert_eq!(active.inverses(), expected);
 
         assert_eq!(active.conflict(&one, &Verb::Isolate), None);
         active.begin(&two, &Verb::Isolate).unwrap();
         active.begin(&two, &Verb::Wipe).unwrap();
-        assert_eq!(active.awaiting(&two, &Verb::Restore), [Verb::Wipe, Verb::Isolate]);
+        assert_eq!(
+            active.awaiting(&two, &Verb::Restore),
+            [Verb::Wipe, Verb::Isolate]
+        );
         assert_eq!(active.conflict(&two, &Verb::Kill), Some(Verb::Isolate));
         assert!(active.inverses().contains(&(two.clone(), Verb::Restore)));
         active.forget(&two, &Verb::Wipe);
@@ -253,13 +322,18 @@ mod tests {
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
         active.begin(&one, &Verb::Kill).unwrap();
         active.begin(&two, &Verb::Wipe).unwrap();
-        assert_eq!(active.inverses(), [(one, Verb::Start), (two, Verb::Restore)]);
+        assert_eq!(
+            active.inverses(),
+            [(one, Verb::Start), (two, Verb::Restore)]
+        );
     }
 
     #[test]
     fn a_fault_that_cannot_be_recorded_is_not_active() {
         let active = Active::saved(Vec::new(), |_| Err("the disk is full".to_owned()));
-        active.begin(&MachineName("master1".to_owned()), &Verb::Kill).unwrap_err();
+        active
+            .begin(&MachineName("master1".to_owned()), &Verb::Kill)
+            .unwrap_err();
         assert_eq!(active.inverses(), []);
     }
 
@@ -267,11 +341,18 @@ mod tests {
     fn a_fault_that_is_reverted_alone_leaves_all_others_active() {
         let active = Active::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
-        for (machine, verb) in [(&one, &Verb::Isolate), (&one, &Verb::FillEtcd), (&two, &Verb::Isolate)] {
+        for (machine, verb) in [
+            (&one, &Verb::Isolate),
+            (&one, &Verb::FillEtcd),
+            (&two, &Verb::Isolate),
+        ] {
             active.begin(machine, verb).unwrap();
         }
         active.forget(&one, &Verb::Isolate);
-        assert_eq!(active.described(), ["`fill-etcd master1`", "`isolate master2`"]);
+        assert_eq!(
+            active.described(),
+            ["`fill-etcd master1`", "`isolate master2`"]
+        );
     }
 
     #[test]
@@ -279,13 +360,30 @@ mod tests {
         for starts in [Verb::Start, Verb::Reboot] {
             let active = Active::default();
             let one = MachineName("master1".to_owned());
-            let [kubelet, etcd] = [Service::Kubelet, Service::Etcd].map(|service| Verb::StopService { service });
+            let [kubelet, etcd] =
+                [Service::Kubelet, Service::Etcd].map(|service| Verb::StopService { service });
             for verb in [&etcd, &kubelet, &starts] {
                 active.begin(&one, verb).unwrap();
                 active.end(&one, verb);
             }
-            assert_eq!(active.awaiting(&one, &Verb::StartService { service: Service::Kubelet }), []);
-            assert_eq!(active.inverses(), [(one, Verb::StartService { service: Service::Etcd })]);
+            assert_eq!(
+                active.awaiting(
+                    &one,
+                    &Verb::StartService {
+                        service: Service::Kubelet
+                    }
+                ),
+                []
+            );
+            assert_eq!(
+                active.inverses(),
+                [(
+                    one,
+                    Verb::StartService {
+                        service: Service::Etcd
+                    }
+                )]
+            );
         }
     }
 
@@ -293,9 +391,16 @@ mod tests {
     fn a_machine_is_expected_to_be_off_only_if_a_step_did_it() {
         let active = Active::default();
         let one = MachineName("master1".to_owned());
-        assert!(!active.switched_off(&one) && !active.paused(&one) && !active.touched(&one, Duration::MAX));
+        assert!(
+            !active.switched_off(&one)
+                && !active.paused(&one)
+                && !active.touched(&one, Duration::MAX)
+        );
         active.begin(&one, &Verb::Reboot).unwrap();
-        assert!(active.switched_off(&one) && active.paused(&one), "a reboot is under way");
+        assert!(
+            active.switched_off(&one) && active.paused(&one),
+            "a reboot is under way"
+        );
         active.end(&one, &Verb::Reboot);
         assert!(!active.switched_off(&one) && active.touched(&one, Duration::MAX));
         active.begin(&one, &Verb::Pause).unwrap();

@@ -1,4 +1,5 @@
-//! `change-address`: the machine has another address on the private network, as after a restart with DHCP.
+//! `change-address`: the machine has another address on the private network, as after a restart
+//! with DHCP.
 
 use super::key::Key;
 use super::{Facts, Script, Verb, args};
@@ -20,7 +21,13 @@ pub(super) fn facts() -> Facts {
         script: Some(Box::new(|context, machine| {
             let own = context.address(machine);
             // Several machines may look for a free address at once.
-            let last = 250 - context.fleet.machines().position(|other| other.name == *machine).unwrap_or_default() % 20;
+            let last = 250
+                - context
+                    .fleet
+                    .machines()
+                    .position(|other| other.name == *machine)
+                    .unwrap_or_default()
+                    % 20;
             Script {
                 text: include_str!("change-address.sh"),
                 inject: [args(&[&"change", &own, &last]), context.others(machine)].concat(),

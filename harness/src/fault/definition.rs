@@ -32,14 +32,16 @@ pub(crate) struct Facts {
     pub(crate) needs: &'static [Service],
     /// The services that must run on the machine to revert it with `restore`.
     pub(crate) needs_to_restore: &'static [Service],
-    /// What a provider and its host must be capable of. `SeparateDisk` also gives the machines such a disk.
+    /// What a provider and its host must be capable of. `SeparateDisk` also gives the machines
+    /// such a disk.
     pub(crate) requires: Option<Capability>,
-    /// The programs that it needs on the machine, beyond a shell and what kubelet needs, and other needs that `attach/lacks.sh` knows.
-    /// `requires` includes `etcd-disk` and `restart`.
+    /// The programs that it needs on the machine, beyond a shell and what kubelet needs, and other
+    /// needs that `attach/lacks.sh` knows. `requires` includes `etcd-disk` and `restart`.
     pub(crate) programs: &'static [&'static str],
     /// What to do instead in a cluster that kubeadm has not built, if it works only with kubeadm.
     pub(crate) without_kubeadm: Option<&'static str>,
-    /// The script that injects it into a machine and reverts it. Faults without one have their own functions for that.
+    /// The script that injects it into a machine and reverts it. Faults without one have their own
+    /// functions for that.
     pub(super) script: Option<Prepare>,
 }
 
@@ -58,19 +60,36 @@ pub(crate) struct Changes {
 impl Facts {
     /// A fault that is over as soon as it has happened, or a step that reverts others.
     pub(super) fn brief(key: &'static Key) -> Self {
-        Self { name: key.name(), ..Self::default() }
+        Self {
+            name: key.name(),
+            ..Self::default()
+        }
     }
 
     /// A fault that lasts until `restore`, or until its script reverts it on the machine.
     pub(super) fn on_machine(key: &'static Key, how: &'static str) -> Self {
-        let changes = Some(Changes { how, ends_itself: true });
-        Self { inverse: Some(Verb::Restore), changes, ..Self::brief(key) }
+        let changes = Some(Changes {
+            how,
+            ends_itself: true,
+        });
+        Self {
+            inverse: Some(Verb::Restore),
+            changes,
+            ..Self::brief(key)
+        }
     }
 
     /// A fault that lasts until `restore`. Only Quorate can revert it.
     pub(super) fn from_outside(key: &'static Key, how: &'static str) -> Self {
-        let changes = Some(Changes { how, ends_itself: false });
-        Self { inverse: Some(Verb::Restore), changes, ..Self::brief(key) }
+        let changes = Some(Changes {
+            how,
+            ends_itself: false,
+        });
+        Self {
+            inverse: Some(Verb::Restore),
+            changes,
+            ..Self::brief(key)
+        }
     }
 
     /// Whether the others may lose the machine's etcd member while it is active.
@@ -79,7 +98,8 @@ impl Facts {
     }
 }
 
-/// A script for a machine, with its arguments. It exits with 3 if the fault has already ended, and with 4 if it refuses to inject it.
+/// A script for a machine, with its arguments. It exits with 3 if the fault has already ended, and
+/// with 4 if it refuses to inject it.
 pub(super) struct Script {
     pub(super) text: &'static str,
     /// The arguments that inject the fault.

@@ -1,4 +1,5 @@
-//! `fill-disk` and `slow-disk`: the file system that holds etcd's data is full, or etcd writes to its disk no faster than a limit.
+//! `fill-disk` and `slow-disk`: the file system that holds etcd's data is full, or etcd writes to
+//! its disk no faster than a limit.
 
 use super::key::{Given, Key, ON, Value};
 use super::{Facts, Script, Verb, args, etcd};
@@ -8,8 +9,8 @@ use crate::syntax::problem::Problems;
 use crate::syntax::size::{self, format_size};
 use crate::syntax::table::Field;
 
-/// The size in bytes of the separate file system for etcd's data, which machines get if a step fills it. It has room for a
-/// database and several write-ahead logs of 64 MB.
+/// The size in bytes of the separate file system for etcd's data, which machines get if a step
+/// fills it. It has room for a database and several write-ahead logs of 64 MB.
 pub(crate) const ETCD_DISK: u64 = 512 << 20;
 /// etcd takes two logs of 64 MB as soon as it starts, so this much is never free.
 const NEVER_FREE: u64 = ETCD_DISK / 4 * 3;
@@ -17,11 +18,20 @@ const NEVER_FREE: u64 = ETCD_DISK / 4 * 3;
 const FASTEST: u64 = 128 << 20;
 
 pub(super) static FILL: Key = Key {
-    field: Field::required("fill-disk: { on: master2 }", "Fill the file system that holds etcd's data", || {
-        FILL.schema()
-    }),
+    field: Field::required(
+        "fill-disk: { on: master2 }",
+        "Fill the file system that holds etcd's data",
+        || FILL.schema(),
+    ),
     what: "`fill-disk`",
-    fields: &[ON, Field::optional("leave: 1MiB", "Space to leave free, less than 384MiB. Default: none", size::schema)],
+    fields: &[
+        ON,
+        Field::optional(
+            "leave: 1MiB",
+            "Space to leave free, less than 384MiB. Default: none",
+            size::schema,
+        ),
+    ],
     value: Value::Mapping(decode_fill),
 };
 pub(super) static SLOW: Key = Key {
@@ -31,27 +41,59 @@ pub(super) static SLOW: Key = Key {
         || SLOW.schema(),
     ),
     what: "`slow-disk`",
-    fields: &[ON, Field::required("rate: 1MiB", "Bytes that etcd can write per second, at most 128MiB", size::schema)],
+    fields: &[
+        ON,
+        Field::required(
+            "rate: 1MiB",
+            "Bytes that etcd can write per second, at most 128MiB",
+            size::schema,
+        ),
+    ],
     value: Value::Mapping(decode_slow),
 };
 
 fn decode_fill(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
-    let leave = given.fields.read("leave", problems, size::decode).unwrap_or(0);
-    let problem = format!("etcd's disk never has {} free, so this would do nothing", format_size(leave));
-    given.check("leave", leave < NEVER_FREE, problem, "write less than `leave: 384MiB`", problems)?;
+    let leave = given
+        .fields
+        .read("leave", problems, size::decode)
+        .unwrap_or(0);
+    let problem = format!(
+        "etcd's disk never has {} free, so this would do nothing",
+        format_size(leave)
+    );
+    given.check(
+        "leave",
+        leave < NEVER_FREE,
+        problem,
+        "write less than `leave: 384MiB`",
+        problems,
+    )?;
     Some(Verb::FillDisk { leave })
 }
 
 fn decode_slow(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     let rate = given.fields.read("rate", problems, size::decode)?;
-    let problem = format!("etcd never writes {}/s, so this would do nothing", format_size(rate));
-    given.check("rate", rate <= FASTEST, problem, "write at most `rate: 128MiB`", problems)?;
+    let problem = format!(
+        "etcd never writes {}/s, so this would do nothing",
+        format_size(rate)
+    );
+    given.check(
+        "rate",
+        rate <= FASTEST,
+        problem,
+        "write at most `rate: 128MiB`",
+        problems,
+    )?;
     Some(Verb::SlowDisk { rate })
 }
 
 pub(super) fn fill(leave: u64) -> Facts {
     Facts {
-        details: if leave > 0 { format!(" leaving {}", format_size(leave)) } else { String::new() },
+        details: if leave > 0 {
+            format!(" leaving {}", format_size(leave))
+        } else {
+            String::new()
+        },
         risks_etcd: true,
         acts_on: Some(Service::Etcd),
         // kubelet is restarted if etcd has ended.

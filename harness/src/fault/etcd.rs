@@ -1,5 +1,5 @@
-//! What an administrator of etcd does, for the faults that act on its data. Requests go to the JSON gateway of the members:
-//! <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>. It writes 64-bit numbers as strings, and keys and values in Base64.
+//! What an administrator of etcd does, for the faults that act on its data. Requests go to the JSON
+//! gateway of the members: <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>. It writes 64-bit numbers as strings, and keys and values in Base64.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use crate::problem::Error;
 
 /// The time limit for one request. Defragmenting a large database takes the longest.
 const REQUEST: Duration = Duration::from_secs(60);
-/// How long a member may take to serve requests after its start, or to accept a change of the members.
+/// How long a member may take to serve requests after its start, or to accept a change of the
+/// members.
 const PATIENCE: Duration = Duration::from_secs(270);
 /// How long a healthy member may fail to answer, for example during an election.
 const ELECTION: Duration = Duration::from_secs(15);
@@ -24,8 +25,19 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub(super) const CUT_OFF: &str = "cut the member off with `partition` or `block`";
 
 /// The value of an option of a member.
-pub(super) async fn option(context: &FaultContext<'_>, machine: &MachineName, name: &str) -> Result<String> {
-    context.script(machine, "option", r#"etcd_option "$@""#, &args(&[&context.layout.manifests, &name])).await
+pub(super) async fn option(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+    name: &str,
+) -> Result<String> {
+    context
+        .script(
+            machine,
+            "option",
+            r#"etcd_option "$@""#,
+            &args(&[&context.layout.manifests, &name]),
+        )
+        .await
 }
 
 /// Starts or stops a member, or starts it with a manifest that `sed` changes.
@@ -35,37 +47,63 @@ pub(super) async fn control(
     verb: &str,
     change: &[&dyn Display],
 ) -> Result<String> {
-    let args = [args(&[&verb, &Service::Etcd, &context.layout.manifests]), args(change)].concat();
-    context.script(machine, "static pod", STATIC_POD, &args).await
+    let args = [
+        args(&[&verb, &Service::Etcd, &context.layout.manifests]),
+        args(change),
+    ]
+    .concat();
+    context
+        .script(machine, "static pod", STATIC_POD, &args)
+        .await
 }
 
-/// Starts a member with its original manifest, unless something else has done so, and waits until it serves. Returns the proof.
-pub(super) async fn start_again(context: &FaultContext<'_>, machine: &MachineName) -> Result<String> {
+/// Starts a member with its original manifest, unless something else has done so, and waits until
+/// it serves. Returns the proof.
+pub(super) async fn start_again(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+) -> Result<String> {
     match control(context, machine, "start", &[]).await {
-        Ok(started) | Err(FaultError::Gone(started)) => serves(context, machine).await.map(|()| started),
+        Ok(started) | Err(FaultError::Gone(started)) => {
+            serves(context, machine).await.map(|()| started)
+        }
         Err(error) => Err(error),
     }
 }
 
 /// Sends a request to the member on a machine.
-pub(super) async fn ask(context: &FaultContext<'_>, machine: &MachineName, path: &str, body: Json) -> Result<Json> {
+pub(super) async fn ask(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+    path: &str,
+    body: Json,
+) -> Result<Json> {
     let request = async {
-        let connector = context.access.etcd_connector(context.address(machine)).await?;
+        let connector = context
+            .access
+            .etcd_connector(context.address(machine))
+            .await?;
         let mut connection = connector.connect().await?;
-        let (status, answer) = connection.post(&format!("/v3/{path}"), body.to_string().into()).await?;
+        let (status, answer) = connection
+            .post(&format!("/v3/{path}"), body.to_string().into())
+            .await?;
         let answer: Json = serde_json::from_slice(&answer).unwrap_or_default();
         match status.is_success() {
             true => Ok(answer),
             false => Err(answer["message"].as_str().unwrap_or(status.as_str()).into()),
         }
     };
-    let answered: Result<Json, Error> =
-        match context.cancel.run_until_cancelled(tokio::time::timeout(REQUEST, request)).await {
-            Some(Ok(answered)) => answered,
-            Some(Err(_)) => Err(format!("no answer within {REQUEST:?}").into()),
-            None => Err("interrupted".into()),
-        };
-    answered.map_err(|reason| FaultError::Other(format!("etcd on {machine} rejects {path}: {reason}")))
+    let answered: Result<Json, Error> = match context
+        .cancel
+        .run_until_cancelled(tokio::time::timeout(REQUEST, request))
+        .await
+    {
+        Some(Ok(answered)) => answered,
+        Some(Err(_)) => Err(format!("no answer within {REQUEST:?}").into()),
+        None => Err("interrupted".into()),
+    };
+    answered
+        .map_err(|reason| FaultError::Other(format!("etcd on {machine} rejects {path}: {reason}")))
 }
 
 /// The size of a value that fills a database. etcd accepts requests of up to 1.5 MiB.
@@ -74,7 +112,10 @@ pub(super) const VALUE: usize = 1 << 20;
 /// The size of a member's database in bytes.
 pub(super) async fn size(context: &FaultContext<'_>, machine: &MachineName) -> Result<u64> {
     let status = ask(context, machine, "maintenance/status", json!({})).await?;
-    Ok(status["dbSize"].as_str().and_then(|size| size.parse().ok()).unwrap_or_default())
+    Ok(status["dbSize"]
+        .as_str()
+        .and_then(|size| size.parse().ok())
+        .unwrap_or_default())
 }
 
 /// Writes keys until the database has this size.
@@ -93,7 +134,13 @@ pub(crate) async fn grow(
         }
         for number in size / VALUE as u64..to.div_ceil(VALUE as u64).min(size / VALUE as u64 + 32) {
             let key = base64(format!("/quorate/load/{number}"));
-            ask(context, machine, "kv/put", json!({ "key": key, "value": value })).await?;
+            ask(
+                context,
+                machine,
+                "kv/put",
+                json!({ "key": key, "value": value }),
+            )
+            .await?;
         }
     }
 }
@@ -120,17 +167,31 @@ pub(super) async fn insist<T, F: Future<Output = Result<Option<T>>>>(
 /// Waits until a member answers reads that need a quorum.
 pub(super) async fn serves(context: &FaultContext<'_>, machine: &MachineName) -> Result<()> {
     let key = json!({ "key": base64("health") });
-    insist(context, || async { ask(context, machine, "kv/range", key.clone()).await.map(|_| Some(())) }).await
+    insist(context, || async {
+        ask(context, machine, "kv/range", key.clone())
+            .await
+            .map(|_| Some(()))
+    })
+    .await
 }
 
-/// Fails unless the members on these machines answer reads that need a quorum right now. `fault` is the one that needs them.
-pub(super) async fn expect_serving(context: &FaultContext<'_>, machines: &[&MachineName], fault: &str) -> Result<()> {
+/// Fails unless the members on these machines answer reads that need a quorum right now. `fault` is
+/// the one that needs them.
+pub(super) async fn expect_serving(
+    context: &FaultContext<'_>,
+    machines: &[&MachineName],
+    fault: &str,
+) -> Result<()> {
     let is_serving = async |machine| {
-        let served = tokio::time::timeout(context.fleet.timeout(ELECTION), serves(context, machine)).await;
+        let served =
+            tokio::time::timeout(context.fleet.timeout(ELECTION), serves(context, machine)).await;
         served.is_ok_and(|served| served.is_ok())
     };
     let answers = join_all(machines.iter().copied().map(is_serving)).await;
-    let silent = machines.iter().zip(answers).filter(|(_, is_serving)| !is_serving);
+    let silent = machines
+        .iter()
+        .zip(answers)
+        .filter(|(_, is_serving)| !is_serving);
     let silent: Vec<MachineName> = silent.map(|(&machine, _)| machine.clone()).collect();
     if silent.is_empty() {
         return Ok(());
@@ -144,13 +205,24 @@ pub(super) async fn expect_serving(context: &FaultContext<'_>, machines: &[&Mach
 /// The machines whose members no active fault has taken away.
 pub(super) fn undisturbed<'a>(context: &FaultContext<'a>) -> Vec<&'a MachineName> {
     let members = context.fleet.members().map(|machine| &machine.name);
-    members.filter(|machine| !context.active.lacks_etcd(machine)).collect()
+    members
+        .filter(|machine| !context.active.lacks_etcd(machine))
+        .collect()
 }
 
 /// The alarms that members have raised, as etcd lists them.
 pub(super) async fn alarms(context: &FaultContext<'_>, machine: &MachineName) -> Result<Vec<Json>> {
-    let mut answer = ask(context, machine, "maintenance/alarm", json!({ "action": "GET" })).await?;
-    Ok(answer["alarms"].as_array_mut().map(std::mem::take).unwrap_or_default())
+    let mut answer = ask(
+        context,
+        machine,
+        "maintenance/alarm",
+        json!({ "action": "GET" }),
+    )
+    .await?;
+    Ok(answer["alarms"]
+        .as_array_mut()
+        .map(std::mem::take)
+        .unwrap_or_default())
 }
 
 pub(super) fn base64(text: impl AsRef<[u8]>) -> String {

@@ -8,7 +8,10 @@ use crate::model::{Role, Service};
 use crate::syntax::problem::Problems;
 use crate::syntax::table::{Field, Words};
 
-static CERTIFICATE: Words<Certificate> = Words { what: "a certificate", words: Certificate::WORDS };
+static CERTIFICATE: Words<Certificate> = Words {
+    what: "a certificate",
+    words: Certificate::WORDS,
+};
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -30,10 +33,19 @@ pub(super) static KEY: Key = Key {
 };
 
 fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
-    let certificate = given.fields.read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;
-    let is_possible = given.scope.roles().etcd == Role::Master || certificate.user() != Service::Etcd;
+    let certificate = given
+        .fields
+        .read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;
+    let is_possible =
+        given.scope.roles().etcd == Role::Master || certificate.user() != Service::Etcd;
     let problem = "the etcd machines do not have the key of their authority";
-    given.check("certificate", is_possible, problem, "let a certificate of the API servers expire", problems)?;
+    given.check(
+        "certificate",
+        is_possible,
+        problem,
+        "let a certificate of the API servers expire",
+        problems,
+    )?;
     Some(Verb::Expire { certificate })
 }
 
@@ -64,12 +76,23 @@ impl Certificate {
 }
 
 /// Checks that the API servers can start again, which they do only if their etcd works.
-pub(super) async fn look(context: &FaultContext<'_>, certificate: Certificate, on: &[MachineName]) -> Result<()> {
+pub(super) async fn look(
+    context: &FaultContext<'_>,
+    certificate: Certificate,
+    on: &[MachineName],
+) -> Result<()> {
     if certificate.user() == Service::Etcd {
         return Ok(());
     }
-    let is_stacked = context.fleet.members().any(|member| on.contains(&member.name));
-    let needed = if is_stacked { on.iter().collect() } else { etcd::undisturbed(context) };
+    let is_stacked = context
+        .fleet
+        .members()
+        .any(|member| on.contains(&member.name));
+    let needed = if is_stacked {
+        on.iter().collect()
+    } else {
+        etcd::undisturbed(context)
+    };
     etcd::expect_serving(context, &needed, KEY.name()).await
 }
 
@@ -82,7 +105,11 @@ pub(super) fn facts(certificate: Certificate) -> Facts {
         // kubelet restarts the program that uses the certificate.
         needs: match user {
             Service::Etcd => &[Service::Kubelet, Service::Containerd, Service::Etcd],
-            _ => &[Service::Kubelet, Service::Containerd, Service::KubeApiserver],
+            _ => &[
+                Service::Kubelet,
+                Service::Containerd,
+                Service::KubeApiserver,
+            ],
         },
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
         programs: &["openssl"],
@@ -95,6 +122,9 @@ pub(super) fn facts(certificate: Certificate) -> Facts {
                 undo: args(&[&"renew", &certificate, &own]),
             }
         })),
-        ..Facts::on_machine(&KEY, "replaces the certificate, and restarts the program that uses it")
+        ..Facts::on_machine(
+            &KEY,
+            "replaces the certificate, and restarts the program that uses it",
+        )
     }
 }

@@ -18,22 +18,27 @@ use crate::process::ProcessError;
 use crate::record::Recorder;
 use crate::syntax::duration::format_duration;
 
-/// How long a step may take to inject or revert a fault. A kubelet that waits for its own API server may take more than two minutes
-/// to start the etcd member that this API server needs.
+/// How long a step may take to inject or revert a fault. A kubelet that waits for its own API
+/// server may take more than two minutes to start the etcd member that this API server needs.
 pub(crate) const LIMIT: Duration = Duration::from_secs(360);
 /// How long a fault's script may run, so that its own error is seen.
 const SCRIPT: Duration = Duration::from_secs(LIMIT.as_secs() - 30);
 /// Functions for all scripts.
 pub(super) const COMMON: &str = include_str!("common.sh");
-/// The exit code of a script that has reverted a fault, or had nothing to revert, because the fault was gone.
+/// The exit code of a script that has reverted a fault, or had nothing to revert, because the fault
+/// was gone.
 const GONE: i32 = 3;
 /// The exit code of a script that has changed nothing, because it cannot inject the fault.
 const REFUSED: i32 = 4;
 
-pub(super) static RESTORE: Key =
-    Key::machines("restore: master2", "Revert all faults that no other step reverts", Verb::Restore);
+pub(super) static RESTORE: Key = Key::machines(
+    "restore: master2",
+    "Revert all faults that no other step reverts",
+    Verb::Restore,
+);
 
-/// Why a fault could not be injected or reverted. Each of these breaks a run: nothing is known about the cluster.
+/// Why a fault could not be injected or reverted. Each of these breaks a run: nothing is known
+/// about the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum FaultError {
     /// The machine or its provider refused.
@@ -42,7 +47,8 @@ pub enum FaultError {
     /// The fault was refused before it changed anything.
     #[error("{0}")]
     Refused(String),
-    /// The fault was no longer there when it was reverted: something else has ended it. The machine is as it was.
+    /// The fault was no longer there when it was reverted: something else has ended it. The machine
+    /// is as it was.
     #[error("{0}")]
     Gone(String),
     /// Any other reason.
@@ -51,12 +57,14 @@ pub enum FaultError {
 }
 
 impl FaultError {
-    /// Marks an error that happened before the fault changed anything, so that the fault is not reverted.
+    /// Marks an error that happened before the fault changed anything, so that the fault is not
+    /// reverted.
     pub(super) fn refused(self) -> Self {
         Self::Refused(self.to_string())
     }
 
-    /// Marks an error that happened after the fault changed something, so that the fault is reverted.
+    /// Marks an error that happened after the fault changed something, so that the fault is
+    /// reverted.
     pub(super) fn halfway(self) -> Self {
         Self::Other(self.to_string())
     }
@@ -68,9 +76,13 @@ pub(super) type Result<T, E = FaultError> = std::result::Result<T, E>;
 /// Separates what was done from the problem that something else had ended the fault before.
 fn or_gone(result: Result<Done>) -> Result<(Done, Result<()>)> {
     match result {
-        Err(FaultError::Gone(proof)) => {
-            Ok((Done { begun: Timestamp::now(), proof: proof.clone() }, Err(FaultError::Gone(proof))))
-        }
+        Err(FaultError::Gone(proof)) => Ok((
+            Done {
+                begun: Timestamp::now(),
+                proof: proof.clone(),
+            },
+            Err(FaultError::Gone(proof)),
+        )),
         result => Ok((result?, Ok(()))),
     }
 }
@@ -113,12 +125,17 @@ impl FaultContext<'_> {
         for machine in on {
             if let Some(other) = self.active.conflict(machine, verb) {
                 let (verb, active) = (verb.as_str(), other.as_str());
-                return Err(FaultError::Other(format!("cannot `{verb}` {machine} while `{active}` is active there")));
+                return Err(FaultError::Other(format!(
+                    "cannot `{verb}` {machine} while `{active}` is active there"
+                )));
             }
         }
         self.look(verb, on).await.map_err(FaultError::refused)?;
-        // Every machine finishes, even if another one refuses. Otherwise nobody would know whether it was changed.
-        let results = futures::future::join_all(on.iter().map(|machine| self.inject_into(machine, verb))).await;
+        // Every machine finishes, even if another one refuses. Otherwise nobody would know whether
+        // it was changed.
+        let results =
+            futures::future::join_all(on.iter().map(|machine| self.inject_into(machine, verb)))
+                .await;
         results.into_iter().collect()
     }
 
@@ -133,7 +150,8 @@ impl FaultContext<'_> {
     }
 
     async fn inject_into(&self, machine: &MachineName, verb: &Verb) -> Result<()> {
-        // Before anything changes on the machine: what fails or is killed halfway may have happened.
+        // Before anything changes on the machine: what fails or is killed halfway may have
+        // happened.
         self.active.begin(machine, verb)?;
         let result = self.act(machine, verb, false).await;
         if let Err(FaultError::Refused(_)) = result {
@@ -150,11 +168,17 @@ impl FaultContext<'_> {
         gone
     }
 
-    /// Reverts the faults of one machine after another, because etcd accepts only one new member at a time.
+    /// Reverts the faults of one machine after another, because etcd accepts only one new member at
+    /// a time.
     async fn restore(&self, on: &[MachineName]) -> Result<()> {
-        if on.iter().all(|machine| self.active.awaiting(machine, &Verb::Restore).is_empty()) {
+        if on
+            .iter()
+            .all(|machine| self.active.awaiting(machine, &Verb::Restore).is_empty())
+        {
             let on = MachineName::list(on);
-            let problem = format!("`restore` would do nothing to {on}: it has no active fault that `restore` reverts");
+            let problem = format!(
+                "`restore` would do nothing to {on}: it has no active fault that `restore` reverts"
+            );
             return Err(FaultError::Refused(problem));
         }
         let (mut failed, mut gone) = (Ok(()), Ok(()));
@@ -186,7 +210,12 @@ impl FaultContext<'_> {
 
     /// Injects a fault into a machine, or reverts it as a part of `restore`.
     async fn act(&self, machine: &MachineName, verb: &Verb, restores: bool) -> Result<Done> {
-        let Facts { name, changes, script, .. } = verb.facts();
+        let Facts {
+            name,
+            changes,
+            script,
+            ..
+        } = verb.facts();
         let Some(script) = script.map(|prepare| prepare(self, machine)) else {
             return match verb {
                 Verb::Isolate => isolate::plug(self, machine, restores).await,
@@ -194,39 +223,67 @@ impl FaultContext<'_> {
                 Verb::FillEtcd => fill_etcd::inject(self, machine).await,
                 Verb::Wipe if restores => wipe::restore(self, machine).await,
                 Verb::Wipe => wipe::inject(self, machine).await,
-                Verb::Kill | Verb::Stop | Verb::Start | Verb::Reboot | Verb::Crash | Verb::Pause | Verb::Resume => {
-                    power::switch(self, machine, verb).await
-                }
-                _ => Err(FaultError::Refused(format!("`{name}` has no script, and no function here"))),
+                Verb::Kill
+                | Verb::Stop
+                | Verb::Start
+                | Verb::Reboot
+                | Verb::Crash
+                | Verb::Pause
+                | Verb::Resume => power::switch(self, machine, verb).await,
+                _ => Err(FaultError::Refused(format!(
+                    "`{name}` has no script, and no function here"
+                ))),
             };
         };
         if !restores && changes.is_some_and(|changes| changes.ends_itself) {
-            self.take_lease(machine, verb, &script).await.map_err(FaultError::refused)?;
+            self.take_lease(machine, verb, &script)
+                .await
+                .map_err(FaultError::refused)?;
         }
         let begun = Timestamp::now();
-        let args = if restores { &script.undo } else { &script.inject };
-        Ok(Done { begun, proof: self.script(machine, name, script.text, args).await? })
+        let args = if restores {
+            &script.undo
+        } else {
+            &script.inject
+        };
+        Ok(Done {
+            begun,
+            proof: self.script(machine, name, script.text, args).await?,
+        })
     }
 
-    /// Brings machines back to what they were, whatever has happened to their faults, the latest fault first. Each may take as long as a
-    /// step.
+    /// Brings machines back to what they were, whatever has happened to their faults, the latest
+    /// fault first. Each may take as long as a step.
     pub(crate) async fn end_all(&self, on: impl Fn(&MachineName) -> bool) -> Ended {
         let mut ended = Ended::default();
-        for (machine, verb) in self.active.inverses().into_iter().filter(|(machine, _)| on(machine)) {
+        for (machine, verb) in self
+            .active
+            .inverses()
+            .into_iter()
+            .filter(|(machine, _)| on(machine))
+        {
             // An earlier one may have reverted it as well.
             let faults = self.active.awaiting(&machine, &verb);
             if faults.is_empty() {
                 continue;
             }
             let limit = self.fleet.timeout(LIMIT);
-            let reverted = tokio::time::timeout(limit, self.inject(&verb, std::slice::from_ref(&machine))).await;
-            let faults: Vec<String> = faults.iter().map(|fault| format!("`{}`", describe(fault, &machine))).collect();
+            let reverted =
+                tokio::time::timeout(limit, self.inject(&verb, std::slice::from_ref(&machine)))
+                    .await;
+            let faults: Vec<String> = faults
+                .iter()
+                .map(|fault| format!("`{}`", describe(fault, &machine)))
+                .collect();
             let faults = faults.join(" and ");
             match reverted {
                 Ok(Ok(())) => ended.reverted.push(faults),
                 Ok(Err(FaultError::Gone(reason))) => ended.gone.push(format!("{faults}: {reason}")),
                 Ok(Err(error)) => ended.failed.push(format!("{faults}: {error}")),
-                Err(_) => ended.failed.push(format!("{faults}: not reverted within {}", format_duration(limit))),
+                Err(_) => ended.failed.push(format!(
+                    "{faults}: not reverted within {}",
+                    format_duration(limit)
+                )),
             }
         }
         ended
@@ -244,16 +301,26 @@ impl FaultContext<'_> {
         let label = [&[name], args.as_slice()].concat().join(" ");
         // A script goes on after its connection has ended, so the next one waits for it.
         let script = format!("exec 9< /run && flock 9\n{COMMON}{script}");
-        let ssh = self.fleet.ssh(machine).map_err(|error| FaultError::from(error).refused())?;
-        let command = ssh.script(&script, &args).label(label).deadline(self.fleet.timeout(SCRIPT));
+        let ssh = self
+            .fleet
+            .ssh(machine)
+            .map_err(|error| FaultError::from(error).refused())?;
+        let command = ssh
+            .script(&script, &args)
+            .label(label)
+            .deadline(self.fleet.timeout(SCRIPT));
         let output = command.run_async(self.cancel).await.map_err(|error| {
             let (code, reason) = match &error {
-                ProcessError::Status { status, tail, .. } => (status.code(), tail.last().cloned().unwrap_or_default()),
+                ProcessError::Status { status, tail, .. } => {
+                    (status.code(), tail.last().cloned().unwrap_or_default())
+                }
                 _ => (None, String::new()),
             };
             match code {
                 Some(GONE) => FaultError::Gone(reason),
-                Some(REFUSED) if reason.is_empty() => FaultError::Refused(format!("{machine}: {error}")),
+                Some(REFUSED) if reason.is_empty() => {
+                    FaultError::Refused(format!("{machine}: {error}"))
+                }
                 Some(REFUSED) => FaultError::Refused(format!("{machine}: {reason}")),
                 _ => FaultError::Other(format!("{machine}: {error}")),
             }
@@ -273,10 +340,23 @@ impl FaultContext<'_> {
         others.map(|other| other.ip.to_string()).collect()
     }
 
-    pub(super) fn record(&self, machine: &MachineName, verb: &Verb, reverted: Vec<Verb>, done: Done) {
+    pub(super) fn record(
+        &self,
+        machine: &MachineName,
+        verb: &Verb,
+        reverted: Vec<Verb>,
+        done: Done,
+    ) {
         let Done { begun, proof } = done;
         let (machine, verb) = (machine.to_string(), verb.clone());
-        self.recorder.record(What::Fault { step: self.step, machine, verb, reverted, begun, proof });
+        self.recorder.record(What::Fault {
+            step: self.step,
+            machine,
+            verb,
+            reverted,
+            begun,
+            proof,
+        });
     }
 }
 

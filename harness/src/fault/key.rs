@@ -23,7 +23,8 @@ pub(crate) struct Key {
 pub(super) enum Value {
     /// Machines: `kill: master2`.
     Machines(Verb),
-    /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`. The fault's own module reads these.
+    /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`. The fault's
+    /// own module reads these.
     Mapping(Decode),
 }
 
@@ -39,8 +40,15 @@ pub(super) struct Given<'a> {
 }
 
 /// Reads the value of a step that injects or reverts a fault.
-pub(crate) fn decode(key: &str, value: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
-    KEYS.iter().find(|known| known.name() == key)?.decode(value, scope, problems)
+pub(crate) fn decode(
+    key: &str,
+    value: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Fault> {
+    KEYS.iter()
+        .find(|known| known.name() == key)?
+        .decode(value, scope, problems)
 }
 
 impl Key {
@@ -61,7 +69,10 @@ impl Key {
 
     /// The table of the step, with this key alone.
     pub(crate) fn table(&'static self) -> Table {
-        Table { what: "a step", fields: std::slice::from_ref(&self.field) }
+        Table {
+            what: "a step",
+            fields: std::slice::from_ref(&self.field),
+        }
     }
 
     /// The JSON Schema of its parameters.
@@ -70,23 +81,46 @@ impl Key {
     }
 
     fn parameters(&self) -> Table {
-        Table { what: self.what, fields: self.fields }
+        Table {
+            what: self.what,
+            fields: self.fields,
+        }
     }
 
     /// Reads the value of the key.
-    pub(super) fn decode(&self, node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
+    pub(super) fn decode(
+        &self,
+        node: &Node,
+        scope: &Scope,
+        problems: &mut Problems,
+    ) -> Option<Fault> {
         let (verb, on, place) = match &self.value {
-            Value::Machines(verb) => (Some(verb.clone()), target::decode(node, scope, problems), &node.place),
+            Value::Machines(verb) => (
+                Some(verb.clone()),
+                target::decode(node, scope, problems),
+                &node.place,
+            ),
             Value::Mapping(decode) => {
                 let fields = self.parameters().open(node, problems)?;
                 let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
-                let given = Given { node, fields, on, scope };
-                (decode(&given, problems), given.on.clone(), given.place("on"))
+                let given = Given {
+                    node,
+                    fields,
+                    on,
+                    scope,
+                };
+                (
+                    decode(&given, problems),
+                    given.on.clone(),
+                    given.place("on"),
+                )
             }
         };
         let (verb, on) = (verb?, on?);
         let service = verb.facts().acts_on;
-        service.is_none_or(|service| runs(service, &on, scope, place, problems)).then_some(Fault { verb, on })
+        service
+            .is_none_or(|service| runs(service, &on, scope, place, problems))
+            .then_some(Fault { verb, on })
     }
 }
 
@@ -116,25 +150,48 @@ impl<'a> Given<'a> {
 pub(super) const ON: Field = Field::required("on: master2", "Machines to act on", target::schema);
 
 /// Whether all of the machines run a service.
-fn runs(service: Service, on: &Target, scope: &Scope, place: &Place, problems: &mut Problems) -> bool {
+fn runs(
+    service: Service,
+    on: &Target,
+    scope: &Scope,
+    place: &Place,
+    problems: &mut Problems,
+) -> bool {
     let roles = service.roles(scope.roles());
     let (wrong, fix) = match on {
         Target::Machines(machines) => {
-            let runs = |machine: &&MachineName| scope.role(machine).is_none_or(|role| roles.contains(&role));
+            let runs = |machine: &&MachineName| {
+                scope.role(machine).is_none_or(|role| roles.contains(&role))
+            };
             let able = scope.machines.keys().filter(runs).map(MachineName::as_str);
-            let wrong = machines.iter().filter(|machine| !runs(machine)).map(MachineName::as_str);
+            let wrong = machines
+                .iter()
+                .filter(|machine| !runs(machine))
+                .map(MachineName::as_str);
             (listed(wrong), format!("it runs on {}", listed(able)))
         }
         Target::Part { part, .. } => {
             let role = part.role(scope.roles());
-            let wrong = if roles.contains(&role) { "" } else { role.plural() };
-            (wrong.to_owned(), format!("choose among the {}", listed(roles.iter().map(|role| role.plural()))))
+            let wrong = if roles.contains(&role) {
+                ""
+            } else {
+                role.plural()
+            };
+            (
+                wrong.to_owned(),
+                format!(
+                    "choose among the {}",
+                    listed(roles.iter().map(|role| role.plural()))
+                ),
+            )
         }
         // The plan knows which machines an earlier step chose from.
         Target::Chosen(_) => return true,
     };
     if !wrong.is_empty() {
-        problems.error(place, format!("{service} does not run on {wrong}")).fix(fix);
+        problems
+            .error(place, format!("{service} does not run on {wrong}"))
+            .fix(fix);
     }
     wrong.is_empty()
 }

@@ -1,4 +1,5 @@
-//! Faults in somebody else's cluster end by themselves if Quorate is gone: a timer on the machine reverts them.
+//! Faults in somebody else's cluster end by themselves if Quorate is gone: a timer on the machine
+//! reverts them.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -21,11 +22,18 @@ const SCRIPT: &str = include_str!("lease.sh");
 
 impl FaultContext<'_> {
     /// Prepares the end of a fault before it is injected.
-    pub(super) async fn take_lease(&self, machine: &MachineName, verb: &Verb, script: &Script) -> Result<()> {
+    pub(super) async fn take_lease(
+        &self,
+        machine: &MachineName,
+        verb: &Verb,
+        script: &Script,
+    ) -> Result<()> {
         let seconds = LEASE.as_secs().to_string();
         let name = name(verb);
         let text = format!("{COMMON}{}", script.text);
-        let args = ["take", &seconds, &name, &text].into_iter().chain(script.undo.iter().map(String::as_str));
+        let args = ["take", &seconds, &name, &text]
+            .into_iter()
+            .chain(script.undo.iter().map(String::as_str));
         self.lease(machine, &args.collect::<Vec<_>>()).await
     }
 
@@ -41,25 +49,42 @@ impl FaultContext<'_> {
         loop {
             tokio::time::sleep(RENEWAL).await;
             let machines = self.active.leased();
-            let renewed = join_all(machines.iter().map(|machine| self.lease(machine, &["renew"]))).await;
+            let renewed = join_all(
+                machines
+                    .iter()
+                    .map(|machine| self.lease(machine, &["renew"])),
+            )
+            .await;
             for error in renewed.into_iter().filter_map(Result::err) {
                 tracing::debug!(%error, "leases were not renewed");
             }
         }
     }
 
-    /// Does nothing in a cluster that Quorate built. Unlike other scripts, this one never waits for another.
+    /// Does nothing in a cluster that Quorate built. Unlike other scripts, this one never waits for
+    /// another.
     async fn lease(&self, machine: &MachineName, args: &[&str]) -> Result<()> {
         if self.fleet.is_built() {
             return Ok(());
         }
-        let command = self.fleet.ssh(machine)?.script(SCRIPT, args).label("lease.sh").deadline(DEADLINE);
+        let command = self
+            .fleet
+            .ssh(machine)?
+            .script(SCRIPT, args)
+            .label("lease.sh")
+            .deadline(DEADLINE);
         let ended = command.run_async(self.cancel).await;
-        ended.map(drop).map_err(|error| FaultError::Other(format!("{machine}: {error}")))
+        ended
+            .map(drop)
+            .map_err(|error| FaultError::Other(format!("{machine}: {error}")))
     }
 }
 
 /// One word for each fault that can be active on a machine at the same time.
 fn name(verb: &Verb) -> String {
-    [verb.as_str(), verb.facts().subject.as_deref().unwrap_or_default()].join("-")
+    [
+        verb.as_str(),
+        verb.facts().subject.as_deref().unwrap_or_default(),
+    ]
+    .join("-")
 }

@@ -1,9 +1,10 @@
 //! Faults: each is injected, verified and reverted.
 //!
-//! Every fault has a module with all that Quorate knows about it: how it is written in a scenario, how it is injected, proven and
-//! reverted. Similar faults share one. The lists of all faults are here: a new fault needs a variant of [`Verb`], and a line in `KEYS` and
-//! in `Verb::facts`. If it has no script, `FaultContext::act` must call its functions.
-//! What it conflicts with is in the function `conflict`, and `describe` puts a fault into words for plans and reports.
+//! Every fault has a module with all that Quorate knows about it: how it is written in a scenario,
+//! how it is injected, proven and reverted. Similar faults share one. The lists of all faults are
+//! here: a new fault needs a variant of [`Verb`], and a line in `KEYS` and in `Verb::facts`. If it
+//! has no script, `FaultContext::act` must call its functions. What it conflicts with is in the
+//! function `conflict`, and `describe` puts a fault into words for plans and reports.
 //!
 //! `inject` injects and reverts faults, and `active` remembers them.
 
@@ -93,7 +94,10 @@ pub enum Verb {
     /// Drops all packets between the machine and others.
     Partition { from: Peers, direction: Direction },
     /// Drops packets to some TCP and UDP ports, of the machine (`In`) or of others (`Out`).
-    Block { ports: Vec<u16>, direction: Direction },
+    Block {
+        ports: Vec<u16>,
+        direction: Direction,
+    },
     /// Slows down what the machine sends. At least one of the three is set.
     Slow {
         /// Bits per second.
@@ -116,7 +120,8 @@ pub enum Verb {
     Wipe,
     /// Replaces a certificate of the control plane with one that has expired.
     Expire { certificate: Certificate },
-    /// Sets the machine's clock ahead, or back if this is negative, and stops whatever would correct it.
+    /// Sets the machine's clock ahead, or back if this is negative, and stops whatever would
+    /// correct it.
     SkewClock {
         #[serde(serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
         by: SignedDuration,
@@ -160,9 +165,13 @@ impl Verb {
     /// What Quorate knows about it.
     pub(crate) fn facts(&self) -> Facts {
         match self {
-            Self::Kill | Self::Stop | Self::Start | Self::Reboot | Self::Crash | Self::Pause | Self::Resume => {
-                power::facts(self)
-            }
+            Self::Kill
+            | Self::Stop
+            | Self::Start
+            | Self::Reboot
+            | Self::Crash
+            | Self::Pause
+            | Self::Resume => power::facts(self),
             Self::StopService { service }
             | Self::KillService { service }
             | Self::StartService { service }
@@ -203,7 +212,14 @@ impl Verb {
 
     /// Whether it reverts faults rather than injecting one.
     pub(crate) fn reverts(&self) -> bool {
-        matches!(self, Self::Start | Self::Resume | Self::StartService { .. } | Self::StartUnit { .. } | Self::Restore)
+        matches!(
+            self,
+            Self::Start
+                | Self::Resume
+                | Self::StartService { .. }
+                | Self::StartUnit { .. }
+                | Self::Restore
+        )
     }
 
     /// Whether nothing runs on the machine while it is active.
@@ -217,29 +233,44 @@ pub(crate) fn inverse(verb: &Verb) -> Option<Verb> {
     verb.facts().inverse
 }
 
-/// Whether a step reverts an active fault of the same machine. A machine that boots also starts its systemd units.
+/// Whether a step reverts an active fault of the same machine. A machine that boots also starts its
+/// systemd units.
 pub(crate) fn reverts(verb: &Verb, active: &Verb) -> bool {
     let boots = matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash);
-    let is_unit = active.service().is_some_and(|service| service.keeper() == Keeper::Unit);
+    let is_unit = active
+        .service()
+        .is_some_and(|service| service.keeper() == Keeper::Unit);
     let is_unit = is_unit || matches!(active, Verb::StopUnit { .. });
     (boots && is_unit) || inverse(active).as_ref() == Some(verb)
 }
 
-/// Whether `next` cannot be done to a machine on which `active` is active: it would do nothing, fail, or revert it unnoticed.
+/// Whether `next` cannot be done to a machine on which `active` is active: it would do nothing,
+/// fail, or revert it unnoticed.
 pub(crate) fn conflict(active: &Verb, next: &Verb) -> bool {
     use Verb::*;
     let (facts, other) = (active.facts(), next.facts());
     let uses = |service| next.service() == Some(service) || other.needs.contains(&service);
     // The kernel may kill a program that has too little memory.
-    let needs_memory =
-        |facts: &Facts| facts.needs.iter().any(|it| matches!(it, Service::Etcd | Service::KubeApiserver));
+    let needs_memory = |facts: &Facts| {
+        facts
+            .needs
+            .iter()
+            .any(|it| matches!(it, Service::Etcd | Service::KubeApiserver))
+    };
     match (active, next) {
         _ if facts.name == other.name && facts.subject == other.subject => true,
         // The machine forgets such a fault, or only a part of it.
         (_, Kill | Stop | Reboot | Crash) => facts.inverse == Some(Restore),
-        // Other faults of the network find its interface by the address, and an etcd member cannot join again.
-        (ChangeAddress, Isolate | Partition { .. } | Block { .. } | Slow { .. } | FillEtcd | Wipe)
-        | (Isolate | Partition { .. } | Block { .. } | Slow { .. } | FillEtcd | Wipe, ChangeAddress) => true,
+        // Other faults of the network find its interface by the address, and an etcd member cannot
+        // join again.
+        (
+            ChangeAddress,
+            Isolate | Partition { .. } | Block { .. } | Slow { .. } | FillEtcd | Wipe,
+        )
+        | (
+            Isolate | Partition { .. } | Block { .. } | Slow { .. } | FillEtcd | Wipe,
+            ChangeAddress,
+        ) => true,
         // Without a cable there is no traffic to drop, and an etcd member cannot join again.
         (Isolate, Partition { .. } | Block { .. } | Slow { .. } | FillEtcd) => true,
         (_, Wipe) if facts.disables.contains(&Service::Etcd) => true,
@@ -268,21 +299,43 @@ pub(crate) fn impossible(verb: &Verb, layout: &Layout) -> Option<Problem> {
         && let Keeper::Part(unit) = layout.keeper(service)
     {
         let fix = match service {
-            Service::Etcd => "write `block: { on: MACHINE, ports: [2380] }`, which cuts the member off".to_owned(),
-            _ => format!("write `kill-process: {{ on: MACHINE, name: {name} }}`, which kills all of them"),
+            Service::Etcd => {
+                "write `block: { on: MACHINE, ports: [2380] }`, which cuts the member off"
+                    .to_owned()
+            }
+            _ => format!(
+                "write `kill-process: {{ on: MACHINE, name: {name} }}`, which kills all of them"
+            ),
         };
         return Some(Problem::new(
-            format!("{name} runs {service} as a part of `{unit}`, so it cannot be controlled alone"),
+            format!(
+                "{name} runs {service} as a part of `{unit}`, so it cannot be controlled alone"
+            ),
             fix,
         ));
     }
-    let instead = verb.facts().without_kubeadm.filter(|_| *layout != *Layout::KUBEADM)?;
-    Some(Problem::new(format!("`{}` works only with kubeadm, not with {name}", verb.as_str()), instead))
+    let instead = verb
+        .facts()
+        .without_kubeadm
+        .filter(|_| *layout != *Layout::KUBEADM)?;
+    Some(Problem::new(
+        format!(
+            "`{}` works only with kubeadm, not with {name}",
+            verb.as_str()
+        ),
+        instead,
+    ))
 }
 
-/// A step as a person says it: `kill master2`, `stop-service etcd on master2`, `partition master1 from master2, master3`.
+/// A step as a person says it: `kill master2`, `stop-service etcd on master2`, `partition master1
+/// from master2, master3`.
 pub(crate) fn describe(verb: &Verb, on: &impl fmt::Display) -> String {
-    let Facts { name, subject, details, .. } = verb.facts();
+    let Facts {
+        name,
+        subject,
+        details,
+        ..
+    } = verb.facts();
     match subject {
         Some(subject) => format!("{name} {subject} on {on}"),
         None => format!("{name} {on}{details}"),

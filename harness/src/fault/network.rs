@@ -1,4 +1,5 @@
-//! `partition` and `block`: the kernel drops packets between machines, all of them or those to some ports.
+//! `partition` and `block`: the kernel drops packets between machines, all of them or those to some
+//! ports.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -22,16 +23,25 @@ const PORTS: usize = 15;
 /// The port on which etcd members talk to each other.
 const ETCD_PEERS: u16 = 2380;
 
-static DIRECTION: Words<Direction> = Words { what: "a direction", words: Direction::WORDS };
+static DIRECTION: Words<Direction> = Words {
+    what: "a direction",
+    words: Direction::WORDS,
+};
 
 pub(super) static PARTITION: Key = Key {
-    field: Field::required("partition: { on: master2, from: others }", "Drop all packets between machines", || {
-        PARTITION.schema()
-    }),
+    field: Field::required(
+        "partition: { on: master2, from: others }",
+        "Drop all packets between machines",
+        || PARTITION.schema(),
+    ),
     what: "`partition`",
     fields: &[
         ON,
-        Field::optional("from: others", "The machines to cut them off from. Default: `others`", target::peers_schema),
+        Field::optional(
+            "from: others",
+            "The machines to cut them off from. Default: `others`",
+            target::peers_schema,
+        ),
         Field::optional(
             "direction: both",
             "`in` drops packets from the others, `out` packets to them. Default: `both`",
@@ -66,37 +76,76 @@ pub(super) static BLOCK: Key = Key {
 
 fn decode_partition(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     let Given { fields, scope, .. } = given;
-    let from = fields.read("from", problems, |n, p| target::decode_peers(n, scope, p)).unwrap_or(Peers::Others);
-    let direction = fields.read("direction", problems, |n, p| DIRECTION.decode(n, p)).unwrap_or(Direction::Both);
+    let from = fields
+        .read("from", problems, |n, p| target::decode_peers(n, scope, p))
+        .unwrap_or(Peers::Others);
+    let direction = fields
+        .read("direction", problems, |n, p| DIRECTION.decode(n, p))
+        .unwrap_or(Direction::Both);
     let fix = "name fewer machines in `on`, or other machines in `from`";
-    given.check("from", has_peers(given, &from), "no machine is left to be cut off from", fix, problems)?;
+    given.check(
+        "from",
+        has_peers(given, &from),
+        "no machine is left to be cut off from",
+        fix,
+        problems,
+    )?;
     Some(Verb::Partition { from, direction })
 }
 
 fn decode_block(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
-    let direction = given.fields.read("direction", problems, |n, p| DIRECTION.decode(n, p)).unwrap_or(Direction::Both);
+    let direction = given
+        .fields
+        .read("direction", problems, |n, p| DIRECTION.decode(n, p))
+        .unwrap_or(Direction::Both);
     let items = given.fields.read("ports", problems, list)?;
     let problem = format!("`ports` takes 1 to {PORTS} ports, not {}", items.len());
     let is_good = (1..=PORTS).contains(&items.len());
-    given.check("ports", is_good, problem, "for example, write `ports: [2379, 2380]`", problems)?;
-    let ports: Vec<Option<u16>> = items.iter().map(|item| number(item, 1, u16::MAX.into(), problems)).collect();
-    Some(Verb::Block { ports: ports.into_iter().collect::<Option<_>>()?, direction })
+    given.check(
+        "ports",
+        is_good,
+        problem,
+        "for example, write `ports: [2379, 2380]`",
+        problems,
+    )?;
+    let ports: Vec<Option<u16>> = items
+        .iter()
+        .map(|item| number(item, 1, u16::MAX.into(), problems))
+        .collect();
+    Some(Verb::Block {
+        ports: ports.into_iter().collect::<Option<_>>()?,
+        direction,
+    })
 }
 
 /// Whether there is another machine to be cut off from, as far as this is known.
 fn has_peers(given: &Given<'_>, from: &Peers) -> bool {
-    let Some(Target::Machines(on)) = &given.on else { return true };
-    let mut others = given.scope.machines.iter().filter(|(machine, _)| !on.contains(machine));
-    !given.scope.complete || others.any(|(machine, role)| from.include(machine, role.unwrap_or(Role::Master)))
+    let Some(Target::Machines(on)) = &given.on else {
+        return true;
+    };
+    let mut others = given
+        .scope
+        .machines
+        .iter()
+        .filter(|(machine, _)| !on.contains(machine));
+    !given.scope.complete
+        || others.any(|(machine, role)| from.include(machine, role.unwrap_or(Role::Master)))
 }
 
-/// A partition with its peers by name, as it is injected into the machines `on`. Returns other verbs unchanged.
+/// A partition with its peers by name, as it is injected into the machines `on`. Returns other
+/// verbs unchanged.
 pub(super) fn resolved(verb: &Verb, fleet: &Fleet, on: &[MachineName]) -> Verb {
-    let Verb::Partition { from, direction } = verb else { return verb.clone() };
-    let peers =
-        fleet.machines().filter(|machine| !on.contains(&machine.name) && from.include(&machine.name, machine.role));
+    let Verb::Partition { from, direction } = verb else {
+        return verb.clone();
+    };
+    let peers = fleet
+        .machines()
+        .filter(|machine| !on.contains(&machine.name) && from.include(&machine.name, machine.role));
     let from = Peers::Machines(peers.map(|machine| machine.name.clone()).collect());
-    Verb::Partition { from, direction: *direction }
+    Verb::Partition {
+        from,
+        direction: *direction,
+    }
 }
 
 /// The machines on the other side of a partition.

@@ -1,5 +1,6 @@
-//! `kill`, `stop`, `start`, `reboot`, `crash`, `pause` and `resume`: the power of machines, switched by their provider. Machines that
-//! nobody can switch from outside can still restart themselves.
+//! `kill`, `stop`, `start`, `reboot`, `crash`, `pause` and `resume`: the power of machines,
+//! switched by their provider. Machines that nobody can switch from outside can still restart
+//! themselves.
 
 use std::time::{Duration, Instant};
 
@@ -14,18 +15,35 @@ use crate::machine::power::{Observed, State};
 use crate::model::{MachineName, Service};
 use crate::process::ProcessError;
 
-pub(super) static KILL: Key = Key::machines("kill: master2", "Cut the power to machines", Verb::Kill);
-pub(super) static STOP: Key = Key::machines("stop: master2", "Shut machines down cleanly", Verb::Stop);
-pub(super) static START: Key = Key::machines("start: master2", "Power machines on after `kill` or `stop`", Verb::Start);
-pub(super) static REBOOT: Key =
-    Key::machines("reboot: master2", "Shut machines down cleanly and power them on again", Verb::Reboot);
+pub(super) static KILL: Key =
+    Key::machines("kill: master2", "Cut the power to machines", Verb::Kill);
+pub(super) static STOP: Key =
+    Key::machines("stop: master2", "Shut machines down cleanly", Verb::Stop);
+pub(super) static START: Key = Key::machines(
+    "start: master2",
+    "Power machines on after `kill` or `stop`",
+    Verb::Start,
+);
+pub(super) static REBOOT: Key = Key::machines(
+    "reboot: master2",
+    "Shut machines down cleanly and power them on again",
+    Verb::Reboot,
+);
 pub(super) static CRASH: Key = Key::machines(
     "crash: master2",
     "Restart machines at once, as after a crash: nothing is shut down, and files may be incomplete",
     Verb::Crash,
 );
-pub(super) static PAUSE: Key = Key::machines("pause: master2", "Freeze machines: nothing in them runs", Verb::Pause);
-pub(super) static RESUME: Key = Key::machines("resume: master2", "Let paused machines continue", Verb::Resume);
+pub(super) static PAUSE: Key = Key::machines(
+    "pause: master2",
+    "Freeze machines: nothing in them runs",
+    Verb::Pause,
+);
+pub(super) static RESUME: Key = Key::machines(
+    "resume: master2",
+    "Let paused machines continue",
+    Verb::Resume,
+);
 
 /// How long a machine may take to change its state after it was switched.
 const SETTLE: Duration = Duration::from_secs(30);
@@ -36,26 +54,46 @@ const POLL: Duration = Duration::from_millis(250);
 pub(super) fn facts(verb: &Verb) -> Facts {
     let off = |key| {
         let how = "switches the machine off through its provider or your own commands";
-        Facts { inverse: Some(Verb::Start), disables: Service::all(), ..Facts::from_outside(key, how) }
+        Facts {
+            inverse: Some(Verb::Start),
+            disables: Service::all(),
+            ..Facts::from_outside(key, how)
+        }
     };
     let (requires, facts) = match verb {
         Verb::Kill => (Capability::Power, off(&KILL)),
         Verb::Stop => (Capability::Power, off(&STOP)),
         Verb::Pause => {
-            let lasting =
-                Facts::from_outside(&PAUSE, "freezes the machine through its provider; `resume` corrects its clock");
-            (Capability::Pause, Facts { inverse: Some(Verb::Resume), disables: Service::all(), ..lasting })
+            let lasting = Facts::from_outside(
+                &PAUSE,
+                "freezes the machine through its provider; `resume` corrects its clock",
+            );
+            (
+                Capability::Pause,
+                Facts {
+                    inverse: Some(Verb::Resume),
+                    disables: Service::all(),
+                    ..lasting
+                },
+            )
         }
         Verb::Resume => (Capability::Pause, Facts::brief(&RESUME)),
         Verb::Reboot => (Capability::Restart, Facts::brief(&REBOOT)),
         Verb::Crash => (Capability::Restart, Facts::brief(&CRASH)),
         _ => (Capability::Power, Facts::brief(&START)),
     };
-    Facts { requires: Some(requires), ..facts }
+    Facts {
+        requires: Some(requires),
+        ..facts
+    }
 }
 
 /// Switches a machine as the verb says, and waits until it is in the new state.
-pub(super) async fn switch(context: &FaultContext<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+pub(super) async fn switch(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Done> {
     let restarts = matches!(verb, Verb::Reboot | Verb::Crash);
     if restarts && !context.fleet.can([machine], Capability::Power).await {
         return restart_from_inside(context, machine, verb).await;
@@ -69,14 +107,20 @@ pub(super) async fn switch(context: &FaultContext<'_>, machine: &MachineName, ve
     };
     let before = match (verb, context.step) {
         (Verb::Start, None) => state_after_shutdown(context, machine).await?,
-        _ => context.fleet.state(machine, context.cancel).await.map_err(|error| FaultError::from(error).refused())?,
+        _ => context
+            .fleet
+            .state(machine, context.cancel)
+            .await
+            .map_err(|error| FaultError::from(error).refused())?,
     };
     if before.state == to && context.step.is_none() {
         return Err(FaultError::Gone(format!("{machine} was already {to}")));
     }
     if before.state != from {
         let (verb, proof) = (verb.as_str(), before.proof);
-        return Err(FaultError::Refused(format!("`{verb}` would do nothing to {machine}: {proof}")));
+        return Err(FaultError::Refused(format!(
+            "`{verb}` would do nothing to {machine}: {proof}"
+        )));
     }
     let begun = Timestamp::now();
     if restarts {
@@ -89,21 +133,36 @@ pub(super) async fn switch(context: &FaultContext<'_>, machine: &MachineName, ve
     }
     // What failed or was interrupted may have happened halfway.
     let uncancelled = CancellationToken::new();
-    let cancel = if switched.is_ok() { context.cancel } else { &uncancelled };
+    let cancel = if switched.is_ok() {
+        context.cancel
+    } else {
+        &uncancelled
+    };
     let observed = settled(context, machine, to, cancel).await;
-    if let Some(observed) = observed.as_ref().ok().filter(|observed| observed.proof != before.proof) {
+    if let Some(observed) = observed
+        .as_ref()
+        .ok()
+        .filter(|observed| observed.proof != before.proof)
+    {
         context.fleet.record_state(machine, observed.clone());
     }
     switched?;
     let Observed { state, proof, .. } = observed?;
     // Every boot has its own time in the proof, so a reboot that changed nothing did not happen.
     if state != to || proof == before.proof {
-        return Err(FaultError::Other(format!("`{}` had no effect on {machine}: {proof}", verb.as_str())));
+        return Err(FaultError::Other(format!(
+            "`{}` had no effect on {machine}: {proof}",
+            verb.as_str()
+        )));
     }
     Ok(Done { begun, proof })
 }
 
-async fn tell_provider(context: &FaultContext<'_>, machine: &MachineName, verb: &Verb) -> Result<(), MachineError> {
+async fn tell_provider(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<(), MachineError> {
     let (fleet, cancel) = (context.fleet, context.cancel);
     match verb {
         Verb::Start => fleet.start(machine, cancel).await,
@@ -123,14 +182,22 @@ async fn tell_provider(context: &FaultContext<'_>, machine: &MachineName, verb: 
 }
 
 /// The state of a machine that a killed run may have told to shut down. It may still be doing so.
-async fn state_after_shutdown(context: &FaultContext<'_>, machine: &MachineName) -> Result<Observed> {
+async fn state_after_shutdown(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+) -> Result<Observed> {
     loop {
         let observed = context.fleet.state(machine, context.cancel).await?;
         let stays = async {
             // On a running machine, this only connects.
             context.fleet.start(machine, context.cancel).await.is_ok()
                 && context
-                    .script(machine, "is it shutting down", "systemctl is-system-running || true", &[])
+                    .script(
+                        machine,
+                        "is it shutting down",
+                        "systemctl is-system-running || true",
+                        &[],
+                    )
                     .await
                     .is_ok_and(|doing| doing != "stopping")
         };
@@ -158,26 +225,39 @@ async fn settled(
     }
 }
 
-async fn restart_from_inside(context: &FaultContext<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+async fn restart_from_inside(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Done> {
     // In a container, only the first process is new.
     let read = r#"echo "boot $(cat /proc/sys/kernel/random/boot_id), first process $(cut -d ' ' -f 22 /proc/1/stat)""#;
-    let before = context.script(machine, "look at the boot", read, &[]).await?;
+    let before = context
+        .script(machine, "look at the boot", read, &[])
+        .await?;
     let restart: &[&str] = match verb {
         Verb::Crash => &["reboot", "--force", "--force", "--no-sync"],
         _ => &["systemctl", "reboot"],
     };
     let begun = Timestamp::now();
-    let restart = context.fleet.ssh(machine)?.command(restart).deadline(GONE_AFTER);
+    let restart = context
+        .fleet
+        .ssh(machine)?
+        .command(restart)
+        .deadline(GONE_AFTER);
     match restart.run_async(context.cancel).await {
         // ssh returns 255 if the connection ends, which may happen before the command does.
-        Err(error @ ProcessError::Status { status, .. }) if status.code().is_some_and(|code| code != 255) => {
+        Err(error @ ProcessError::Status { status, .. })
+            if status.code().is_some_and(|code| code != 255) =>
+        {
             return Err(FaultError::Other(format!("{machine}: {error}")));
         }
         _ => {}
     }
     // The step has a time limit.
     while !context.cancel.is_cancelled() {
-        // This only connects again. The machine may still be shutting down, or need minutes to boot.
+        // This only connects again. The machine may still be shutting down, or need minutes to
+        // boot.
         if context.fleet.start(machine, context.cancel).await.is_ok()
             && let Ok(proof) = context.script(machine, "look at the boot", read, &[]).await
             && proof != before
@@ -186,5 +266,7 @@ async fn restart_from_inside(context: &FaultContext<'_>, machine: &MachineName, 
         }
         tokio::time::sleep(POLL).await;
     }
-    Err(FaultError::Other(format!("interrupted before {machine} was back")))
+    Err(FaultError::Other(format!(
+        "interrupted before {machine} was back"
+    )))
 }

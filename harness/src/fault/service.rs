@@ -1,5 +1,6 @@
-//! `stop-service`, `kill-service`, `start-service` and `restart-service`: static pods by their manifests, units by systemd. `stop-unit`,
-//! `start-unit` and `kill-process` are for units and programs that Quorate does not know as a service.
+//! `stop-service`, `kill-service`, `start-service` and `restart-service`: static pods by their
+//! manifests, units by systemd. `stop-unit`, `start-unit` and `kill-process` are for units and
+//! programs that Quorate does not know as a service.
 
 use serde_json::json;
 
@@ -14,36 +15,65 @@ const UNIT: &str = include_str!("unit.sh");
 /// Controls static pods.
 pub(super) const STATIC_POD: &str = include_str!("static-pod.sh");
 
-static SERVICE: Words<Service> = Words { what: "a service", words: Service::WORDS };
+static SERVICE: Words<Service> = Words {
+    what: "a service",
+    words: Service::WORDS,
+};
 
-pub(super) static STOP: Key =
-    on_service("stop-service: { service: etcd, on: master2 }", "Stop a service and keep it down", |given, problems| {
-        Some(Verb::StopService { service: service(given, problems)? })
-    });
+pub(super) static STOP: Key = on_service(
+    "stop-service: { service: etcd, on: master2 }",
+    "Stop a service and keep it down",
+    |given, problems| {
+        Some(Verb::StopService {
+            service: service(given, problems)?,
+        })
+    },
+);
 pub(super) static KILL: Key = on_service(
     "kill-service: { service: etcd, on: master2 }",
     "Kill the processes of a service; kubelet or systemd restarts them",
-    |given, problems| Some(Verb::KillService { service: service(given, problems)? }),
+    |given, problems| {
+        Some(Verb::KillService {
+            service: service(given, problems)?,
+        })
+    },
 );
 pub(super) static START: Key = on_service(
     "start-service: { service: etcd, on: master2 }",
     "Start a service after `stop-service`",
-    |given, problems| Some(Verb::StartService { service: service(given, problems)? }),
+    |given, problems| {
+        Some(Verb::StartService {
+            service: service(given, problems)?,
+        })
+    },
 );
 pub(super) static RESTART: Key = on_service(
     "restart-service: { service: kubelet, on: master2 }",
     "Stop a service and start it again",
-    |given, problems| Some(Verb::RestartService { service: service(given, problems)? }),
+    |given, problems| {
+        Some(Verb::RestartService {
+            service: service(given, problems)?,
+        })
+    },
 );
 pub(super) static STOP_UNIT: Key = on_unit(
     "stop-unit: { on: balancer, unit: keepalived }",
     "Stop any systemd unit, and keep it down",
-    |given, problems| Some(Verb::StopUnit { unit: unit(given, problems)? }),
+    |given, problems| {
+        Some(Verb::StopUnit {
+            unit: unit(given, problems)?,
+        })
+    },
 );
-pub(super) static START_UNIT: Key =
-    on_unit("start-unit: { on: balancer, unit: keepalived }", "Start a unit after `stop-unit`", |given, problems| {
-        Some(Verb::StartUnit { unit: unit(given, problems)? })
-    });
+pub(super) static START_UNIT: Key = on_unit(
+    "start-unit: { on: balancer, unit: keepalived }",
+    "Start a unit after `stop-unit`",
+    |given, problems| {
+        Some(Verb::StartUnit {
+            unit: unit(given, problems)?,
+        })
+    },
+);
 
 pub(super) static KILL_PROCESS: Key = Key {
     field: Field::required(
@@ -74,7 +104,12 @@ const fn on_service(example: &'static str, doc: &'static str, decode: Decode) ->
         ON,
     ];
     let field = Field::required(example, doc, || STOP.schema());
-    Key { field, what: "a service fault", fields: FIELDS, value: Value::Mapping(decode) }
+    Key {
+        field,
+        what: "a service fault",
+        fields: FIELDS,
+        value: Value::Mapping(decode),
+    }
 }
 
 const fn on_unit(example: &'static str, doc: &'static str, decode: Decode) -> Key {
@@ -87,16 +122,26 @@ const fn on_unit(example: &'static str, doc: &'static str, decode: Decode) -> Ke
         ),
     ];
     let field = Field::required(example, doc, || STOP_UNIT.schema());
-    Key { field, what: "a unit fault", fields: FIELDS, value: Value::Mapping(decode) }
+    Key {
+        field,
+        what: "a unit fault",
+        fields: FIELDS,
+        value: Value::Mapping(decode),
+    }
 }
 
 fn service(given: &Given<'_>, problems: &mut Problems) -> Option<Service> {
-    given.fields.read("service", problems, |n, p| SERVICE.decode(n, p))
+    given
+        .fields
+        .read("service", problems, |n, p| SERVICE.decode(n, p))
 }
 
 fn unit(given: &Given<'_>, problems: &mut Problems) -> Option<String> {
     let name = given.fields.read("unit", problems, text)?;
-    let is_good = !name.starts_with('-') && name.chars().all(|c| c.is_ascii_alphanumeric() || ":_.@-".contains(c));
+    let is_good = !name.starts_with('-')
+        && name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || ":_.@-".contains(c));
     let problem = format!("{} is not the name of a systemd unit", quoted(name));
     let fix = "write it as `systemctl` lists it, for example `unit: keepalived`";
     given.check("unit", is_good, problem, fix, problems)?;
@@ -105,7 +150,9 @@ fn unit(given: &Given<'_>, problems: &mut Problems) -> Option<String> {
 
 fn decode_process(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     let name = given.fields.read("name", problems, text)?.to_owned();
-    let is_good = name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    let is_good = name
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
     let problem = format!("{} is not the file name of a program", quoted(&name));
     let fix = "write it without its folder and arguments: `name: calico-node`";
     given.check("name", is_good, problem, fix, problems)?;
@@ -115,15 +162,33 @@ fn decode_process(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
 pub(super) fn facts(verb: &Verb, name: &str) -> Facts {
     let (action, facts) = match verb {
         Verb::StopService { service } => {
-            let lasting = Facts::on_machine(&STOP, "stops the unit, or moves the manifest of the static pod away");
+            let lasting = Facts::on_machine(
+                &STOP,
+                "stops the unit, or moves the manifest of the static pod away",
+            );
             let inverse = Some(Verb::StartService { service: *service });
-            ("stop", Facts { inverse, disables: vec![*service], ..lasting })
+            (
+                "stop",
+                Facts {
+                    inverse,
+                    disables: vec![*service],
+                    ..lasting
+                },
+            )
         }
         Verb::StopUnit { unit } => {
             let inverse = Some(Verb::StartUnit { unit: unit.clone() });
-            let is_unit = |service: &Service| service.keeper() == Keeper::Unit && service.as_str() == unit;
+            let is_unit =
+                |service: &Service| service.keeper() == Keeper::Unit && service.as_str() == unit;
             let disables = Service::all().into_iter().filter(is_unit).collect();
-            ("stop", Facts { inverse, disables, ..Facts::on_machine(&STOP_UNIT, "stops the unit") })
+            (
+                "stop",
+                Facts {
+                    inverse,
+                    disables,
+                    ..Facts::on_machine(&STOP_UNIT, "stops the unit")
+                },
+            )
         }
         Verb::KillService { .. } => ("kill", Facts::brief(&KILL)),
         Verb::RestartService { .. } => ("restart", Facts::brief(&RESTART)),
@@ -136,9 +201,14 @@ pub(super) fn facts(verb: &Verb, name: &str) -> Facts {
         subject: Some(name.clone()),
         acts_on: service,
         // Killing a process needs no kubelet.
-        needs: if is_static_pod && action != "kill" { &[Service::Kubelet, Service::Containerd] } else { &[] },
+        needs: if is_static_pod && action != "kill" {
+            &[Service::Kubelet, Service::Containerd]
+        } else {
+            &[]
+        },
         script: Some(Box::new(move |context, _| {
-            let is_static_pod = service.is_some_and(|service| context.layout.keeper(service) == Keeper::StaticPod);
+            let is_static_pod =
+                service.is_some_and(|service| context.layout.keeper(service) == Keeper::StaticPod);
             Script {
                 text: if is_static_pod { STATIC_POD } else { UNIT },
                 inject: args(&[&action, &name, &context.layout.manifests]),

@@ -10,7 +10,11 @@ use crate::syntax::duration::{self, format_duration};
 use crate::syntax::table::Field;
 
 pub(super) static KEY: Key = Key {
-    field: Field::required("skew-clock: { on: master2, by: 5m }", "Set the clock forward or back", || KEY.schema()),
+    field: Field::required(
+        "skew-clock: { on: master2, by: 5m }",
+        "Set the clock forward or back",
+        || KEY.schema(),
+    ),
     what: "`skew-clock`",
     fields: &[
         ON,
@@ -21,7 +25,9 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Value::Mapping(|given, problems| {
-        Some(Verb::SkewClock { by: given.fields.read("by", problems, duration::decode_signed)? })
+        Some(Verb::SkewClock {
+            by: given.fields.read("by", problems, duration::decode_signed)?,
+        })
     }),
 };
 
@@ -35,6 +41,9 @@ pub(super) fn facts(by: SignedDuration) -> Facts {
             inject: args(&[&"skew", &by.as_millis()]),
             undo: args(&[&"right"]),
         })),
-        ..Facts::on_machine(&KEY, "sets the clock and stops the service that corrects it")
+        ..Facts::on_machine(
+            &KEY,
+            "sets the clock and stops the service that corrects it",
+        )
     }
 }

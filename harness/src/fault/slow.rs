@@ -26,15 +26,24 @@ pub(super) static KEY: Key = Key {
     fields: &[
         ON,
         Field::optional("rate: 1mbit", "Bandwidth limit", rate::schema),
-        Field::optional("delay: 100ms", "Added latency, less than 2s", duration::schema),
-        Field::optional("loss: 5%", "Share of packets to drop at random", share::whole_schema),
+        Field::optional(
+            "delay: 100ms",
+            "Added latency, less than 2s",
+            duration::schema,
+        ),
+        Field::optional(
+            "loss: 5%",
+            "Share of packets to drop at random",
+            share::whole_schema,
+        ),
     ],
     value: Value::Mapping(decode),
 };
 
 fn schema() -> Json {
     let mut schema = KEY.schema();
-    schema["anyOf"] = json!([{ "required": ["rate"] }, { "required": ["delay"] }, { "required": ["loss"] }]);
+    schema["anyOf"] =
+        json!([{ "required": ["rate"] }, { "required": ["delay"] }, { "required": ["loss"] }]);
     schema
 }
 
@@ -43,13 +52,28 @@ fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     let rate = fields.read("rate", problems, rate::decode);
     let delay = fields.read("delay", problems, duration::decode);
     let loss = fields.read("loss", problems, share::decode_whole);
-    let fix = "write a shorter `delay`, or use `isolate`: an answer that takes 2s counts as no answer";
+    let fix =
+        "write a shorter `delay`, or use `isolate`: an answer that takes 2s counts as no answer";
     let is_short = delay.is_none_or(|delay| delay < LONGEST);
-    given.check("delay", is_short, "a delay must be less than 2s", fix, problems)?;
+    given.check(
+        "delay",
+        is_short,
+        "a delay must be less than 2s",
+        fix,
+        problems,
+    )?;
     // Any other key is a misspelled one of these, and was reported already.
-    let has_limit = node.entries().is_none_or(|entries| entries.iter().any(|entry| entry.key != "on"));
+    let has_limit = node
+        .entries()
+        .is_none_or(|entries| entries.iter().any(|entry| entry.key != "on"));
     let fix = "add for example `rate: 1mbit`, `delay: 100ms` or `loss: 5%`";
-    given.check("rate", has_limit, "a slow network needs `rate`, `delay` or `loss`", fix, problems)?;
+    given.check(
+        "rate",
+        has_limit,
+        "a slow network needs `rate`, `delay` or `loss`",
+        fix,
+        problems,
+    )?;
     Some(Verb::Slow { rate, delay, loss })
 }
 
@@ -60,20 +84,36 @@ pub(super) fn facts(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32
         loss.map(|loss| format!(" dropping {loss}%")),
     ];
     let is_limited_only = delay.is_none() && loss.is_none();
-    let limits = [rate.map(u128::from), delay.map(|delay| delay.as_millis()), loss.map(u128::from)];
+    let limits = [
+        rate.map(u128::from),
+        delay.map(|delay| delay.as_millis()),
+        loss.map(u128::from),
+    ];
     let limits = limits.map(|limit| limit.map_or("-".to_owned(), |limit| limit.to_string()));
     Facts {
         details: parts.into_iter().flatten().collect(),
-        requires: Some(if is_limited_only { Capability::NetworkRate } else { Capability::NetworkDelay }),
+        requires: Some(if is_limited_only {
+            Capability::NetworkRate
+        } else {
+            Capability::NetworkDelay
+        }),
         programs: &["tc", "ping"],
         script: Some(Box::new(move |context, machine| {
             let own = context.address(machine);
             Script {
                 text: include_str!("slow.sh"),
-                inject: [args(&[&"add", &own]), limits.to_vec(), context.others(machine)].concat(),
+                inject: [
+                    args(&[&"add", &own]),
+                    limits.to_vec(),
+                    context.others(machine),
+                ]
+                .concat(),
                 undo: args(&[&"remove", &own]),
             }
         })),
-        ..Facts::on_machine(&KEY, "adds a queueing discipline to the network interface, which also slows down ssh")
+        ..Facts::on_machine(
+            &KEY,
+            "adds a queueing discipline to the network interface, which also slows down ssh",
+        )
     }
 }

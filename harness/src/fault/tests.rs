@@ -7,10 +7,21 @@ use crate::scenario::{LoadOptions, load};
 pub(crate) fn all() -> Vec<Verb> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("scenario.yaml");
-    let steps: String = KEYS.iter().map(|key| format!("  - {}\n", key.field.example)).collect();
-    std::fs::write(&file, format!("name: all\ntopology: stacked-3\nsteps:\n{steps}")).unwrap();
+    let steps: String = KEYS
+        .iter()
+        .map(|key| format!("  - {}\n", key.field.example))
+        .collect();
+    std::fs::write(
+        &file,
+        format!("name: all\ntopology: stacked-3\nsteps:\n{steps}"),
+    )
+    .unwrap();
     let scenario = load(&file, &LoadOptions::default()).unwrap().scenario;
-    scenario.steps.iter().map(|step| step.fault().unwrap().verb.clone()).collect()
+    scenario
+        .steps
+        .iter()
+        .map(|step| step.fault().unwrap().verb.clone())
+        .collect()
 }
 
 #[test]
@@ -24,7 +35,10 @@ fn every_step_has_the_name_of_its_verb() {
 fn every_fault_is_reverted_by_a_step_that_reverts_it() {
     for verb in all() {
         if let Some(inverse) = inverse(&verb) {
-            assert!(inverse.reverts() && reverts(&inverse, &verb), "{verb:?} by {inverse:?}");
+            assert!(
+                inverse.reverts() && reverts(&inverse, &verb),
+                "{verb:?} by {inverse:?}"
+            );
             assert!(!verb.reverts(), "{verb:?} would need to be reverted itself");
         }
     }
@@ -33,13 +47,25 @@ fn every_fault_is_reverted_by_a_step_that_reverts_it() {
 #[test]
 fn verbs_are_written_to_events_and_read_back() {
     let others = [
-        Verb::Partition { from: Peers::Others, direction: Direction::In },
-        Verb::Slow { rate: None, delay: Some(Duration::from_millis(1500)), loss: Some(5) },
-        Verb::SkewClock { by: SignedDuration::from_mins(-5) },
+        Verb::Partition {
+            from: Peers::Others,
+            direction: Direction::In,
+        },
+        Verb::Slow {
+            rate: None,
+            delay: Some(Duration::from_millis(1500)),
+            loss: Some(5),
+        },
+        Verb::SkewClock {
+            by: SignedDuration::from_mins(-5),
+        },
     ];
     for verb in all().into_iter().chain(others) {
         let text = serde_json::to_string(&verb).unwrap();
-        assert!(text.starts_with(&format!(r#"{{"verb":"{}""#, verb.as_str())), "{text}");
+        assert!(
+            text.starts_with(&format!(r#"{{"verb":"{}""#, verb.as_str())),
+            "{text}"
+        );
         assert_eq!(serde_json::from_str::<Verb>(&text).unwrap(), verb, "{text}");
     }
 }

@@ -1,4 +1,5 @@
-//! `wipe`: an etcd member loses its data. It is reverted as an operator would, by replacing the member.
+//! `wipe`: an etcd member loses its data. It is reverted as an operator would, by replacing the
+//! member.
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -8,15 +9,25 @@ use super::key::Key;
 use super::{Done, Facts, FaultContext, FaultError, Result, Verb, etcd};
 use crate::model::{MachineName, Service};
 
-pub(super) static KEY: Key = Key::machines("wipe: master2", "Stop etcd members and delete their data", Verb::Wipe);
+pub(super) static KEY: Key = Key::machines(
+    "wipe: master2",
+    "Stop etcd members and delete their data",
+    Verb::Wipe,
+);
 
 /// Another machine with a healthy member, which can change the members.
 fn helper<'a>(context: &FaultContext<'a>, machine: &MachineName) -> Result<&'a MachineName> {
-    let others = context.fleet.members().filter(|other| other.name != *machine);
-    others.map(|other| &other.name).find(|other| !context.active.lacks_etcd(other)).ok_or_else(|| {
-        let reason = "every other machine with an etcd member has an active fault";
-        FaultError::Other(format!("`wipe` on {machine} cannot be reverted: {reason}"))
-    })
+    let others = context
+        .fleet
+        .members()
+        .filter(|other| other.name != *machine);
+    others
+        .map(|other| &other.name)
+        .find(|other| !context.active.lacks_etcd(other))
+        .ok_or_else(|| {
+            let reason = "every other machine with an etcd member has an active fault";
+            FaultError::Other(format!("`wipe` on {machine} cannot be reverted: {reason}"))
+        })
 }
 
 async fn list(context: &FaultContext<'_>, helper: &MachineName) -> Result<Vec<Member>> {
@@ -25,26 +36,52 @@ async fn list(context: &FaultContext<'_>, helper: &MachineName) -> Result<Vec<Me
     members.map_err(|error| FaultError::Other(format!("cannot read the members of etcd: {error}")))
 }
 
-/// Replaces the dead member of a machine, and returns all members as the option `--initial-cluster` wants them. etcd rejects changes
-/// until it is connected to all remaining members, which may take a few seconds.
-async fn replace(context: &FaultContext<'_>, helper: &MachineName, machine: &MachineName) -> Result<String> {
+/// Replaces the dead member of a machine, and returns all members as the option `--initial-cluster`
+/// wants them. etcd rejects changes until it is connected to all remaining members, which may take
+/// a few seconds.
+async fn replace(
+    context: &FaultContext<'_>,
+    helper: &MachineName,
+    machine: &MachineName,
+) -> Result<String> {
     let name = etcd::option(context, machine, "name").await?;
     let url = etcd::option(context, machine, "initial-advertise-peer-urls").await?;
     etcd::insist(context, || async {
         let members = list(context, helper).await?;
         match members.iter().find(|member| member.urls.contains(&url)) {
             Some(dead) if !dead.name.is_empty() => {
-                etcd::ask(context, helper, "cluster/member/remove", json!({ "ID": dead.id })).await?;
+                etcd::ask(
+                    context,
+                    helper,
+                    "cluster/member/remove",
+                    json!({ "ID": dead.id }),
+                )
+                .await?;
                 Ok(None)
             }
             None => {
-                etcd::ask(context, helper, "cluster/member/add", json!({ "peerURLs": [url] })).await?;
+                etcd::ask(
+                    context,
+                    helper,
+                    "cluster/member/add",
+                    json!({ "peerURLs": [url] }),
+                )
+                .await?;
                 Ok(None)
             }
             Some(_) => {
                 let named = members.iter().map(|member| {
-                    let name = if member.name.is_empty() { &name } else { &member.name };
-                    member.urls.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
+                    let name = if member.name.is_empty() {
+                        &name
+                    } else {
+                        &member.name
+                    };
+                    member
+                        .urls
+                        .iter()
+                        .map(|url| format!("{name}={url}"))
+                        .collect::<Vec<_>>()
+                        .join(",")
                 });
                 Ok(Some(named.collect::<Vec<_>>().join(",")))
             }
@@ -78,17 +115,24 @@ pub(super) fn facts() -> Facts {
     }
 }
 
-/// Checks that the revert will have all that it needs. etcd accepts a new member only if it has a quorum and all other members are running.
+/// Checks that the revert will have all that it needs. etcd accepts a new member only if it has a
+/// quorum and all other members are running.
 pub(super) async fn look(context: &FaultContext<'_>, on: &[MachineName]) -> Result<()> {
     let mut healthy = etcd::undisturbed(context);
     etcd::expect_serving(context, &healthy, KEY.name()).await?;
     healthy.retain(|machine| !on.contains(machine));
     let voters = match healthy.first() {
-        Some(helper) => list(context, helper).await?.iter().filter(|member| !member.is_learner).count(),
+        Some(helper) => list(context, helper)
+            .await?
+            .iter()
+            .filter(|member| !member.is_learner)
+            .count(),
         None => context.fleet.members().count(),
     };
     if let Some(reason) = obstacle(voters, context.fleet.members().count(), healthy.len()) {
-        return Err(FaultError::Refused(format!("refusing `wipe`, which could not be reverted: {reason}")));
+        return Err(FaultError::Refused(format!(
+            "refusing `wipe`, which could not be reverted: {reason}"
+        )));
     }
     for machine in on {
         for option in ["name", "initial-cluster", "initial-advertise-peer-urls"] {
@@ -104,32 +148,56 @@ pub(super) async fn look(context: &FaultContext<'_>, on: &[MachineName]) -> Resu
     Ok(())
 }
 
-/// Why no wiped member could join again, if etcd has this many `voters` on `machines`, and only the `healthy` ones remain.
+/// Why no wiped member could join again, if etcd has this many `voters` on `machines`, and only the
+/// `healthy` ones remain.
 fn obstacle(voters: usize, machines: usize, healthy: usize) -> Option<String> {
     if voters > machines {
-        return Some(format!("etcd has {voters} members, but Quorate knows only {machines}"));
+        return Some(format!(
+            "etcd has {voters} members, but Quorate knows only {machines}"
+        ));
     }
-    (healthy <= voters / 2).then(|| format!("etcd would lose its quorum with {healthy} of {voters} members left"))
+    (healthy <= voters / 2)
+        .then(|| format!("etcd would lose its quorum with {healthy} of {voters} members left"))
 }
 
 /// Whether a member has a write-ahead log. One that could not join has none yet.
 async fn has_data(context: &FaultContext<'_>, machine: &MachineName) -> Result<bool> {
     let data = etcd::option(context, machine, "data-dir").await?;
     let test = r#"if ls "$1"/member/wal/*.wal > /dev/null 2>&1; then echo yes; fi"#;
-    Ok(!context.script(machine, "look for etcd's data", test, &[data]).await?.is_empty())
+    Ok(!context
+        .script(machine, "look for etcd's data", test, &[data])
+        .await?
+        .is_empty())
 }
 
 pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
-    let data = etcd::option(context, machine, "data-dir").await.map_err(FaultError::refused)?;
+    let data = etcd::option(context, machine, "data-dir")
+        .await
+        .map_err(FaultError::refused)?;
     let begun = Timestamp::now();
     let stopped = etcd::control(context, machine, "stop", &[]).await?;
-    let wiped = context.script(machine, "wipe", include_str!("wipe.sh"), &[data]).await.map_err(FaultError::halfway)?;
-    Ok(Done { begun, proof: format!("{stopped}; {wiped}") })
+    let wiped = context
+        .script(machine, "wipe", include_str!("wipe.sh"), &[data])
+        .await
+        .map_err(FaultError::halfway)?;
+    Ok(Done {
+        begun,
+        proof: format!("{stopped}; {wiped}"),
+    })
 }
 
-/// Removes the wiped members of other machines from the cluster, because etcd accepts no new member while one is dead.
-async fn remove_other_wiped(context: &FaultContext<'_>, helper: &MachineName, machine: &MachineName) -> Result<()> {
-    let others = context.fleet.members().map(|other| &other.name).filter(|other| *other != machine);
+/// Removes the wiped members of other machines from the cluster, because etcd accepts no new member
+/// while one is dead.
+async fn remove_other_wiped(
+    context: &FaultContext<'_>,
+    helper: &MachineName,
+    machine: &MachineName,
+) -> Result<()> {
+    let others = context
+        .fleet
+        .members()
+        .map(|other| &other.name)
+        .filter(|other| *other != machine);
     for other in others.filter(|other| context.active.wiped(other)) {
         if has_data(context, other).await? {
             continue;
@@ -137,8 +205,16 @@ async fn remove_other_wiped(context: &FaultContext<'_>, helper: &MachineName, ma
         let url = etcd::option(context, other, "initial-advertise-peer-urls").await?;
         let remove = || async {
             let members = list(context, helper).await?;
-            let Some(dead) = members.iter().find(|member| member.urls.contains(&url)) else { return Ok(Some(())) };
-            etcd::ask(context, helper, "cluster/member/remove", json!({ "ID": dead.id })).await?;
+            let Some(dead) = members.iter().find(|member| member.urls.contains(&url)) else {
+                return Ok(Some(()));
+            };
+            etcd::ask(
+                context,
+                helper,
+                "cluster/member/remove",
+                json!({ "ID": dead.id }),
+            )
+            .await?;
             Ok(None)
         };
         etcd::insist(context, remove).await?;
@@ -146,26 +222,46 @@ async fn remove_other_wiped(context: &FaultContext<'_>, helper: &MachineName, ma
     Ok(())
 }
 
-/// Removes the dead member from the cluster and adds a new one. Quorum is safe: with the dead member gone, fewer have to agree.
+/// Removes the dead member from the cluster and adds a new one. Quorum is safe: with the dead
+/// member gone, fewer have to agree.
 pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
     let begun = Timestamp::now();
     let data = etcd::option(context, machine, "data-dir").await?;
-    context.script(machine, "finish the deletion", r#"rm -rf "$1/member.wiped""#, &[data]).await?;
+    context
+        .script(
+            machine,
+            "finish the deletion",
+            r#"rm -rf "$1/member.wiped""#,
+            &[data],
+        )
+        .await?;
     if has_data(context, machine).await? {
         etcd::start_again(context, machine).await?;
-        return Err(FaultError::Gone("the fault did not last: etcd has data again".into()));
+        return Err(FaultError::Gone(
+            "the fault did not last: etcd has data again".into(),
+        ));
     }
     let helper = helper(context, machine)?;
     remove_other_wiped(context, helper, machine).await?;
     let cluster = replace(context, helper, machine).await?;
-    let add =
-        format!(r"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|");
-    etcd::control(context, machine, "change", &[&"-e", &"/--initial-cluster-state=/d", &"-e", &add]).await?;
+    let add = format!(
+        r"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|"
+    );
+    etcd::control(
+        context,
+        machine,
+        "change",
+        &[&"-e", &"/--initial-cluster-state=/d", &"-e", &add],
+    )
+    .await?;
     etcd::serves(context, machine).await?;
     // A member with data ignores these options, so the original manifest can come back.
     let started = etcd::control(context, machine, "start", &[]).await?;
     etcd::serves(context, machine).await?;
-    Ok(Done { begun, proof: format!("{helper} replaced the dead member with a new one: {cluster}; {started}") })
+    Ok(Done {
+        begun,
+        proof: format!("{helper} replaced the dead member with a new one: {cluster}; {started}"),
+    })
 }
 
 #[cfg(test)]
@@ -184,7 +280,11 @@ mod tests {
             (4, 3, 3, false),
         ] {
             let obstacle = obstacle(voters, machines, healthy);
-            assert_eq!(obstacle.is_none(), is_allowed, "{healthy} of {voters} on {machines}: {obstacle:?}");
+            assert_eq!(
+                obstacle.is_none(),
+                is_allowed,
+                "{healthy} of {voters} on {machines}: {obstacle:?}"
+            );
         }
     }
 }

@@ -8,15 +8,18 @@ use serde::{Deserialize, Serialize};
 use crate::event::{Event, What, rounded};
 use crate::process::slowness;
 
-/// Clients send four requests a second. A shorter time without an answer is one failed or slow request, not an outage.
+/// Clients send four requests a second. A shorter time without an answer is one failed or slow
+/// request, not an outage.
 pub(crate) const SHORTEST_OUTAGE: Duration = Duration::from_millis(500);
 
-/// If no request of a client is under way for more than this many seconds, the client has not been looking.
+/// If no request of a client is under way for more than this many seconds, the client has not been
+/// looking.
 fn longest_break() -> f64 {
     2.0 * f64::from(slowness())
 }
 
-/// One request to the API through the balancer, a write, or an attempt to use an application. Times are in seconds since the run started.
+/// One request to the API through the balancer, a write, or an attempt to use an application. Times
+/// are in seconds since the run started.
 #[derive(Debug, Clone)]
 pub struct Request {
     /// When it was sent.
@@ -37,19 +40,45 @@ impl Request {
     /// The request in an event, unless Quorate stalled while it failed.
     pub(super) fn of(event: &Event, stalls: &[(f64, f64)]) -> Option<Self> {
         let (ok, latency_ms, server, error) = match &event.what {
-            What::ApiSample { ok, latency_ms, server, error, .. } => (ok, latency_ms, server, error),
-            What::AppSample { ok, latency_ms, error, .. } | What::Write { acknowledged: ok, latency_ms, error, .. } => {
-                (ok, latency_ms, &None, error)
+            What::ApiSample {
+                ok,
+                latency_ms,
+                server,
+                error,
+                ..
+            } => (ok, latency_ms, server, error),
+            What::AppSample {
+                ok,
+                latency_ms,
+                error,
+                ..
             }
+            | What::Write {
+                acknowledged: ok,
+                latency_ms,
+                error,
+                ..
+            } => (ok, latency_ms, &None, error),
             _ => return None,
         };
         let (sent, done) = (rounded(event.at - latency_ms / 1e3), event.at);
         let (server, error) = (server.clone(), error.clone());
-        let mut request = Self { sent, done, latency_ms: *latency_ms, ok: *ok, server, error };
-        stalls.iter().all(|(from, to)| request.survives(*from, *to)).then_some(request)
+        let mut request = Self {
+            sent,
+            done,
+            latency_ms: *latency_ms,
+            ok: *ok,
+            server,
+            error,
+        };
+        stalls
+            .iter()
+            .all(|(from, to)| request.survives(*from, *to))
+            .then_some(request)
     }
 
-    /// Whether it still counts if Quorate did not run in this time. An answer does, but not the wait for it.
+    /// Whether it still counts if Quorate did not run in this time. An answer does, but not the
+    /// wait for it.
     pub(super) fn survives(&mut self, from: f64, to: f64) -> bool {
         if self.sent >= to || self.done <= from {
             return true;
@@ -61,7 +90,10 @@ impl Request {
 
     /// When the first of these requests that got an answer was sent.
     pub(crate) fn first_answered(requests: &[Self]) -> Option<f64> {
-        requests.iter().find(|request| request.ok).map(|request| request.sent)
+        requests
+            .iter()
+            .find(|request| request.ok)
+            .map(|request| request.sent)
     }
 
     /// Why it failed.
@@ -90,23 +122,33 @@ impl Outage {
         rounded(self.end - self.start)
     }
 
-    /// The outages between `from` and `to` that a client with these requests experienced, in order. This is the only definition of
-    /// an outage.
+    /// The outages between `from` and `to` that a client with these requests experienced, in order.
+    /// This is the only definition of an outage.
     pub(crate) fn among(requests: &[Request], from: f64, to: f64) -> Vec<Self> {
         let answers = answers(requests, from, to);
         let mut outages: Vec<Self> = Vec::new();
         let mut awaited = None;
         for request in by_start(requests, from, to) {
             let own = request.ok.then_some(request.done);
-            let answer = first_after(&answers, request.sent).into_iter().chain(own).reduce(f64::min);
+            let answer = first_after(&answers, request.sent)
+                .into_iter()
+                .chain(own)
+                .reduce(f64::min);
             let end = answer.map_or(request.done, |answer| answer.min(request.done));
             let failed = usize::from(!request.ok);
             match outages.last_mut() {
-                Some(outage) if answer == awaited && request.sent - outage.end <= longest_break() => {
+                Some(outage)
+                    if answer == awaited && request.sent - outage.end <= longest_break() =>
+                {
                     outage.end = outage.end.max(end);
                     outage.failed += failed;
                 }
-                _ => outages.push(Self { start: request.sent, end, failed, open: answer.is_none() }),
+                _ => outages.push(Self {
+                    start: request.sent,
+                    end,
+                    failed,
+                    open: answer.is_none(),
+                }),
             }
             awaited = answer;
         }
@@ -120,17 +162,23 @@ impl Outage {
 pub(crate) struct BlindSpot {
     pub(crate) start: f64,
     pub(crate) end: f64,
-    /// The longest outage that it could be a part of: the seconds between the answers before and after it.
+    /// The longest outage that it could be a part of: the seconds between the answers before and
+    /// after it.
     pub(crate) could_hide: f64,
 }
 
 impl BlindSpot {
-    /// The blind spots of a client between `from` and its last request, in order. It needs no requests in the `excused` times.
+    /// The blind spots of a client between `from` and its last request, in order. It needs no
+    /// requests in the `excused` times.
     pub(crate) fn among(requests: &[Request], from: f64, excused: &[(f64, f64)]) -> Vec<Self> {
         let mut answers = answers(requests, from, f64::INFINITY);
         answers.extend(excused.iter().flat_map(|(start, end)| [start, end]));
         answers.sort_by(f64::total_cmp);
-        let mut covered: Vec<_> = requests.iter().map(|it| (it.sent, it.done)).chain(excused.iter().copied()).collect();
+        let mut covered: Vec<_> = requests
+            .iter()
+            .map(|it| (it.sent, it.done))
+            .chain(excused.iter().copied())
+            .collect();
         covered.sort_by(|one, other| one.0.total_cmp(&other.0));
         let mut spots = Vec::new();
         let mut start = from;
@@ -139,7 +187,11 @@ impl BlindSpot {
                 let earlier = &answers[..answers.partition_point(|answer| *answer <= start)];
                 let before = earlier.last().map_or(from, |answer| answer.max(from));
                 let after = first_after(&answers, start).unwrap_or(f64::INFINITY);
-                spots.push(Self { start, end, could_hide: after - before });
+                spots.push(Self {
+                    start,
+                    end,
+                    could_hide: after - before,
+                });
             }
             start = start.max(covered_until);
         }
@@ -154,15 +206,22 @@ impl BlindSpot {
 
 /// When answers came between `from` and `to`, in order.
 fn answers(requests: &[Request], from: f64, to: f64) -> Vec<f64> {
-    ended_since(requests, from).iter().filter(|it| it.ok && it.done <= to).map(|request| request.done).collect()
+    ended_since(requests, from)
+        .iter()
+        .filter(|it| it.ok && it.done <= to)
+        .map(|request| request.done)
+        .collect()
 }
 
 /// The first of these times that is later than `at`.
 fn first_after(times: &[f64], at: f64) -> Option<f64> {
-    times.get(times.partition_point(|time| *time <= at)).copied()
+    times
+        .get(times.partition_point(|time| *time <= at))
+        .copied()
 }
 
-/// The requests [`between`] two times, in the order in which they were sent. One that hangs ends long after later ones.
+/// The requests [`between`] two times, in the order in which they were sent. One that hangs ends
+/// long after later ones.
 fn by_start(requests: &[Request], from: f64, to: f64) -> Vec<&Request> {
     let mut requests: Vec<&Request> = between(requests, from, to).collect();
     requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));
@@ -181,8 +240,14 @@ pub(crate) fn percentile(mut values: Vec<f64>, share: f64) -> Option<f64> {
 }
 
 /// The requests that were sent after `from` and had ended by `to`.
-pub(crate) fn between(requests: &[Request], from: f64, to: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
-    ended_since(requests, from).iter().filter(move |request| request.sent >= from && request.done <= to)
+pub(crate) fn between(
+    requests: &[Request],
+    from: f64,
+    to: f64,
+) -> impl DoubleEndedIterator<Item = &Request> + Clone {
+    ended_since(requests, from)
+        .iter()
+        .filter(move |request| request.sent >= from && request.done <= to)
 }
 
 #[cfg(test)]
@@ -211,7 +276,11 @@ mod tests {
             (&[3.0, 1.0, 2.0], 0.95, Some(3.0)),
             (&[3.0, 1.0, 2.0], 1.0, Some(3.0)),
         ] {
-            assert_eq!(percentile(values.to_vec(), share), expected, "{values:?} {share}");
+            assert_eq!(
+                percentile(values.to_vec(), share),
+                expected,
+                "{values:?} {share}"
+            );
         }
     }
 
@@ -220,10 +289,20 @@ mod tests {
         type Case<'a> = (&'a str, &'a [(f64, f64, bool)], &'a [(f64, f64, usize)]);
         let cases: [Case<'_>; 10] = [
             ("all well", &[(1.0, 1.1, true), (1.25, 1.3, true)], &[]),
-            ("one failure", &[(1.0, 1.1, true), (1.25, 1.26, false), (1.5, 1.6, true)], &[]),
+            (
+                "one failure",
+                &[(1.0, 1.1, true), (1.25, 1.26, false), (1.5, 1.6, true)],
+                &[],
+            ),
             (
                 "two outages",
-                &[(1.0, 1.0, false), (2.0, 2.1, true), (3.0, 3.0, false), (4.0, 4.0, false), (6.0, 9.0, true)],
+                &[
+                    (1.0, 1.0, false),
+                    (2.0, 2.1, true),
+                    (3.0, 3.0, false),
+                    (4.0, 4.0, false),
+                    (6.0, 9.0, true),
+                ],
                 &[(1.0, 2.1, 1), (3.0, 9.0, 2)],
             ),
             (
@@ -231,14 +310,26 @@ mod tests {
                 &[(1.0, 4.0, true), (2.0, 4.0, true), (3.0, 4.1, true)],
                 &[(1.0, 4.0, 0)],
             ),
-            ("it never answers again", &[(1.0, 1.0, true), (2.0, 2.0, false), (2.5, 6.0, false)], &[(2.0, 6.0, 2)]),
-            ("outside of the time in question", &[(0.2, 0.4, false), (1.0, 1.1, true), (9.0, 11.0, false)], &[]),
+            (
+                "it never answers again",
+                &[(1.0, 1.0, true), (2.0, 2.0, false), (2.5, 6.0, false)],
+                &[(2.0, 6.0, 2)],
+            ),
+            (
+                "outside of the time in question",
+                &[(0.2, 0.4, false), (1.0, 1.1, true), (9.0, 11.0, false)],
+                &[],
+            ),
             (
                 "one master hangs while the others answer",
                 &[(1.25, 1.3, true), (1.5, 1.55, true), (1.0, 6.0, false)],
                 &[],
             ),
-            ("answers are slow, but keep coming", &[(0.0, 1.1, true), (0.25, 1.35, true), (1.0, 2.0, true)], &[]),
+            (
+                "answers are slow, but keep coming",
+                &[(0.0, 1.1, true), (0.25, 1.35, true), (1.0, 2.0, true)],
+                &[],
+            ),
             (
                 "an answer is slow and a later one is not",
                 &[(1.0, 1.0, false), (2.0, 2.2, true), (1.5, 8.0, true)],
@@ -252,19 +343,48 @@ mod tests {
         ];
         for (name, all, expected) in cases {
             let outages = Outage::among(&requests(all), 0.5, 10.0);
-            let outages: Vec<_> = outages.iter().map(|outage| (outage.start, outage.end, outage.failed)).collect();
+            let outages: Vec<_> = outages
+                .iter()
+                .map(|outage| (outage.start, outage.end, outage.failed))
+                .collect();
             assert_eq!(outages, expected, "{name}");
         }
     }
 
     #[test]
     fn a_blind_spot_could_hide_an_outage_from_the_answer_before_it_to_the_answer_after_it() {
-        let all =
-            requests(&[(1.0, 1.0, true), (1.5, 5.0, false), (5.5, 6.0, false), (9.0, 9.0, false), (9.5, 10.0, true)]);
-        assert_eq!(BlindSpot::among(&all, 0.5, &[]), [BlindSpot { start: 6.0, end: 9.0, could_hide: 9.0 }]);
-        assert_eq!(BlindSpot::among(&all, 2.0, &[]), [BlindSpot { start: 6.0, end: 9.0, could_hide: 8.0 }]);
+        let all = requests(&[
+            (1.0, 1.0, true),
+            (1.5, 5.0, false),
+            (5.5, 6.0, false),
+            (9.0, 9.0, false),
+            (9.5, 10.0, true),
+        ]);
+        assert_eq!(
+            BlindSpot::among(&all, 0.5, &[]),
+            [BlindSpot {
+                start: 6.0,
+                end: 9.0,
+                could_hide: 9.0
+            }]
+        );
+        assert_eq!(
+            BlindSpot::among(&all, 2.0, &[]),
+            [BlindSpot {
+                start: 6.0,
+                end: 9.0,
+                could_hide: 8.0
+            }]
+        );
         assert_eq!(BlindSpot::among(&all, 9.0, &[]), []);
         let off = [(8.0, 20.0)];
-        assert_eq!(BlindSpot::among(&all, 2.0, &off), [BlindSpot { start: 6.0, end: 8.0, could_hide: 6.0 }]);
+        assert_eq!(
+            BlindSpot::among(&all, 2.0, &off),
+            [BlindSpot {
+                start: 6.0,
+                end: 8.0,
+                could_hide: 6.0
+            }]
+        );
     }
 }

@@ -25,9 +25,21 @@ pub struct ActiveFault {
 
 /// Adds a step that acted on a machine.
 pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
-    let What::Fault { verb, machine, reverted, proof, .. } = &event.what else { return };
+    let What::Fault {
+        verb,
+        machine,
+        reverted,
+        proof,
+        ..
+    } = &event.what
+    else {
+        return;
+    };
     for ended in reverted {
-        if let Some(fault) = faults.iter_mut().rfind(|fault| fault.machine == *machine && fault.verb == *ended) {
+        if let Some(fault) = faults
+            .iter_mut()
+            .rfind(|fault| fault.machine == *machine && fault.verb == *ended)
+        {
             fault.over.get_or_insert(event.at);
             fault.restored.get_or_insert(event.at);
         }
@@ -39,16 +51,31 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
     let verb = verb.clone();
     let machine = machine.clone();
     let proof = proof.clone();
-    faults.push(ActiveFault { verb, machine, begun: event.began(), confirmed: event.at, proof, over, restored: over });
+    faults.push(ActiveFault {
+        verb,
+        machine,
+        begun: event.began(),
+        confirmed: event.at,
+        proof,
+        over,
+        restored: over,
+    });
 }
 
-/// A machine that runs again is no longer off or paused, even if the step that starts it takes longer or fails.
+/// A machine that runs again is no longer off or paused, even if the step that starts it takes
+/// longer or fails.
 pub(super) fn machine_is(faults: &mut [ActiveFault], machine: &str, state: State, since: f64) {
     if state != State::Running {
         return;
     }
     let off = |fault: &&mut ActiveFault| {
-        fault.verb.halts() && fault.machine == machine && fault.begun < since && fault.over.is_none()
+        fault.verb.halts()
+            && fault.machine == machine
+            && fault.begun < since
+            && fault.over.is_none()
     };
-    faults.iter_mut().filter(off).for_each(|fault| fault.over = Some(since));
+    faults
+        .iter_mut()
+        .filter(off)
+        .for_each(|fault| fault.over = Some(since));
 }

@@ -21,12 +21,16 @@ pub fn read(path: &Path) -> Result<Log, String> {
 /// Reads only the first event of the log at `path`, which identifies the run.
 pub(crate) fn first(path: &Path) -> Result<Event, String> {
     let mut line = Vec::new();
-    open(path)?.read_until(b'\n', &mut line).map_err(unreadable(path))?;
+    open(path)?
+        .read_until(b'\n', &mut line)
+        .map_err(unreadable(path))?;
     Ok(parse(line.as_slice(), path)?.events.remove(0))
 }
 
 fn open(path: &Path) -> Result<impl BufRead, String> {
-    File::open(path).map(BufReader::new).map_err(unreadable(path))
+    File::open(path)
+        .map(BufReader::new)
+        .map_err(unreadable(path))
 }
 
 fn unreadable(path: &Path) -> impl Fn(std::io::Error) -> String {
@@ -55,12 +59,15 @@ pub(crate) fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
     }
     if events.is_empty() {
         let path = path.display();
-        return Err(format!("{path} has no complete event: the run ended before it wrote one"));
+        return Err(format!(
+            "{path} has no complete event: the run ended before it wrote one"
+        ));
     }
     Ok(Log { events })
 }
 
-/// Rejects an event with an impossible time or step: reports could not show it, and calculations could overflow.
+/// Rejects an event with an impossible time or step: reports could not show it, and calculations
+/// could overflow.
 fn plausible(event: Event) -> Result<Event, serde_json::Error> {
     /// A hundred years, in seconds.
     const LONGEST: f64 = 100.0 * 366.0 * 86400.0;
@@ -71,14 +78,24 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
         What::Violation { since, .. } => (*since, None),
         What::Stall { from, to } => (Some(from.abs().max(to.abs())), None),
         What::SpanEnded { took: time, .. }
-        | What::ApiSample { latency_ms: time, .. }
-        | What::AppSample { latency_ms: time, .. }
-        | What::Write { latency_ms: time, .. }
+        | What::ApiSample {
+            latency_ms: time, ..
+        }
+        | What::AppSample {
+            latency_ms: time, ..
+        }
+        | What::Write {
+            latency_ms: time, ..
+        }
         | What::Stream { gap: time, .. } => (Some(*time), None),
         _ => (None, None),
     };
-    if event.at.abs().max(time.unwrap_or(0.0).abs()) > LONGEST || step.is_some_and(|step| step > STEPS) {
-        return Err(serde::de::Error::custom("the time or the step is out of range"));
+    if event.at.abs().max(time.unwrap_or(0.0).abs()) > LONGEST
+        || step.is_some_and(|step| step > STEPS)
+    {
+        return Err(serde::de::Error::custom(
+            "the time or the step is out of range",
+        ));
     }
     Ok(event)
 }
@@ -90,7 +107,9 @@ fn check_start(event: &Event, path: &Path) -> Result<(), String> {
             "{path} has format {format}, but this version reads only format {FORMAT}: use the version that wrote it"
         )),
         What::RunStarted { .. } => Ok(()),
-        _ => Err(format!("{path} does not begin with `run-started`: it is not a complete log of a run")),
+        _ => Err(format!(
+            "{path} does not begin with `run-started`: it is not a complete log of a run"
+        )),
     }
 }
 
@@ -119,7 +138,11 @@ mod tests {
     fn a_line_that_is_incomplete_is_left_out() {
         let events = testing::failed();
         let whole = testing::jsonl(&events);
-        let last = whole[..whole.len() - 1].iter().rposition(|byte| *byte == b'\n').unwrap() + 1;
+        let last = whole[..whole.len() - 1]
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .unwrap()
+            + 1;
         for end in last + 1..whole.len() - 1 {
             let log = parsed(&whole[..end]).unwrap();
             assert!(log.events == events[..events.len() - 1]);
@@ -138,10 +161,15 @@ mod tests {
     fn quantities(value: &Value, path: &str, found: &mut Vec<String>) {
         match value {
             Value::Object(fields) => {
-                fields.iter().for_each(|(key, it)| quantities(it, &format!("{path}/{key}"), found));
+                fields
+                    .iter()
+                    .for_each(|(key, it)| quantities(it, &format!("{path}/{key}"), found));
             }
             Value::Array(items) => {
-                items.iter().enumerate().for_each(|(at, it)| quantities(it, &format!("{path}/{at}"), found));
+                items
+                    .iter()
+                    .enumerate()
+                    .for_each(|(at, it)| quantities(it, &format!("{path}/{at}"), found));
             }
             Value::Number(_) => found.push(path.to_owned()),
             Value::String(text) if text.parse::<Timestamp>().is_ok() => found.push(path.to_owned()),
@@ -151,26 +179,44 @@ mod tests {
 
     #[test]
     fn no_number_or_time_in_a_log_makes_a_report_panic() {
-        let odd = [json!(-1), json!(1e300), json!(u64::MAX), json!(Timestamp::MIN), json!(Timestamp::MAX)];
+        let odd = [
+            json!(-1),
+            json!(1e300),
+            json!(u64::MAX),
+            json!(Timestamp::MIN),
+            json!(Timestamp::MAX),
+        ];
         let mut tried = std::collections::BTreeSet::new();
-        for events in [testing::passed(), testing::violated(), testing::interrupted(), testing::regressed()] {
+        for events in [
+            testing::passed(),
+            testing::violated(),
+            testing::interrupted(),
+            testing::regressed(),
+        ] {
             let mut lines: Vec<Value> = events.iter().map(|event| json!(event)).collect();
             let mut seen = BTreeMap::new();
             // A few of each kind of measurement are enough.
             lines.retain(|line| {
                 let count = seen.entry(line["kind"].to_string()).or_insert(0);
                 *count += 1;
-                *count < 10 || line["kind"].as_str().is_some_and(|kind| kind.starts_with("span-"))
+                *count < 10
+                    || line["kind"]
+                        .as_str()
+                        .is_some_and(|kind| kind.starts_with("span-"))
             });
             for (at, line) in lines.iter().enumerate() {
                 let mut paths = Vec::new();
                 quantities(line, "", &mut paths);
                 paths.retain(|path| tried.insert((line["kind"].to_string(), path.clone())));
-                for (path, odd) in paths.iter().flat_map(|path| odd.iter().map(move |odd| (path, odd))) {
+                for (path, odd) in paths
+                    .iter()
+                    .flat_map(|path| odd.iter().map(move |odd| (path, odd)))
+                {
                     let mut lines = lines.clone();
                     *lines[at].pointer_mut(path).unwrap() = odd.clone();
                     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
-                    let shown = std::panic::catch_unwind(|| parsed(text.as_bytes()).map(|log| show(&log)));
+                    let shown =
+                        std::panic::catch_unwind(|| parsed(text.as_bytes()).map(|log| show(&log)));
                     assert!(shown.is_ok(), "{path} is {odd} in {line}");
                 }
             }
@@ -195,10 +241,16 @@ mod tests {
         for (text, message) in [
             (String::new(), "has no complete event"),
             ("{\"at\":0".to_owned(), "has no complete event"),
-            (format!("{first}nonsense\n{first}"), "events.jsonl:2: not an event: expected"),
+            (
+                format!("{first}nonsense\n{first}"),
+                "events.jsonl:2: not an event: expected",
+            ),
             (format!("{first}\n"), "events.jsonl:2: not an event"),
             (newer, "has format 99, but this version reads only format 2"),
-            (r#"{"at":1,"wall":"2026-01-01T00:00:00Z","kind":"notice","message":""}"#.to_owned(), "run-started"),
+            (
+                r#"{"at":1,"wall":"2026-01-01T00:00:00Z","kind":"notice","message":""}"#.to_owned(),
+                "run-started",
+            ),
         ] {
             let error = parsed(text.as_bytes()).unwrap_err();
             assert!(error.contains(message), "{error} lacks {message}");

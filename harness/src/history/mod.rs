@@ -12,7 +12,9 @@ use std::ops::Deref;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::check::Doubt;
-use crate::event::{Etcd, EtcdHash, Event, Pod, Ready, Readyz, StreamState, Test, What, WritesAudit};
+use crate::event::{
+    Etcd, EtcdHash, Event, Pod, Ready, Readyz, StreamState, Test, What, WritesAudit,
+};
 use crate::fault::Verb;
 use crate::model::{App, State};
 pub(crate) use api::{BlindSpot, Outage, Request, SHORTEST_OUTAGE, between, percentile};
@@ -41,7 +43,8 @@ pub struct History {
     pub members: BTreeMap<String, String>,
     /// The latest known term of each etcd member, by its machine.
     terms: BTreeMap<String, u64>,
-    /// Elections of etcd leaders, oldest first. The first one took place before the run began to observe etcd.
+    /// Elections of etcd leaders, oldest first. The first one took place before the run began to
+    /// observe etcd.
     pub elections: Vec<Election>,
     /// The last comparison of the data of etcd's members.
     pub hash: Option<Seen<EtcdHash>>,
@@ -63,11 +66,13 @@ pub struct History {
     pub disturbed: BTreeMap<String, Disturbance>,
     /// The machine that holds the lease of each control plane component, by component.
     pub leaders: BTreeMap<String, String>,
-    /// Earlier and current values of `leaders`, each with the host's time from which it was valid, oldest first.
+    /// Earlier and current values of `leaders`, each with the host's time from which it was valid,
+    /// oldest first.
     leaders_since: Vec<(Timestamp, BTreeMap<String, String>)>,
     /// Whether each machine has the virtual address of the API.
     pub addressed: BTreeMap<String, Seen<bool>>,
-    /// Each time that a machine got this address: when, in seconds since the run started, and the machine.
+    /// Each time that a machine got this address: when, in seconds since the run started, and the
+    /// machine.
     pub moves: Vec<(f64, String)>,
     /// The latest fault.
     pub last_fault: Option<LastFault>,
@@ -99,12 +104,19 @@ pub struct Seen<T> {
 
 impl<T: Clone + PartialEq> Seen<T> {
     fn new(at: f64, what: &T) -> Self {
-        Self { at, first: at, what: what.clone() }
+        Self {
+            at,
+            first: at,
+            what: what.clone(),
+        }
     }
 
     /// Makes this the latest observation of its subject.
     fn replace(mut self, subject: &str, latest: &mut BTreeMap<String, Self>) {
-        if let Some(before) = latest.get(subject).filter(|before| before.what == self.what) {
+        if let Some(before) = latest
+            .get(subject)
+            .filter(|before| before.what == self.what)
+        {
             self.first = before.first;
         }
         latest.insert(subject.to_owned(), self);
@@ -128,7 +140,8 @@ pub struct Node {
     pub reason: String,
     /// Every change of the status, with its time in seconds since the run started, oldest first.
     pub turns: Vec<(f64, Ready)>,
-    /// Every renewal of its lease by its kubelet, in seconds since the run started and by the host's clock, oldest first.
+    /// Every renewal of its lease by its kubelet, in seconds since the run started and by the
+    /// host's clock, oldest first.
     pub renewals: Vec<(f64, Timestamp)>,
 }
 
@@ -149,7 +162,8 @@ pub struct Stream {
     pub begun: bool,
     /// When it last reported its state, in seconds since the run started.
     pub reported: f64,
-    /// When it last stopped delivering, in seconds since the run started. `None` while it is up to date.
+    /// When it last stopped delivering, in seconds since the run started. `None` while it is up to
+    /// date.
     pub gap_since: Option<f64>,
     /// Earlier gaps in delivery, as (start, end) in seconds since the run started.
     pub gaps: Vec<(f64, f64)>,
@@ -178,7 +192,8 @@ pub struct LastFault {
 /// What a step last did to a machine.
 #[derive(Debug, Clone, Default)]
 pub struct Disturbance {
-    /// When the injection ended or the revert began, by the host's clock. Older observations of the machine do not count.
+    /// When the injection ended or the revert began, by the host's clock. Older observations of
+    /// the machine do not count.
     pub wall: Timestamp,
     /// When the machine last booted during the run, by the host's clock.
     pub booted: Option<Timestamp>,
@@ -203,7 +218,8 @@ impl History {
         history
     }
 
-    /// The machines of the latest choice, or of the choice with this name. Empty if there has been no such choice.
+    /// The machines of the latest choice, or of the choice with this name. Empty if there has been
+    /// no such choice.
     pub(crate) fn chosen(&self, name: Option<&str>) -> &[String] {
         match name {
             None => &self.chosen,
@@ -213,7 +229,10 @@ impl History {
 
     /// The state of a machine, if it was seen to be off or paused.
     pub(crate) fn halted(&self, machine: &str) -> Option<State> {
-        self.machines.get(machine).copied().filter(|state| *state != State::Running)
+        self.machines
+            .get(machine)
+            .copied()
+            .filter(|state| *state != State::Running)
     }
 
     /// The requests to an application, in the order in which they ended.
@@ -223,29 +242,49 @@ impl History {
 
     /// Whether Quorate did not run for a part of this time.
     pub(crate) fn has_stalled(&self, from: f64, to: f64) -> bool {
-        self.stalls.iter().any(|(start, end)| from < *end && to > *start)
+        self.stalls
+            .iter()
+            .any(|(start, end)| from < *end && to > *start)
     }
 
     /// For how many seconds of this time Quorate did not run.
     pub(crate) fn stalled(&self, from: f64, to: f64) -> f64 {
-        self.stalls.iter().map(|(start, end)| (end.min(to) - start.max(from)).max(0.0)).sum()
+        self.stalls
+            .iter()
+            .map(|(start, end)| (end.min(to) - start.max(from)).max(0.0))
+            .sum()
     }
 
     /// The faults that have halted or restarted the machine of a client in a pod.
-    pub(crate) fn power_faults(&self, client: &str) -> impl Iterator<Item = &ActiveFault> + use<'_> {
+    pub(crate) fn power_faults(
+        &self,
+        client: &str,
+    ) -> impl Iterator<Item = &ActiveFault> + use<'_> {
         let machine = App::sender(client).map(str::to_owned);
-        let here = self.faults.iter().filter(move |fault| Some(&fault.machine) == machine.as_ref());
+        let here = self
+            .faults
+            .iter()
+            .filter(move |fault| Some(&fault.machine) == machine.as_ref());
         here.filter(|fault| fault.verb.halts() || matches!(fault.verb, Verb::Reboot | Verb::Crash))
     }
 
-    /// The times between `from` and `to` in which the long watch delivered nothing, as (start, end), in order.
+    /// The times between `from` and `to` in which the long watch delivered nothing, as (start,
+    /// end), in order.
     pub(crate) fn watch_gaps(&self, from: f64, to: f64) -> Vec<(f64, f64)> {
-        let open = self.stream.gap_since.filter(|_| self.stream.begun).map(|start| (start, to));
+        let open = self
+            .stream
+            .gap_since
+            .filter(|_| self.stream.begun)
+            .map(|start| (start, to));
         let mut all: Vec<_> = self.stream.gaps.iter().copied().chain(open).collect();
         // A watch that hangs together with the API has no write to deliver, so it does not notice.
         for outage in Outage::among(&self.requests, from, to) {
-            let written =
-                between(&self.writes, outage.start, outage.end - SHORTEST_OUTAGE.as_secs_f64()).any(|it| it.ok);
+            let written = between(
+                &self.writes,
+                outage.start,
+                outage.end - SHORTEST_OUTAGE.as_secs_f64(),
+            )
+            .any(|it| it.ok);
             all.extend((!written).then_some((outage.start, outage.end)));
         }
         all.sort_by(|one, other| one.0.total_cmp(&other.0));
@@ -258,7 +297,12 @@ impl History {
         }
         // Only the part after a stall of Quorate counts.
         let clipped = gaps.into_iter().map(|(start, end)| {
-            let resumed = self.stalls.iter().filter(|stall| stall.0 < end).map(|stall| stall.1).fold(from, f64::max);
+            let resumed = self
+                .stalls
+                .iter()
+                .filter(|stall| stall.0 < end)
+                .map(|stall| stall.1)
+                .fold(from, f64::max);
             (start.max(resumed), end.min(to))
         });
         clipped.filter(|(start, end)| start < end).collect()
@@ -266,42 +310,70 @@ impl History {
 
     /// The faults on a machine that are not over.
     pub(crate) fn active_faults(&self, machine: &str) -> impl Iterator<Item = &ActiveFault> {
-        self.faults.iter().filter(move |fault| fault.machine == machine && fault.over.is_none())
+        self.faults
+            .iter()
+            .filter(move |fault| fault.machine == machine && fault.over.is_none())
     }
 
     /// Adds an event.
     pub(crate) fn apply(&mut self, event: &Event) {
         self.now = self.now.max(event.at);
         match &event.what {
-            What::Node { node, ready, reason, .. } => self.node(event.at, node, *ready, reason),
+            What::Node {
+                node,
+                ready,
+                reason,
+                ..
+            } => self.node(event.at, node, *ready, reason),
             What::NodeLease { node, renewed } => self.lease(event, node, *renewed),
             What::Pod(pod) if pod.phase == "absent" => _ = self.pods.remove(&pod.pod),
             What::Pod(pod) => _ = self.pods.insert(pod.pod.clone(), pod.clone()),
-            What::DaemonSet { name, exists: true, .. } => _ = self.daemon_sets.insert(name.clone()),
-            What::DaemonSet { name, exists: false, .. } => _ = self.daemon_sets.remove(name),
-            What::ComponentLease { component, machine, .. } => {
+            What::DaemonSet {
+                name, exists: true, ..
+            } => _ = self.daemon_sets.insert(name.clone()),
+            What::DaemonSet {
+                name,
+                exists: false,
+                ..
+            } => _ = self.daemon_sets.remove(name),
+            What::ComponentLease {
+                component, machine, ..
+            } => {
                 match machine {
                     Some(machine) => self.leaders.insert(component.clone(), machine.clone()),
                     None => self.leaders.remove(component),
                 };
-                if self.leaders_since.last().is_none_or(|(_, leaders)| *leaders != self.leaders) {
+                if self
+                    .leaders_since
+                    .last()
+                    .is_none_or(|(_, leaders)| *leaders != self.leaders)
+                {
                     self.leaders_since.push((event.wall, self.leaders.clone()));
                 }
             }
             What::VirtualAddress { machine, held } => {
-                self.addressed.insert(machine.clone(), Seen::new(event.at, held));
+                self.addressed
+                    .insert(machine.clone(), Seen::new(event.at, held));
                 if *held && self.moves.last().is_none_or(|(_, last)| last != machine) {
                     self.moves.push((event.at, machine.clone()));
                 }
             }
             What::Choice { machines, name, .. } => {
                 self.chosen.clone_from(machines);
-                self.named_choices.extend(name.iter().map(|name| (name.clone(), machines.clone())));
+                self.named_choices
+                    .extend(name.iter().map(|name| (name.clone(), machines.clone())));
             }
-            What::Watch { of, connected, error } => {
+            What::Watch {
+                of,
+                connected,
+                error,
+            } => {
                 let listing = self.listed.entry(of.clone()).or_default();
                 if *connected {
-                    *listing = Listing { at: Some(event.at), ..Listing::default() };
+                    *listing = Listing {
+                        at: Some(event.at),
+                        ..Listing::default()
+                    };
                 } else {
                     // Every attempt to reconnect reports an error again.
                     self.watch_cuts += usize::from(listing.cut.is_none());
@@ -312,17 +384,27 @@ impl History {
             What::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
             What::AppSample { app, .. } => {
                 // A client that is frozen or shut down with its machine measures nothing.
-                let off = self.power_faults(app).map(|fault| (fault.begun, fault.over.unwrap_or(f64::INFINITY)));
+                let off = self
+                    .power_faults(app)
+                    .map(|fault| (fault.begun, fault.over.unwrap_or(f64::INFINITY)));
                 let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
-                self.apps.entry(app.clone()).or_default().extend(Request::of(event, &pauses));
+                self.apps
+                    .entry(app.clone())
+                    .or_default()
+                    .extend(Request::of(event, &pauses));
             }
             What::Unsent { client, doubt } => {
-                self.unsent.entry(client.clone()).or_default().push(Seen::new(event.at, doubt));
+                self.unsent
+                    .entry(client.clone())
+                    .or_default()
+                    .push(Seen::new(event.at, doubt));
             }
             What::Stall { from, to } => self.stall(*from, *to),
             What::Etcd(etcd) => self.etcd(event.at, etcd),
             What::EtcdHash(hash) => self.hash = Some(Seen::new(event.at, hash)),
-            What::Readyz(server) => Seen::new(event.at, server).replace(&server.machine, &mut self.servers),
+            What::Readyz(server) => {
+                Seen::new(event.at, server).replace(&server.machine, &mut self.servers)
+            }
             What::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
             What::WritesAudit(audit) => self.audit = Some(Seen::new(event.at, audit)),
             What::Stream { .. } => self.stream(event.at, &event.what),
@@ -353,7 +435,10 @@ impl History {
             return;
         }
         self.stalls.push((from, to));
-        for requests in [&mut self.requests, &mut self.writes].into_iter().chain(self.apps.values_mut()) {
+        for requests in [&mut self.requests, &mut self.writes]
+            .into_iter()
+            .chain(self.apps.values_mut())
+        {
             requests.retain_mut(|request| request.survives(from, to));
         }
     }
@@ -369,7 +454,13 @@ impl History {
 
     /// Converts the time of a renewal to the host's clock.
     fn lease(&mut self, event: &Event, node: &str, renewed: Timestamp) {
-        let skew = |fault: &ActiveFault| if let Verb::SkewClock { by } = fault.verb { Some(by) } else { None };
+        let skew = |fault: &ActiveFault| {
+            if let Verb::SkewClock { by } = fault.verb {
+                Some(by)
+            } else {
+                None
+            }
+        };
         let skew = self.active_faults(node).find_map(skew).unwrap_or_default();
         let ago = event.wall.duration_since(renewed).saturating_add(skew);
         // Whatever the node's clock says, the renewal is not younger than its report.
@@ -383,43 +474,91 @@ impl History {
     }
 
     fn disturb(&mut self, event: &Event) {
-        let What::Fault { step, verb, machine, begun, .. } = &event.what else { return };
+        let What::Fault {
+            step,
+            verb,
+            machine,
+            begun,
+            ..
+        } = &event.what
+        else {
+            return;
+        };
         let before = self.disturbed.get(machine).and_then(|before| before.booted);
         let booted = match verb {
             Verb::Start | Verb::Crash => Some(*begun),
-            // Start times of pods are in whole seconds. A pod that started just before the reboot must not count as restarted.
+            // Start times of pods are in whole seconds. A pod that started just before the reboot
+            // must not count as restarted.
             Verb::Reboot => begun.checked_add(SHUTDOWN).ok(),
             _ => before,
         };
         let wall = if verb.reverts() { *begun } else { event.wall };
-        self.disturbed.insert(machine.clone(), Disturbance { wall, booted });
+        self.disturbed
+            .insert(machine.clone(), Disturbance { wall, booted });
         // A step that acts on several machines injects one fault.
-        let same = self.last_fault.as_ref().is_some_and(|last| last.step == *step);
+        let same = self
+            .last_fault
+            .as_ref()
+            .is_some_and(|last| last.step == *step);
         if !verb.reverts() && !same {
             let before = self.leaders_since.iter().rfind(|(since, _)| since <= begun);
-            let leaders = before.map(|(_, leaders)| leaders.clone()).unwrap_or_default();
-            self.last_fault = Some(LastFault { step: *step, verb: verb.clone(), leaders });
+            let leaders = before
+                .map(|(_, leaders)| leaders.clone())
+                .unwrap_or_default();
+            self.last_fault = Some(LastFault {
+                step: *step,
+                verb: verb.clone(),
+                leaders,
+            });
         }
     }
 
     fn etcd(&mut self, at: f64, etcd: &Etcd) {
-        self.members.extend(etcd.member.iter().map(|member| (member.clone(), etcd.machine.clone())));
+        self.members.extend(
+            etcd.member
+                .iter()
+                .map(|member| (member.clone(), etcd.machine.clone())),
+        );
         if let (Some(term), Some(leader)) = (etcd.term, &etcd.leader) {
             // A member's term decreases only if etcd was restored from a snapshot.
-            let restored = self.terms.insert(etcd.machine.clone(), term).is_some_and(|before| before > term);
-            if self.elections.last().is_none_or(|last| last.term < term || restored && last.term != term) {
-                self.elections.push(Election { at, term, leader: leader.clone() });
+            let restored = self
+                .terms
+                .insert(etcd.machine.clone(), term)
+                .is_some_and(|before| before > term);
+            if self
+                .elections
+                .last()
+                .is_none_or(|last| last.term < term || restored && last.term != term)
+            {
+                self.elections.push(Election {
+                    at,
+                    term,
+                    leader: leader.clone(),
+                });
             }
         }
         self.etcd.insert(etcd.machine.clone(), Seen::new(at, etcd));
     }
 
     fn stream(&mut self, at: f64, what: &What) {
-        let What::Stream { state, gap, missed, repeated, relisted, error, .. } = what else { return };
+        let What::Stream {
+            state,
+            gap,
+            missed,
+            repeated,
+            relisted,
+            error,
+            ..
+        } = what
+        else {
+            return;
+        };
         let stream = &mut self.stream;
         stream.reported = at;
         (stream.missed, stream.repeated, stream.relisted) = (*missed, *repeated, *relisted);
-        stream.cuts.extend((*state == StreamState::Cut).then_some(at));
+        stream
+            .cuts
+            .extend((*state == StreamState::Cut).then_some(at));
         if error.is_some() {
             stream.error.clone_from(error);
         }

@@ -20,7 +20,10 @@ pub struct Clock {
 
 impl Clock {
     fn new(theirs: f64, asked: f64, answered: f64) -> Self {
-        Self { ahead: theirs - f64::midpoint(asked, answered), error: (answered - asked) / 2.0 }
+        Self {
+            ahead: theirs - f64::midpoint(asked, answered),
+            error: (answered - asked) / 2.0,
+        }
     }
 
     /// Reads the clock of a machine.
@@ -30,21 +33,30 @@ impl Clock {
         let answered = now();
         let date = output.stdout.trim();
         let theirs = date.parse().map_err(|_| {
-            MachineError::new(format!("`date` printed `{date}`, not a time"), "check `date` on the machine")
+            MachineError::new(
+                format!("`date` printed `{date}`, not a time"),
+                "check `date` on the machine",
+            )
         })?;
         Ok(Self::new(theirs, asked, answered))
     }
 
     /// Sets the clock of a machine to the host's time if it is more than a second behind.
-    pub(super) async fn catch_up(ssh: &Ssh, cancel: &CancellationToken) -> Result<(), MachineError> {
+    pub(super) async fn catch_up(
+        ssh: &Ssh,
+        cancel: &CancellationToken,
+    ) -> Result<(), MachineError> {
         let clock = Self::read(ssh, cancel).await?;
         if clock.ahead < 0.0 && clock.is_wrong(Duration::from_secs(1)) {
-            ssh.command(["date", "--set", &format!("@{:.3}", now())]).run_async(cancel).await?;
+            ssh.command(["date", "--set", &format!("@{:.3}", now())])
+                .run_async(cancel)
+                .await?;
         }
         Ok(())
     }
 
-    /// Whether it differs from the host's clock by more than allowed, even after subtracting the measurement error.
+    /// Whether it differs from the host's clock by more than allowed, even after subtracting the
+    /// measurement error.
     pub(crate) fn is_wrong(self, allowed: Duration) -> bool {
         self.ahead.abs() - self.error > allowed.as_secs_f64()
     }
@@ -52,7 +64,11 @@ impl Clock {
 
 impl fmt::Display for Clock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let direction = if self.ahead < 0.0 { "behind" } else { "ahead of" };
+        let direction = if self.ahead < 0.0 {
+            "behind"
+        } else {
+            "ahead of"
+        };
         write!(f, "{:.1} s {direction} the host's", self.ahead.abs())
     }
 }
@@ -73,12 +89,17 @@ mod tests {
             (100.5, 101.0, "0.0 s ahead of the host's", false),
             (94.0, 101.0, "6.5 s behind the host's", true),
             (700.5, 101.0, "600.0 s ahead of the host's", true),
-            // The request took from 100 to 120, and the machine may have read its clock at any time in between.
+            // The request took from 100 to 120, and the machine may have read its clock at any
+            // time in between.
             (118.0, 120.0, "8.0 s ahead of the host's", false),
             (126.0, 120.0, "16.0 s ahead of the host's", true),
         ] {
             let clock = Clock::new(theirs, 100.0, answered);
-            assert_eq!((clock.to_string().as_str(), clock.is_wrong(allowed)), (ahead, wrong), "{theirs} {answered}");
+            assert_eq!(
+                (clock.to_string().as_str(), clock.is_wrong(allowed)),
+                (ahead, wrong),
+                "{theirs} {answered}"
+            );
         }
     }
 }

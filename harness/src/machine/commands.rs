@@ -15,10 +15,17 @@ use crate::process::Command;
 pub(super) struct Commands(pub(super) Option<PowerCommands>);
 
 impl Commands {
-    async fn run(&self, choose: fn(&PowerCommands) -> &String, id: &str) -> Result<String, MachineError> {
+    async fn run(
+        &self,
+        choose: fn(&PowerCommands) -> &String,
+        id: &str,
+    ) -> Result<String, MachineError> {
         let commands = self.0.as_ref().ok_or_else(no_power)?;
         let command = choose(commands);
-        let run = Command::new("sh").args(["-c", command]).env("ID", id).label(command);
+        let run = Command::new("sh")
+            .args(["-c", command])
+            .env("ID", id)
+            .label(command);
         Ok(run.output().await?.stdout)
     }
 }
@@ -28,15 +35,24 @@ impl Power for Commands {
     async fn lacks(&self, capability: Capability) -> Option<Problem> {
         match capability {
             Capability::Power if self.0.is_none() => Some(no_power()),
-            Capability::Pause => Some(no("pause this machine", "use `kill`, or cut it off with `partition`")),
-            Capability::Cable => Some(no("take this machine off its network", "use `partition` with `from: others`")),
+            Capability::Pause => Some(no(
+                "pause this machine",
+                "use `kill`, or cut it off with `partition`",
+            )),
+            Capability::Cable => Some(no(
+                "take this machine off its network",
+                "use `partition` with `from: others`",
+            )),
             _ => None,
         }
     }
 
     async fn state(&self, id: &str) -> Result<Observed, MachineError> {
         if self.0.is_none() {
-            return Ok(Observed::new(State::Running, "unknown: the cluster file has no `power` for it"));
+            return Ok(Observed::new(
+                State::Running,
+                "unknown: the cluster file has no `power` for it",
+            ));
         }
         let printed = self.run(|commands| &commands.state, id).await?;
         let proof = printed.trim().to_owned();
@@ -71,16 +87,33 @@ fn no(action: &str, alternative: &str) -> Problem {
 
 fn no_power() -> Problem {
     let alternative = "add commands to these machines in the cluster file, such as `power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }`";
-    Problem::new("without `power`, Quorate cannot switch a machine off and on", alternative)
+    Problem::new(
+        "without `power`, Quorate cannot switch a machine off and on",
+        alternative,
+    )
 }
 
 /// Reads a state as tools print it: `running`, `shut off`, `Chassis Power is on`.
 fn read_state(printed: &str) -> Option<State> {
-    const OFF: [&str; 6] = ["off", "poweroff", "stopped", "halted", "exited", "terminated"];
+    const OFF: [&str; 6] = [
+        "off",
+        "poweroff",
+        "stopped",
+        "halted",
+        "exited",
+        "terminated",
+    ];
     const ON: [&str; 3] = ["on", "running", "up"];
-    let words: Vec<String> = printed.split(|c: char| !c.is_ascii_alphanumeric()).map(str::to_ascii_lowercase).collect();
+    let words: Vec<String> = printed
+        .split(|c: char| !c.is_ascii_alphanumeric())
+        .map(str::to_ascii_lowercase)
+        .collect();
     let has = |known: &[&str]| words.iter().any(|word| known.contains(&word.as_str()));
-    if has(&OFF) { Some(State::Stopped) } else { has(&ON).then_some(State::Running) }
+    if has(&OFF) {
+        Some(State::Stopped)
+    } else {
+        has(&ON).then_some(State::Running)
+    }
 }
 
 #[cfg(test)]
@@ -119,7 +152,10 @@ mod tests {
         assert_eq!(commands.state("m").await.unwrap().state, State::Stopped);
         std::fs::write(file.path(), "broken").unwrap();
         let error = commands.state("m").await.unwrap_err().to_string();
-        assert!(error.contains("printed `broken`") && error.contains("make it print `on` or `off`"), "{error}");
+        assert!(
+            error.contains("printed `broken`") && error.contains("make it print `on` or `off`"),
+            "{error}"
+        );
     }
 
     #[tokio::test]

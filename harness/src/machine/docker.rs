@@ -26,7 +26,8 @@ use crate::problem::Problem;
 use crate::process::Command;
 use cable::Interface;
 
-/// The label of all containers (see Vagrantfile.tmpl) and networks of a run. Its value is the run's prefix.
+/// The label of all containers (see Vagrantfile.tmpl) and networks of a run. Its value is the run's
+/// prefix.
 const LABEL: &str = "quorate.run";
 
 /// Containers as machines.
@@ -60,9 +61,14 @@ impl Power for Docker {
 
     async fn state(&self, id: &str) -> Result<Observed, MachineError> {
         let format = "{{.State.Status}}, exit code {{.State.ExitCode}}, started {{.State.StartedAt}}, finished {{.State.FinishedAt}}";
-        match docker(["inspect", "--type", "container", "--format", format, id]).output().await {
+        match docker(["inspect", "--type", "container", "--format", format, id])
+            .output()
+            .await
+        {
             Ok(output) => Ok(observed(output.stdout.trim())),
-            Err(error) if error.mentions("No such") => Ok(Observed::new(State::Absent, "no such container")),
+            Err(error) if error.mentions("No such") => {
+                Ok(Observed::new(State::Absent, "no such container"))
+            }
             Err(error) => Err(error.into()),
         }
     }
@@ -86,13 +92,28 @@ impl Provider for Docker {
         Form::Image
     }
 
-    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, MachineError> {
+    async fn prepare(
+        &self,
+        site: &Site,
+        cancel: &CancellationToken,
+    ) -> Result<Option<String>, MachineError> {
         network::check(site.network).await?;
-        let _lock = sysctl::lock(cancel).await.map_err(cannot("lock the kernel settings of this host"))?;
+        let _lock = sysctl::lock(cancel)
+            .await
+            .map_err(cannot("lock the kernel settings of this host"))?;
         let label = format!("{LABEL}={}", site.prefix());
         let subnet = site.network.to_string();
-        let create =
-            docker(["network", "create", "--driver", "bridge", "--label", &label, "--subnet", &subnet, &site.prefix()]);
+        let create = docker([
+            "network",
+            "create",
+            "--driver",
+            "bridge",
+            "--label",
+            &label,
+            "--subnet",
+            &subnet,
+            &site.prefix(),
+        ]);
         match create.run_async(cancel).await {
             Ok(_) => {
                 sysctl::save()?;
@@ -100,20 +121,39 @@ impl Provider for Docker {
             }
             Err(error) if error.mentions("overlaps") => {
                 let fix = "remove it (`docker network ls` lists all networks), or choose another one with `--network`";
-                Err(MachineError::new(format!("{subnet} is in use by another Docker network"), fix))
+                Err(MachineError::new(
+                    format!("{subnet} is in use by another Docker network"),
+                    fix,
+                ))
             }
             Err(error) => Err(error.into()),
         }
     }
 
     /// The address is on Docker's own bridge, which no scenario touches.
-    async fn ssh_config(&self, _vagrant: &Vagrant, site: &Site, machine: &Machine) -> Result<String, MachineError> {
+    async fn ssh_config(
+        &self,
+        _vagrant: &Vagrant,
+        site: &Site,
+        machine: &Machine,
+    ) -> Result<String, MachineError> {
         let name = &machine.name;
         let format = "{{json .NetworkSettings}}";
-        let inspect = docker(["inspect", "--type", "container", "--format", format, &site.name(name)]);
+        let inspect = docker([
+            "inspect",
+            "--type",
+            "container",
+            "--format",
+            format,
+            &site.name(name),
+        ]);
         let Some(address) = address(&inspect.output().await?.stdout) else {
-            let problem = format!("the container of {name} has no address on Docker's default bridge");
-            return Err(MachineError::new(problem, "see logs/vagrant.log of the run"));
+            let problem =
+                format!("the container of {name} has no address on Docker's default bridge");
+            return Err(MachineError::new(
+                problem,
+                "see logs/vagrant.log of the run",
+            ));
         };
         let key = site.private_key();
         let key = key.display();
@@ -144,30 +184,44 @@ impl Provider for Docker {
     }
 }
 
-/// The address of a container on Docker's default bridge, from its network settings. Until version 28, Docker also reported it as
-/// `IPAddress`.
+/// The address of a container on Docker's default bridge, from its network settings. Until version
+/// 28, Docker also reported it as `IPAddress`.
 fn address(settings: &str) -> Option<Ipv4Addr> {
     let settings: serde_json::Value = serde_json::from_str(settings).ok()?;
-    settings["Networks"]["bridge"]["IPAddress"].as_str()?.parse().ok()
+    settings["Networks"]["bridge"]["IPAddress"]
+        .as_str()?
+        .parse()
+        .ok()
 }
 
 /// Parses the state of a container. Docker does not report when it was paused.
 fn observed(status: &str) -> Observed {
-    let time = |of: &str| status.split(", ").find_map(|part| part.strip_prefix(of)?.trim().parse().ok());
+    let time = |of: &str| {
+        status
+            .split(", ")
+            .find_map(|part| part.strip_prefix(of)?.trim().parse().ok())
+    };
     let (state, since) = match status.split(',').next() {
         Some("running") => (State::Running, time("started ")),
         Some("paused") => (State::Paused, None),
         _ => (State::Stopped, time("finished ")),
     };
     let killed = state == State::Stopped && status.split(", ").any(|part| part == "exit code 137");
-    Observed { state, proof: format!("status of its container: {status}"), since, killed }
+    Observed {
+        state,
+        proof: format!("status of its container: {status}"),
+        since,
+        killed,
+    }
 }
 
 /// What runs create.
 fn objects() -> [Objects; 2] {
     let list = |args: &[&str], format| {
         let filter = format!("label={LABEL}");
-        let list = Command::new("docker").args(args).args(["--filter", &filter, "--format", format]);
+        let list = Command::new("docker")
+            .args(args)
+            .args(["--filter", &filter, "--format", format]);
         list.deadline(Duration::from_secs(20))
     };
     [
@@ -214,10 +268,14 @@ mod tests {
             ("exited", State::Stopped, Some("2026-11-23T16:47:46.174Z")),
             ("created", State::Stopped, Some("2026-11-23T16:47:46.174Z")),
         ] {
-            let said =
-                format!("{status}, exit code 137, started 2026-11-23T16:46:16.963Z, finished 2026-11-23T16:47:46.174Z");
+            let said = format!(
+                "{status}, exit code 137, started 2026-11-23T16:46:16.963Z, finished 2026-11-23T16:47:46.174Z"
+            );
             let observed = observed(&said);
-            assert_eq!((observed.state, observed.since), (state, since.map(|time| time.parse().unwrap())));
+            assert_eq!(
+                (observed.state, observed.since),
+                (state, since.map(|time| time.parse().unwrap()))
+            );
             assert_eq!(observed.proof, format!("status of its container: {said}"));
         }
     }

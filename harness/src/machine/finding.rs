@@ -43,18 +43,41 @@ pub struct Finding {
 impl Finding {
     /// A part that works.
     pub(super) fn ok(part: &str, found: impl Into<String>) -> Self {
-        Self { part: part.to_owned(), status: Status::Ok, found: found.into(), fix: None }
+        Self {
+            part: part.to_owned(),
+            status: Status::Ok,
+            found: found.into(),
+            fix: None,
+        }
     }
 
     /// A part with a problem.
-    pub(super) fn new(part: &str, status: Status, found: impl Into<String>, fix: impl Into<String>) -> Self {
-        Self { part: part.to_owned(), status, found: found.into(), fix: Some(fix.into()) }
+    pub(super) fn new(
+        part: &str,
+        status: Status,
+        found: impl Into<String>,
+        fix: impl Into<String>,
+    ) -> Self {
+        Self {
+            part: part.to_owned(),
+            status,
+            found: found.into(),
+            fix: Some(fix.into()),
+        }
     }
 
     /// Killed runs that left something behind.
     pub(crate) fn earlier_runs(runs: &[&str]) -> Self {
-        let found = format!("killed runs left machines or networks behind: {}", runs.join(", "));
-        Self::new("earlier runs", Status::Limited, found, "remove them with `quorate clean`; `quorate ls` lists them")
+        let found = format!(
+            "killed runs left machines or networks behind: {}",
+            runs.join(", ")
+        );
+        Self::new(
+            "earlier runs",
+            Status::Limited,
+            found,
+            "remove them with `quorate clean`; `quorate ls` lists them",
+        )
     }
 
     /// Whether no machine can be created until this is fixed.

@@ -1,4 +1,5 @@
-//! The files and tools of a host. Checks access them through [`Host`], so that tests can use a fake host.
+//! The files and tools of a host. Checks access them through [`Host`], so that tests can use a fake
+//! host.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -20,12 +21,18 @@ pub struct Host {
 
 impl Host {
     pub fn here() -> Self {
-        Self { root: "/".into(), path: None }
+        Self {
+            root: "/".into(),
+            path: None,
+        }
     }
 
     /// A fake host with its files under `root` and the PATH `path`.
     pub fn at(root: impl Into<PathBuf>, path: impl Into<OsString>) -> Self {
-        Self { root: root.into(), path: Some(path.into()) }
+        Self {
+            root: root.into(),
+            path: Some(path.into()),
+        }
     }
 
     /// The real path of a file on the host.
@@ -50,15 +57,27 @@ impl Host {
 
     fn find(&self, tool: &str) -> Option<PathBuf> {
         let path = self.path.clone().or_else(|| std::env::var_os("PATH"))?;
-        std::env::split_paths(&path).map(|folder| folder.join(tool)).find(|file| file.is_file())
+        std::env::split_paths(&path)
+            .map(|folder| folder.join(tool))
+            .find(|file| file.is_file())
     }
 
     /// Runs a tool. Its output is in English.
     pub(super) async fn run(&self, tool: &str, args: &[&str]) -> Result<Output, ProcessError> {
-        let missing = || ProcessError::Start { program: tool.to_owned(), source: std::io::ErrorKind::NotFound.into() };
+        let missing = || ProcessError::Start {
+            program: tool.to_owned(),
+            source: std::io::ErrorKind::NotFound.into(),
+        };
         let program = self.find(tool).ok_or_else(missing)?;
-        let command = Command::new(program).args(args).label(format!("{tool} {}", args.join(" "))).deadline(TIMEOUT);
-        command.env("LC_ALL", "C").env("VAGRANT_CHECKPOINT_DISABLE", "1").output().await
+        let command = Command::new(program)
+            .args(args)
+            .label(format!("{tool} {}", args.join(" ")))
+            .deadline(TIMEOUT);
+        command
+            .env("LC_ALL", "C")
+            .env("VAGRANT_CHECKPOINT_DISABLE", "1")
+            .output()
+            .await
     }
 
     /// The version of the kernel.
@@ -67,10 +86,12 @@ impl Host {
     }
 }
 
-/// Parses the numbers at the start of a version, for example of `7.0.20r163906`, `6.18.44-fc-v669` or `20.10.24+dfsg1`. Missing numbers
-/// are 0.
+/// Parses the numbers at the start of a version, for example of `7.0.20r163906`, `6.18.44-fc-v669`
+/// or `20.10.24+dfsg1`. Missing numbers are 0.
 pub(super) fn parse_version(text: &str) -> Option<Version> {
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    let end = text
+        .find(|c: char| !c.is_ascii_digit() && c != '.')
+        .unwrap_or(text.len());
     let mut numbers = text[..end].split('.').map(|number| number.parse().ok());
     let first = numbers.next()??;
     let mut next = || numbers.next().flatten().unwrap_or(0);
@@ -95,7 +116,10 @@ mod tests {
         ] {
             assert_eq!(parse_version(text), expected, "{text}");
         }
-        assert!(Version::new(6, 9, 0) < Version::new(6, 12, 0) && Version::new(6, 1, 50) < Version::new(7, 0, 0));
+        assert!(
+            Version::new(6, 9, 0) < Version::new(6, 12, 0)
+                && Version::new(6, 1, 50) < Version::new(7, 0, 0)
+        );
     }
 
     #[tokio::test]

@@ -1,4 +1,5 @@
-//! The provider `libvirt`: KVM virtual machines, through virsh and Vagrant's plugin vagrant-libvirt.
+//! The provider `libvirt`: KVM virtual machines, through virsh and Vagrant's plugin
+//! vagrant-libvirt.
 
 mod findings;
 
@@ -43,13 +44,25 @@ impl Hypervisor for Libvirt {
         virsh(["domiflist", vm])
     }
 
-    /// The output has two header lines, then Vagrant's own interface, then the private network's. The last column is the MAC address.
+    /// The output has two header lines, then Vagrant's own interface, then the private network's.
+    /// The last column is the MAC address.
     fn read_interface(&self, printed: &str) -> Option<String> {
-        printed.lines().filter(|line| !line.trim().is_empty()).nth(3)?.split_whitespace().last().map(str::to_owned)
+        printed
+            .lines()
+            .filter(|line| !line.trim().is_empty())
+            .nth(3)?
+            .split_whitespace()
+            .last()
+            .map(str::to_owned)
     }
 
     fn set_link(&self, vm: &str, interface: &str, up: bool) -> Command {
-        virsh(["domif-setlink", vm, interface, if up { "up" } else { "down" }])
+        virsh([
+            "domif-setlink",
+            vm,
+            interface,
+            if up { "up" } else { "down" },
+        ])
     }
 
     fn link(&self, vm: &str, interface: &str) -> Command {
@@ -77,20 +90,34 @@ impl Hypervisor for Libvirt {
                 what: "VM",
                 list: virsh(["list", "--all", "--name"]),
                 remove: |vms| {
-                    let options = ["--remove-all-storage", "--snapshots-metadata", "--managed-save"];
-                    vms.iter().map(|vm| virsh(["undefine", vm]).args(options)).collect()
+                    let options = [
+                        "--remove-all-storage",
+                        "--snapshots-metadata",
+                        "--managed-save",
+                    ];
+                    vms.iter()
+                        .map(|vm| virsh(["undefine", vm]).args(options))
+                        .collect()
                 },
             },
             Objects {
                 what: "volume",
                 list: virsh(["vol-list", POOL]),
-                remove: |volumes| volumes.iter().map(|it| virsh(["vol-delete", it, "--pool", POOL])).collect(),
+                remove: |volumes| {
+                    volumes
+                        .iter()
+                        .map(|it| virsh(["vol-delete", it, "--pool", POOL]))
+                        .collect()
+                },
             },
             Objects {
                 what: "network",
                 list: virsh(["net-list", "--all", "--name"]),
                 remove: |networks| {
-                    networks.iter().flat_map(|it| [virsh(["net-destroy", it]), virsh(["net-undefine", it])]).collect()
+                    networks
+                        .iter()
+                        .flat_map(|it| [virsh(["net-destroy", it]), virsh(["net-undefine", it])])
+                        .collect()
                 },
             },
         ]
@@ -112,17 +139,35 @@ mod tests {
                        -----------------------------------------------------------------\n \
                        vnet0       network   vagrant-libvirt   virtio   52:54:00:aa:bb:01\n \
                        vnet1       network   quorate-1         virtio   52:54:00:aa:bb:02\n\n";
-        assert_eq!(Libvirt.read_interface(printed).as_deref(), Some("52:54:00:aa:bb:02"));
-        let running =
-            "Id:             7\nName:           quorate-1-master1\nState:          running\nCPU(s):         1\n";
+        assert_eq!(
+            Libvirt.read_interface(printed).as_deref(),
+            Some("52:54:00:aa:bb:02")
+        );
+        let running = "Id:             7\nName:           quorate-1-master1\nState:          running\nCPU(s):         1\n";
         let state = |printed| {
             let Observed { state, proof, .. } = Libvirt.read_state(printed);
             (proof, state)
         };
-        assert_eq!(state(running), ("domain is running, id 7".to_owned(), State::Running));
+        assert_eq!(
+            state(running),
+            ("domain is running, id 7".to_owned(), State::Running)
+        );
         let off = "Id:             -\nState:          shut off\n";
-        assert_eq!(state(off), ("domain is shut off, id -".to_owned(), State::Stopped));
-        let link = |printed| Libvirt.read_link("52:54:00:aa:bb:02", printed).map(|(_, up)| up);
-        assert_eq!((link("52:54:00:aa:bb:02 down\n\n"), link("52:54:00:aa:bb:02 up\n")), (Some(false), Some(true)));
+        assert_eq!(
+            state(off),
+            ("domain is shut off, id -".to_owned(), State::Stopped)
+        );
+        let link = |printed| {
+            Libvirt
+                .read_link("52:54:00:aa:bb:02", printed)
+                .map(|(_, up)| up)
+        };
+        assert_eq!(
+            (
+                link("52:54:00:aa:bb:02 down\n\n"),
+                link("52:54:00:aa:bb:02 up\n")
+            ),
+            (Some(false), Some(true))
+        );
     }
 }

@@ -6,25 +6,31 @@ use crate::model::Topology;
 
 const GIB: f64 = (1_u64 << 30) as f64;
 
-/// Compares the free memory of a host with what the machines may use. `shortage` is the status if there is too little: virtual
-/// machines soon use all of their memory, but containers do not.
+/// Compares the free memory of a host with what the machines may use. `shortage` is the status if
+/// there is too little: virtual machines soon use all of their memory, but containers do not.
 pub(super) fn findings(host: &Host, topology: &Topology, shortage: Status) -> Option<Finding> {
     let part = "memory";
     let free = available(&host.read("/proc/meminfo")?)?;
     let needed = topology.memory();
     let and = if free >= needed { "and" } else { "but only" };
-    let found = format!("{} needs up to {}, {and} {} is free", topology.name, gib(needed), gib(free));
+    let found = format!(
+        "{} needs up to {}, {and} {} is free",
+        topology.name,
+        gib(needed),
+        gib(free)
+    );
     if free >= needed {
         return Some(Finding::ok(part, found));
     }
-    let fix =
-        "stop other programs, remove other clusters (`quorate ls` lists them), or reduce `memory` in the topology";
+    let fix = "stop other programs, remove other clusters (`quorate ls` lists them), or reduce `memory` in the topology";
     Some(Finding::new(part, shortage, found, fix))
 }
 
 /// The memory that programs can get without swapping, in bytes.
 fn available(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
+    let line = meminfo
+        .lines()
+        .find_map(|line| line.strip_prefix("MemAvailable:"))?;
     Some(line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
 }
 
@@ -40,7 +46,8 @@ mod tests {
 
     #[test]
     fn free_memory_is_what_the_kernel_calls_available() {
-        let meminfo = "MemTotal:       24683536 kB\nMemFree:         1000 kB\nMemAvailable:    2048 kB\n";
+        let meminfo =
+            "MemTotal:       24683536 kB\nMemFree:         1000 kB\nMemAvailable:    2048 kB\n";
         assert_eq!(available(meminfo), Some(2048 * 1024));
         assert_eq!(available("MemTotal: 1 kB\n"), None);
     }

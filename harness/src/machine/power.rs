@@ -11,7 +11,8 @@ use crate::problem::Problem;
 
 /// Controls machines from outside. Quorate may not have created them.
 ///
-/// In all methods, `id` is the id of a machine at its provider, and `network` is the private network of the machines.
+/// In all methods, `id` is the id of a machine at its provider, and `network` is the private
+/// network of the machines.
 #[async_trait]
 pub trait Power: std::fmt::Debug + Send + Sync {
     /// Why the machines lack a capability, or `None` if they have it.
@@ -59,7 +60,12 @@ pub struct Observed {
 impl Observed {
     /// A state about which nothing else is known.
     pub(crate) fn new(state: State, proof: impl Into<String>) -> Self {
-        Self { state, proof: proof.into(), since: None, killed: false }
+        Self {
+            state,
+            proof: proof.into(),
+            since: None,
+            killed: false,
+        }
     }
 }
 

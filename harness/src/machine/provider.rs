@@ -14,19 +14,22 @@ use crate::artifact::Form;
 use crate::model::{Machine, Topology};
 use crate::process::{Command, ProcessError, is_on_path};
 
-/// Creates and removes machines. Vagrant does most of the work; a provider does what Vagrant has no command for.
+/// Creates and removes machines. Vagrant does most of the work; a provider does what Vagrant has no
+/// command for.
 ///
-/// In all methods, `id` is the id that Vagrant recorded for a machine, and `prefix` is the run's [`Site::prefix`].
+/// In all methods, `id` is the id that Vagrant recorded for a machine, and `prefix` is the run's
+/// [`Site::prefix`].
 #[async_trait]
 pub trait Provider: Power {
     /// Its name, which is also Vagrant's name for it.
     fn name(&self) -> &'static str;
 
-    /// Checks whether it works on a host, and whether the host is big enough for a topology. The first finding is about the
-    /// provider's own program.
+    /// Checks whether it works on a host, and whether the host is big enough for a topology. The
+    /// first finding is about the provider's own program.
     async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding>;
 
-    /// Finds features that do not work on this host although the provider itself does. Slower than [`Provider::findings`].
+    /// Finds features that do not work on this host although the provider itself does. Slower than
+    /// [`Provider::findings`].
     async fn limits(&self, _host: &Host) -> Vec<Finding> {
         Vec::new()
     }
@@ -36,15 +39,26 @@ pub trait Provider: Power {
         true
     }
 
-    /// The form in which its machines get their software. `own_box` is whether virtual machines start from a box of the user.
+    /// The form in which its machines get their software. `own_box` is whether virtual machines
+    /// start from a box of the user.
     fn form(&self, own_box: bool) -> Form;
 
-    /// Creates everything that the machines need but Vagrant does not create. Fails if the network is in use. Returns a warning
-    /// if the machines may have problems.
-    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, MachineError>;
+    /// Creates everything that the machines need but Vagrant does not create. Fails if the network
+    /// is in use. Returns a warning if the machines may have problems.
+    async fn prepare(
+        &self,
+        site: &Site,
+        cancel: &CancellationToken,
+    ) -> Result<Option<String>, MachineError>;
 
-    /// The OpenSSH configuration for a running machine. Its address must not be on the private network, which scenarios break.
-    async fn ssh_config(&self, vagrant: &Vagrant, site: &Site, machine: &Machine) -> Result<String, MachineError>;
+    /// The OpenSSH configuration for a running machine. Its address must not be on the private
+    /// network, which scenarios break.
+    async fn ssh_config(
+        &self,
+        vagrant: &Vagrant,
+        site: &Site,
+        machine: &Machine,
+    ) -> Result<String, MachineError>;
 
     /// Lists what exists with this prefix.
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError>;
@@ -52,13 +66,15 @@ pub trait Provider: Power {
     /// Removes everything with this prefix.
     async fn remove(&self, prefix: &str) -> Result<(), MachineError>;
 
-    /// How to restore settings of this host that Quorate could not restore after it removed the last machine.
+    /// How to restore settings of this host that Quorate could not restore after it removed the
+    /// last machine.
     async fn unrestored(&self) -> Option<String> {
         None
     }
 }
 
-/// A kind of object that a provider creates, such as networks. The names start with the run's prefix.
+/// A kind of object that a provider creates, such as networks. The names start with the run's
+/// prefix.
 #[derive(Debug)]
 pub(super) struct Objects {
     /// The name of this kind.
@@ -74,12 +90,16 @@ impl Objects {
         match self.list.clone().output().await {
             Ok(output) => {
                 // VBoxManage prints names in quotes.
-                let names =
-                    output.stdout.lines().filter_map(|line| line.split([' ', '"']).find(|word| !word.is_empty()));
+                let names = output
+                    .stdout
+                    .lines()
+                    .filter_map(|line| line.split([' ', '"']).find(|word| !word.is_empty()));
                 // The name of one run may be the start of another's.
                 let is_meant = |name: &&str| {
                     let rest = name.strip_prefix(prefix);
-                    rest.is_some_and(|rest| prefix.ends_with('-') || rest.is_empty() || rest.starts_with(['-', '_']))
+                    rest.is_some_and(|rest| {
+                        prefix.ends_with('-') || rest.is_empty() || rest.starts_with(['-', '_'])
+                    })
                 };
                 Ok(names.filter(is_meant).map(str::to_owned).collect())
             }
@@ -101,7 +121,8 @@ impl Objects {
             last = command.output().await.err().or(last);
         }
         match last {
-            // Some errors are harmless, for example if an inactive network cannot be stopped. Fail only if something is left.
+            // Some errors are harmless, for example if an inactive network cannot be stopped. Fail
+            // only if something is left.
             Some(error) if !self.names(prefix).await?.is_empty() => Err(error.into()),
             _ => Ok(()),
         }
@@ -111,7 +132,12 @@ impl Objects {
     pub(super) async fn list(all: &[Self], prefix: &str) -> Result<Vec<String>, MachineError> {
         let mut listed = Vec::new();
         for kind in all {
-            listed.extend(kind.names(prefix).await?.iter().map(|name| format!("{} {name}", kind.what)));
+            listed.extend(
+                kind.names(prefix)
+                    .await?
+                    .iter()
+                    .map(|name| format!("{} {name}", kind.what)),
+            );
         }
         Ok(listed)
     }

@@ -10,19 +10,33 @@ use crate::model::Topology;
 
 /// All providers, the preferred ones first.
 pub fn all() -> Vec<Box<dyn Provider>> {
-    vec![Box::new(Vms(virtualbox::VirtualBox)), Box::new(Vms(libvirt::Libvirt)), Box::new(docker::Docker)]
+    vec![
+        Box::new(Vms(virtualbox::VirtualBox)),
+        Box::new(Vms(libvirt::Libvirt)),
+        Box::new(docker::Docker),
+    ]
 }
 
 /// Finds a provider by its name.
 pub fn by_name(name: &str) -> Result<Box<dyn Provider>, MachineError> {
-    all().into_iter().find(|provider| provider.name() == name).ok_or_else(|| {
-        let names: Vec<&str> = all().iter().map(|provider| provider.name()).collect();
-        MachineError::new(format!("there is no provider `{name}`"), format!("choose one of {}", names.join(", ")))
-    })
+    all()
+        .into_iter()
+        .find(|provider| provider.name() == name)
+        .ok_or_else(|| {
+            let names: Vec<&str> = all().iter().map(|provider| provider.name()).collect();
+            MachineError::new(
+                format!("there is no provider `{name}`"),
+                format!("choose one of {}", names.join(", ")),
+            )
+        })
 }
 
 /// What a provider finds on a host for a topology, on the network that its machines would use now.
-pub(super) async fn findings(provider: &dyn Provider, host: &Host, topology: &Topology) -> Vec<Finding> {
+pub(super) async fn findings(
+    provider: &dyn Provider,
+    host: &Host,
+    topology: &Topology,
+) -> Vec<Finding> {
     let mut topology = topology.clone();
     drop(network::reserve(host, provider, &mut topology).await);
     provider.findings(host, Some(&topology)).await
@@ -38,20 +52,33 @@ pub struct Choice {
     pub skipped: Vec<String>,
 }
 
-/// Chooses the requested provider, or else the first one that works on the host and can run the topology.
-pub async fn choose(host: &Host, requested: Option<&str>, topology: &Topology) -> Result<Choice, MachineError> {
+/// Chooses the requested provider, or else the first one that works on the host and can run the
+/// topology.
+pub async fn choose(
+    host: &Host,
+    requested: Option<&str>,
+    topology: &Topology,
+) -> Result<Choice, MachineError> {
     MachineError::check(&tools::findings(host))?;
     if let Some(name) = requested {
         let provider = by_name(name)?;
         MachineError::check(&findings(provider.as_ref(), host, topology).await)?;
-        return Ok(Choice { provider, reason: "as requested", skipped: Vec::new() });
+        return Ok(Choice {
+            provider,
+            reason: "as requested",
+            skipped: Vec::new(),
+        });
     }
     let mut problems = String::new();
     let mut skipped = Vec::new();
     for provider in all() {
         let findings = findings(provider.as_ref(), host, topology).await;
         let Some(problem) = findings.iter().find(|finding| finding.blocks()) else {
-            return Ok(Choice { provider, reason: "the first provider that works on this host", skipped });
+            return Ok(Choice {
+                provider,
+                reason: "the first provider that works on this host",
+                skipped,
+            });
         };
         problems += &format!("\n  {}: {}", provider.name(), problem.found);
         let is_installed = findings[0].status != Status::Missing;
@@ -59,7 +86,9 @@ pub async fn choose(host: &Host, requested: Option<&str>, topology: &Topology) -
             skipped.push(format!("not using {}: {problem}", provider.name()));
         }
     }
-    let fix =
-        "install and start Docker, for example with `./quickstart setup`; `quorate doctor` has fixes for all providers";
-    Err(MachineError::new(format!("no provider works on this host:{problems}"), fix))
+    let fix = "install and start Docker, for example with `./quickstart setup`; `quorate doctor` has fixes for all providers";
+    Err(MachineError::new(
+        format!("no provider works on this host:{problems}"),
+        fix,
+    ))
 }

@@ -35,8 +35,14 @@ impl VmBox {
     /// The box that the user chose for virtual machines, or else what Quorate built.
     pub fn new(chosen: Option<&str>, built: &NodeImage) -> Self {
         match chosen.filter(|_| built.bundle.is_some()) {
-            Some(name) => Self { name: name.to_owned(), file: None },
-            None => Self { name: built.reference.clone(), file: built.vm_box.clone() },
+            Some(name) => Self {
+                name: name.to_owned(),
+                file: None,
+            },
+            None => Self {
+                name: built.reference.clone(),
+                file: built.vm_box.clone(),
+            },
         }
     }
 }

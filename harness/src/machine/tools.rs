@@ -1,17 +1,23 @@
-//! Checks for requirements that several providers share: tools, and a processor that can run virtual machines.
+//! Checks for requirements that several providers share: tools, and a processor that can run
+//! virtual machines.
 
 use super::finding::{Finding, Status};
 use super::host::Host;
 use crate::artifact::tools::{Tool, all_missing};
 
-/// Where HashiCorp explains how to install Vagrant. Ubuntu and Debian testing no longer have a package of it.
+/// Where HashiCorp explains how to install Vagrant. Ubuntu and Debian testing no longer have a
+/// package of it.
 pub(super) const VAGRANT_SITE: &str = "https://developer.hashicorp.com/vagrant/install";
 
 /// The tools that every provider needs: name, Debian package, purpose.
 const TOOLS: &[(&str, &str, &str)] = &[
     ("vagrant", "vagrant", "create machines"),
     ("ssh", "openssh-client", "run commands on machines"),
-    ("ssh-keygen", "openssh-client", "create the ssh key for machines"),
+    (
+        "ssh-keygen",
+        "openssh-client",
+        "create the ssh key for machines",
+    ),
     ("ip", "iproute2", "see which networks are in use"),
     ("setpriv", "util-linux", "stop its programs if it is killed"),
 ];
@@ -36,11 +42,14 @@ pub(super) fn findings(host: &Host) -> Vec<Finding> {
 
 /// Checks the tools that build the node image. `more` are those for the provider's form of it.
 pub(super) fn build(host: &Host, more: &[Tool]) -> Finding {
-    let (part, has) = ("build tools", |tool: &str| host.has(tool) || host.has_file(&format!("/usr/sbin/{tool}")));
+    let (part, has) = ("build tools", |tool: &str| {
+        host.has(tool) || host.has_file(&format!("/usr/sbin/{tool}"))
+    });
     match all_missing(more, has) {
         None => Finding::ok(part, "installed"),
         Some((missing, fix)) => {
-            let found = format!("without {missing}, Quorate can only use a node image from the cache");
+            let found =
+                format!("without {missing}, Quorate can only use a node image from the cache");
             Finding::new(part, Status::Limited, found, fix)
         }
     }
@@ -54,7 +63,10 @@ pub(super) fn install(packages: &str) -> String {
 /// Checks whether the processor can run virtual machines. `None` if the host does not report it.
 pub(super) fn virtualization(host: &Host) -> Option<Finding> {
     let cpus = host.read("/proc/cpuinfo")?;
-    let flags = cpus.lines().find_map(|line| line.strip_prefix("flags")).unwrap_or_default();
+    let flags = cpus
+        .lines()
+        .find_map(|line| line.strip_prefix("flags"))
+        .unwrap_or_default();
     let has = |flag: &str| flags.split_whitespace().any(|word| word == flag);
     let part = "processor";
     if has("vmx") || has("svm") {

@@ -1,4 +1,5 @@
-//! Creates, starts, stops and removes machines with the `vagrant` command and a Vagrantfile in the run's folder.
+//! Creates, starts, stops and removes machines with the `vagrant` command and a Vagrantfile in the
+//! run's folder.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,7 +28,11 @@ const DESTROY: Duration = Duration::from_secs(120);
 const DOWNLOAD: Duration = Duration::from_secs(3600);
 
 /// Renders the Vagrantfile for a topology.
-pub fn render(topology: &Topology, site: &Site, provider: &str) -> Result<String, minijinja::Error> {
+pub fn render(
+    topology: &Topology,
+    site: &Site,
+    provider: &str,
+) -> Result<String, minijinja::Error> {
     let machine = |machine: &Machine| {
         context! {
             name => machine.name.as_str(),
@@ -53,7 +58,9 @@ pub fn render(topology: &Topology, site: &Site, provider: &str) -> Result<String
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     environment.add_filter("ruby", ruby);
     // minijinja drops the newline at the end of a template.
-    environment.render_str(TEMPLATE, values).map(|text| text + "\n")
+    environment
+        .render_str(TEMPLATE, values)
+        .map(|text| text + "\n")
 }
 
 /// A Ruby string literal without interpolation.
@@ -72,7 +79,11 @@ pub struct Vagrant {
 impl Vagrant {
     /// Vagrant for the Vagrantfile in `folder`. Its output goes to `log`.
     pub fn new(folder: PathBuf, provider: &'static str, log: PathBuf) -> Self {
-        Self { folder, provider, log }
+        Self {
+            folder,
+            provider,
+            log,
+        }
     }
 
     /// The folder with the Vagrantfile.
@@ -81,36 +92,68 @@ impl Vagrant {
     }
 
     /// Creates and starts a machine, or all of them in parallel.
-    pub async fn up(&self, machine: Option<&MachineName>, cancel: &CancellationToken) -> Result<(), ProcessError> {
-        let up = self.command("up").args(["--provider", self.provider, "--no-provision"]);
-        up.args(machine.map(MachineName::as_str)).deadline(UP * slowness()).run_async(cancel).await.map(drop)
+    pub async fn up(
+        &self,
+        machine: Option<&MachineName>,
+        cancel: &CancellationToken,
+    ) -> Result<(), ProcessError> {
+        let up = self
+            .command("up")
+            .args(["--provider", self.provider, "--no-provision"]);
+        up.args(machine.map(MachineName::as_str))
+            .deadline(UP * slowness())
+            .run_async(cancel)
+            .await
+            .map(drop)
     }
 
     /// Shuts a machine down cleanly.
-    pub async fn halt(&self, machine: &MachineName, cancel: &CancellationToken) -> Result<(), ProcessError> {
+    pub async fn halt(
+        &self,
+        machine: &MachineName,
+        cancel: &CancellationToken,
+    ) -> Result<(), ProcessError> {
         let halt = self.command("halt").arg(machine.as_str());
-        halt.deadline(HALT * slowness()).run_async(cancel).await.map(drop)
+        halt.deadline(HALT * slowness())
+            .run_async(cancel)
+            .await
+            .map(drop)
     }
 
     /// Removes all machines.
     pub(crate) async fn destroy(&self) -> Result<(), ProcessError> {
-        let destroy = self.command("destroy").args(["--force", "--parallel"]).env("QUORATE_STOP_TIMEOUT", "0");
+        let destroy = self
+            .command("destroy")
+            .args(["--force", "--parallel"])
+            .env("QUORATE_STOP_TIMEOUT", "0");
         destroy.deadline(DESTROY).output().await.map(drop)
     }
 
     /// Checks the Vagrantfile. The provider does not have to work on this host.
     pub async fn validate(&self, cancel: &CancellationToken) -> Result<(), ProcessError> {
-        self.command("validate").arg("--ignore-provider").run_async(cancel).await.map(drop)
+        self.command("validate")
+            .arg("--ignore-provider")
+            .run_async(cancel)
+            .await
+            .map(drop)
     }
 
     /// The provider's id of a machine, if the machine was created.
     pub fn id(&self, machine: &str) -> Option<String> {
-        id(&self.folder.join(".vagrant/machines").join(machine).join(self.provider))
+        id(&self
+            .folder
+            .join(".vagrant/machines")
+            .join(machine)
+            .join(self.provider))
     }
 
     /// The OpenSSH configuration of a running machine.
     pub(super) async fn ssh_config(&self, machine: &MachineName) -> Result<String, ProcessError> {
-        self.unlogged("ssh-config").arg(machine.as_str()).output().await.map(|output| output.stdout)
+        self.unlogged("ssh-config")
+            .arg(machine.as_str())
+            .output()
+            .await
+            .map(|output| output.stdout)
     }
 
     fn command(&self, verb: &str) -> Command {
@@ -120,16 +163,27 @@ impl Vagrant {
     /// A command without a log. Logging would mix Vagrant's warnings into its output.
     fn unlogged(&self, verb: &str) -> Command {
         // The user's settings could point Vagrant at the user's own machines.
-        command_in(&self.folder, verb).env("VAGRANT_DOTFILE_PATH", ".vagrant").env("VAGRANT_VAGRANTFILE", "Vagrantfile")
+        command_in(&self.folder, verb)
+            .env("VAGRANT_DOTFILE_PATH", ".vagrant")
+            .env("VAGRANT_VAGRANTFILE", "Vagrantfile")
     }
 }
 
-/// The OpenSSH configuration of one or all machines in the user's own Vagrantfile. They must be running.
-pub(crate) async fn ssh_config(folder: &Path, machine: Option<&str>) -> Result<String, ProcessError> {
-    command_in(folder, "ssh-config").args(machine).output().await.map(|output| output.stdout)
+/// The OpenSSH configuration of one or all machines in the user's own Vagrantfile. They must be
+/// running.
+pub(crate) async fn ssh_config(
+    folder: &Path,
+    machine: Option<&str>,
+) -> Result<String, ProcessError> {
+    command_in(folder, "ssh-config")
+        .args(machine)
+        .output()
+        .await
+        .map(|output| output.stdout)
 }
 
-/// The machines that were created with the Vagrantfile of a user: their names, with their providers and ids.
+/// The machines that were created with the Vagrantfile of a user: their names, with their providers
+/// and ids.
 pub(crate) fn created(folder: &Path) -> BTreeMap<String, (String, String)> {
     let mut machines = BTreeMap::new();
     for (machine, path) in subfolders(machines_of(folder)) {
@@ -148,13 +202,19 @@ pub(crate) fn is_destroyed(folder: &Path, machine: &str) -> bool {
 
 /// The folder in which Vagrant keeps the ids of the machines.
 fn machines_of(folder: &Path) -> PathBuf {
-    let state = std::env::var_os("VAGRANT_DOTFILE_PATH").map_or_else(|| ".vagrant".into(), PathBuf::from);
+    let state =
+        std::env::var_os("VAGRANT_DOTFILE_PATH").map_or_else(|| ".vagrant".into(), PathBuf::from);
     folder.join(state).join("machines")
 }
 
 fn subfolders(folder: PathBuf) -> impl Iterator<Item = (String, PathBuf)> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path()))
+    entries.map(|entry| {
+        (
+            entry.file_name().to_string_lossy().into_owned(),
+            entry.path(),
+        )
+    })
 }
 
 fn id(folder: &Path) -> Option<String> {
@@ -167,9 +227,14 @@ fn command_in(folder: &Path, verb: &str) -> Command {
 }
 
 /// Adds a box unless Vagrant has it.
-pub(crate) async fn ensure_box(vm_box: &VmBox, provider: &str, cancel: &CancellationToken) -> Result<(), ProcessError> {
+pub(crate) async fn ensure_box(
+    vm_box: &VmBox,
+    provider: &str,
+    cancel: &CancellationToken,
+) -> Result<(), ProcessError> {
     let VmBox { name, file } = vm_box;
-    // Vagrant fails if two processes add a box at once. Without the lock, the commands below decide what happens.
+    // Vagrant fails if two processes add a box at once. Without the lock, the commands below decide
+    // what happens.
     let _lock = cache::lock(&paths::cache().join("box.lock"), cancel, || {}).await;
     // Ignore a Vagrantfile in the current folder.
     let command = |verb| command(verb).env("VAGRANT_CWD", "/");
@@ -185,8 +250,13 @@ pub(crate) async fn ensure_box(vm_box: &VmBox, provider: &str, cancel: &Cancella
     add.deadline(DOWNLOAD).run_async(cancel).await.map(drop)
 }
 
-/// Removes a box that Quorate built, and what the provider copied from it. Fails while there are machines that may use it.
-pub(crate) async fn remove_box(name: &str, provider: &str, cancel: &CancellationToken) -> Result<(), MachineError> {
+/// Removes a box that Quorate built, and what the provider copied from it. Fails while there are
+/// machines that may use it.
+pub(crate) async fn remove_box(
+    name: &str,
+    provider: &str,
+    cancel: &CancellationToken,
+) -> Result<(), MachineError> {
     let hypervisor = providers::by_name(provider)?;
     let all = hypervisor.list(&site::prefix("")).await?;
     if let Some(machine) = all.iter().find(|it| !it.contains(BOX)) {
@@ -195,15 +265,26 @@ pub(crate) async fn remove_box(name: &str, provider: &str, cancel: &Cancellation
     }
     hypervisor.remove(name).await?;
     let command = || command("box").env("VAGRANT_CWD", "/");
-    if has_box(&command().arg("list").run_async(cancel).await?.stdout, name, provider) {
-        command().args(["remove", "--all", "--force", "--provider", provider, name]).run_async(cancel).await?;
+    if has_box(
+        &command().arg("list").run_async(cancel).await?.stdout,
+        name,
+        provider,
+    ) {
+        command()
+            .args(["remove", "--all", "--force", "--provider", provider, name])
+            .run_async(cancel)
+            .await?;
     }
     Ok(())
 }
 
-/// Looks for a box in the output of `vagrant box list`, for example `debian/bookworm64 (libvirt, 12.20231009.1)`.
+/// Looks for a box in the output of `vagrant box list`, for example `debian/bookworm64 (libvirt,
+/// 12.20231009.1)`.
 fn has_box(listed: &str, name: &str, provider: &str) -> bool {
-    let of = |line: &str| line.strip_prefix(name).map(|rest| rest.trim_start().starts_with(&format!("({provider},")));
+    let of = |line: &str| {
+        line.strip_prefix(name)
+            .map(|rest| rest.trim_start().starts_with(&format!("({provider},")))
+    };
     listed.lines().any(|line| of(line) == Some(true))
 }
 
@@ -218,7 +299,9 @@ fn command(verb: &str) -> Command {
 
 /// Finds the error message of the tool that Vagrant ran, in the last lines of Vagrant's output.
 pub(crate) fn reason(tail: &[String]) -> Option<&str> {
-    tail.iter().find_map(|line| line.trim().strip_prefix("Stderr: ")).map(|reason| reason.trim_end_matches('.'))
+    tail.iter()
+        .find_map(|line| line.trim().strip_prefix("Stderr: "))
+        .map(|reason| reason.trim_end_matches('.'))
 }
 
 #[cfg(test)]
@@ -227,16 +310,35 @@ mod tests {
 
     #[test]
     fn the_reason_is_the_error_of_the_tool_that_vagrant_ran() {
-        let tail = ["==> m: up", "Command: [\"docker\"]", "Stderr: docker: the name is in use.", "Run 'docker --help'"];
+        let tail = [
+            "==> m: up",
+            "Command: [\"docker\"]",
+            "Stderr: docker: the name is in use.",
+            "Run 'docker --help'",
+        ];
         let tail: Vec<String> = tail.iter().map(|line| (*line).to_owned()).collect();
-        assert_eq!((reason(&tail), reason(&tail[..2])), (Some("docker: the name is in use"), None));
+        assert_eq!(
+            (reason(&tail), reason(&tail[..2])),
+            (Some("docker: the name is in use"), None)
+        );
     }
 
     #[test]
     fn a_box_belongs_to_one_provider() {
-        let listed = "debian/bookworm64  (libvirt, 12.20231009.1)\nquorate/emulated (libvirt, 0, (amd64))\n";
-        assert!(has_box(listed, "debian/bookworm64", "libvirt") && has_box(listed, "quorate/emulated", "libvirt"));
-        assert!(!has_box(listed, "debian/bookworm64", "virtualbox") && !has_box(listed, "debian/bookworm", "libvirt"));
-        assert!(!has_box("There are no installed boxes!", "debian/bookworm64", "libvirt"));
+        let listed =
+            "debian/bookworm64  (libvirt, 12.20231009.1)\nquorate/emulated (libvirt, 0, (amd64))\n";
+        assert!(
+            has_box(listed, "debian/bookworm64", "libvirt")
+                && has_box(listed, "quorate/emulated", "libvirt")
+        );
+        assert!(
+            !has_box(listed, "debian/bookworm64", "virtualbox")
+                && !has_box(listed, "debian/bookworm", "libvirt")
+        );
+        assert!(!has_box(
+            "There are no installed boxes!",
+            "debian/bookworm64",
+            "libvirt"
+        ));
     }
 }

@@ -27,7 +27,9 @@ impl Hypervisor for VirtualBox {
     }
 
     fn allows(&self, host: &Host, network: Ipv4Net) -> bool {
-        networks::allowed(host).iter().any(|range| range.contains(&network))
+        networks::allowed(host)
+            .iter()
+            .any(|range| range.contains(&network))
     }
 
     fn switch(&self, vm: &str, to: Switch) -> Command {
@@ -45,11 +47,19 @@ impl Hypervisor for VirtualBox {
 
     /// Interface 1 is Vagrant's own, behind NAT.
     fn read_interface(&self, printed: &str) -> Option<String> {
-        printed.lines().any(|line| line.starts_with("nic2=") && line != "nic2=\"none\"").then(|| "2".to_owned())
+        printed
+            .lines()
+            .any(|line| line.starts_with("nic2=") && line != "nic2=\"none\"")
+            .then(|| "2".to_owned())
     }
 
     fn set_link(&self, vm: &str, interface: &str, up: bool) -> Command {
-        manage(["controlvm", vm, &format!("setlinkstate{interface}"), if up { "on" } else { "off" }])
+        manage([
+            "controlvm",
+            vm,
+            &format!("setlinkstate{interface}"),
+            if up { "on" } else { "off" },
+        ])
     }
 
     fn link(&self, vm: &str, _interface: &str) -> Command {
@@ -68,7 +78,10 @@ impl Hypervisor for VirtualBox {
 
     /// The time of the last change, in UTC, shows whether a machine was restarted.
     fn read_state(&self, printed: &str) -> Observed {
-        let (status, changed) = (value(printed, "VMState"), value(printed, "VMStateChangeTime"));
+        let (status, changed) = (
+            value(printed, "VMState"),
+            value(printed, "VMStateChangeTime"),
+        );
         let since = format!("{}Z", changed.trim_end_matches('Z')).parse().ok();
         observed(status, format!("VM is {status} since {changed}"), since)
     }
@@ -77,12 +90,19 @@ impl Hypervisor for VirtualBox {
         vec![Objects {
             what: "VM",
             list: manage(["list", "vms"]),
-            remove: |vms| vms.iter().map(|vm| manage(["unregistervm", vm, "--delete"])).collect(),
+            remove: |vms| {
+                vms.iter()
+                    .map(|vm| manage(["unregistervm", vm, "--delete"]))
+                    .collect()
+            },
         }]
     }
 
     fn host_interface(&self, printed: &str) -> Option<(String, Command)> {
-        let name = printed.lines().find_map(|line| line.strip_prefix("hostonlyadapter2="))?.trim_matches('"');
+        let name = printed
+            .lines()
+            .find_map(|line| line.strip_prefix("hostonlyadapter2="))?
+            .trim_matches('"');
         Some((name.to_owned(), manage(["hostonlyif", "remove", name])))
     }
 }
@@ -97,8 +117,8 @@ mod tests {
     use super::super::vm::{ABSENT, BUSY, says};
     use super::*;
 
-    /// The commands that Quorate uses, as documented in the manuals of VirtualBox 6.1, 7.0, 7.1 and 7.2:
-    /// <https://www.virtualbox.org/manual/topics/vboxmanage.html>. `tests/tests/vboxmanage.rs` tries them on the real tool.
+    /// The commands that Quorate uses, as documented in the manuals of VirtualBox 6.1, 7.0, 7.1 and
+    /// 7.2: <https://www.virtualbox.org/manual/topics/vboxmanage.html>. `tests/tests/vboxmanage.rs` tries them on the real tool.
     const GRAMMAR: [&str; 10] = [
         "controlvm VM pause",
         "controlvm VM poweroff",
@@ -115,7 +135,9 @@ mod tests {
     #[test]
     fn all_commands_are_documented() {
         let vm = VirtualBox;
-        let [vms] = &vm.objects()[..] else { panic!("their commands are not in the list") };
+        let [vms] = &vm.objects()[..] else {
+            panic!("their commands are not in the list")
+        };
         let calls = [
             vm.switch("VM", Switch::On),
             vm.switch("VM", Switch::Off),
@@ -128,9 +150,12 @@ mod tests {
             vm.state("VM"),
             vms.list.clone(),
             (vms.remove)(&["VM".to_owned()]).remove(0),
-            vm.host_interface("nic2=\"hostonly\"\nhostonlyadapter2=\"vboxnet0\"\n").unwrap().1,
+            vm.host_interface("nic2=\"hostonly\"\nhostonlyadapter2=\"vboxnet0\"\n")
+                .unwrap()
+                .1,
         ];
-        let calls: std::collections::BTreeSet<String> = calls.iter().map(Command::display).collect();
+        let calls: std::collections::BTreeSet<String> =
+            calls.iter().map(Command::display).collect();
         let expected = GRAMMAR.map(|call| format!("VBoxManage {call}"));
         assert_eq!(calls, expected.into());
     }
@@ -175,7 +200,13 @@ mod tests {
                 "2026-09-26T00:41:17.212Z",
                 None,
             ),
-            ("7.2", include_str!("virtualbox/recorded/7.2-poweroff.txt"), State::Stopped, "2026-09-26T00:13:36Z", None),
+            (
+                "7.2",
+                include_str!("virtualbox/recorded/7.2-poweroff.txt"),
+                State::Stopped,
+                "2026-09-26T00:13:36Z",
+                None,
+            ),
             (
                 "7.2",
                 include_str!("virtualbox/recorded/7.2-paused.txt"),
@@ -185,8 +216,16 @@ mod tests {
             ),
         ] {
             let observed = VirtualBox.read_state(printed);
-            assert_eq!((observed.state, observed.since), (state, Some(since.parse().unwrap())), "{version}");
-            assert_eq!(VirtualBox.read_interface(printed).as_deref(), interface, "{version}");
+            assert_eq!(
+                (observed.state, observed.since),
+                (state, Some(since.parse().unwrap())),
+                "{version}"
+            );
+            assert_eq!(
+                VirtualBox.read_interface(printed).as_deref(),
+                interface,
+                "{version}"
+            );
             let link = interface.map(|_| ("cableconnected2=\"on\"".to_owned(), true));
             assert_eq!(VirtualBox.read_link("2", printed), link, "{version}");
             let unplugged = printed.replace("cableconnected2=\"on\"", "cableconnected2=\"off\"");
@@ -203,9 +242,16 @@ mod tests {
                     \"quorate-1-master1\" {0b3ed0c4-3ab2-4c62-a4bf-2a1c39d0fb0f}\n\
                     \"quorate-12-master1\" {5d0b3ac1-0c6a-4e3c-9d0e-0f6a1f0d6c11}\n\
                     \"other_1798119979_4711\" {9a1f3b52-7e55-4a0b-8a43-3a9f5f6f3b0e}\n";
-        let vms = Objects { what: "VM", list: Command::new("cat").stdin(list), remove: |_| Vec::new() };
+        let vms = Objects {
+            what: "VM",
+            list: Command::new("cat").stdin(list),
+            remove: |_| Vec::new(),
+        };
         assert_eq!(vms.names("quorate-1").await.unwrap(), ["quorate-1-master1"]);
-        assert_eq!(vms.names("quorate-").await.unwrap(), ["quorate-1-master1", "quorate-12-master1"]);
+        assert_eq!(
+            vms.names("quorate-").await.unwrap(),
+            ["quorate-1-master1", "quorate-12-master1"]
+        );
         // VirtualBox copies each box.
         assert_eq!(vms.names("other").await.unwrap(), ["other_1798119979_4711"]);
     }
@@ -219,9 +265,10 @@ mod tests {
         ] {
             assert!(says(absent, &ABSENT));
         }
-        for other in
-            ["VBoxManage: error: The object functionality is limited", "VBoxManage: error: The object is not ready"]
-        {
+        for other in [
+            "VBoxManage: error: The object functionality is limited",
+            "VBoxManage: error: The object is not ready",
+        ] {
             assert!(!says(other, &ABSENT));
         }
         assert!(says("VBoxManage: error: The object is not ready", &BUSY));

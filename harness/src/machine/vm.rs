@@ -1,4 +1,5 @@
-//! Uses virtual machines as machines. Hypervisors differ only in the command lines of their tools: see [`Hypervisor`].
+//! Uses virtual machines as machines. Hypervisors differ only in the command lines of their tools:
+//! see [`Hypervisor`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,7 +41,8 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     fn set_link(&self, vm: &str, interface: &str, up: bool) -> Command;
     /// Prints whether the cable of an interface is plugged in.
     fn link(&self, vm: &str, interface: &str) -> Command;
-    /// Parses the output of [`Hypervisor::link`]: the line that proves it, and whether the cable is plugged in.
+    /// Parses the output of [`Hypervisor::link`]: the line that proves it, and whether the cable is
+    /// plugged in.
     fn read_link(&self, interface: &str, printed: &str) -> Option<(String, bool)>;
     /// Prints a VM's state.
     fn state(&self, vm: &str) -> Command;
@@ -48,8 +50,8 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     fn read_state(&self, printed: &str) -> Observed;
     /// The VMs, and then what else Vagrant creates for them and may leave behind.
     fn objects(&self) -> Vec<Objects>;
-    /// The interface of this host that Vagrant created for the private network, with the command that removes it. Its name is in the
-    /// output of [`Hypervisor::state`].
+    /// The interface of this host that Vagrant created for the private network, with the command
+    /// that removes it. Its name is in the output of [`Hypervisor::state`].
     fn host_interface(&self, _printed: &str) -> Option<(String, Command)> {
         None
     }
@@ -60,8 +62,12 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
 }
 
 /// What the tools print if a VM, or an interface, does not exist.
-pub(super) const ABSENT: [&str; 4] =
-    ["Could not find a registered machine", "could not be found", "failed to get domain", "Domain not found"];
+pub(super) const ABSENT: [&str; 4] = [
+    "Could not find a registered machine",
+    "could not be found",
+    "failed to get domain",
+    "Domain not found",
+];
 /// What they print while a VM is busy with an earlier command.
 pub(super) const BUSY: [&str; 2] = ["locked", "The object is not ready"];
 
@@ -72,7 +78,9 @@ pub(super) fn says(line: &str, messages: &[&str]) -> bool {
 
 /// The value in a line such as `State: running` or `VMState="running"`.
 pub(super) fn value<'a>(printed: &'a str, key: &str) -> &'a str {
-    let value = printed.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix([':', '=']));
+    let value = printed
+        .lines()
+        .find_map(|line| line.strip_prefix(key)?.strip_prefix([':', '=']));
     value.map_or("?", |value| value.trim().trim_matches('"'))
 }
 
@@ -83,7 +91,10 @@ pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) ->
         "paused" => State::Paused,
         _ => State::Stopped,
     };
-    Observed { since, ..Observed::new(state, proof) }
+    Observed {
+        since,
+        ..Observed::new(state, proof)
+    }
 }
 
 /// Virtual machines as machines.
@@ -106,7 +117,10 @@ impl<H: Hypervisor> Power for Vms<H> {
     async fn link(&self, id: &str, _network: Ipv4Net) -> Result<Link, MachineError> {
         let interface = self.interface(id).await?;
         let output = self.0.link(id, &interface).output().await?;
-        let (proof, up) = self.0.read_link(&interface, &output.stdout).ok_or_else(|| no_interface(id))?;
+        let (proof, up) = self
+            .0
+            .read_link(&interface, &output.stdout)
+            .ok_or_else(|| no_interface(id))?;
         Ok(Link { up, proof })
     }
 
@@ -141,16 +155,29 @@ impl<H: Hypervisor> Provider for Vms<H> {
     }
 
     fn form(&self, own_box: bool) -> Form {
-        if own_box { Form::Bundle } else { Form::Box(H::NAME) }
+        if own_box {
+            Form::Bundle
+        } else {
+            Form::Box(H::NAME)
+        }
     }
 
-    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, MachineError> {
+    async fn prepare(
+        &self,
+        site: &Site,
+        cancel: &CancellationToken,
+    ) -> Result<Option<String>, MachineError> {
         network::check(site.network).await?;
         vagrant::ensure_box(&site.vm_box, H::NAME, cancel).await?;
         Ok(None)
     }
 
-    async fn ssh_config(&self, vagrant: &Vagrant, _site: &Site, machine: &Machine) -> Result<String, MachineError> {
+    async fn ssh_config(
+        &self,
+        vagrant: &Vagrant,
+        _site: &Site,
+        machine: &Machine,
+    ) -> Result<String, MachineError> {
         Ok(vagrant.ssh_config(&machine.name).await?)
     }
 
@@ -164,7 +191,10 @@ impl<H: Hypervisor> Provider for Vms<H> {
         for vm in objects[0].names(prefix).await? {
             // Ignore the error: the VM may already be off.
             let _ = self.0.switch(&vm, Switch::Off).output().await;
-            interfaces.extend(self.0.host_interface(&self.run(&self.0.state(&vm)).await?.stdout));
+            interfaces.extend(
+                self.0
+                    .host_interface(&self.run(&self.0.state(&vm)).await?.stdout),
+            );
         }
         for remove in interfaces.into_values() {
             match remove.output().await {
@@ -181,7 +211,8 @@ impl<H: Hypervisor> Provider for Vms<H> {
 }
 
 fn no_interface(id: &str) -> MachineError {
-    let problem = format!("{id} has no second network interface, which it needs for the private network");
+    let problem =
+        format!("{id} has no second network interface, which it needs for the private network");
     MachineError::new(problem, "check the Vagrantfile of the run")
 }
 
@@ -191,7 +222,9 @@ impl<H: Hypervisor> Vms<H> {
         let mut tries = 20;
         loop {
             match command.clone().output().await {
-                Err(error) if tries > 0 && error.tail().iter().any(|line| says(line, &BUSY)) => tries -= 1,
+                Err(error) if tries > 0 && error.tail().iter().any(|line| says(line, &BUSY)) => {
+                    tries -= 1
+                }
                 ended => return ended,
             }
             tokio::time::sleep(Duration::from_millis(500)).await;
@@ -201,6 +234,8 @@ impl<H: Hypervisor> Vms<H> {
     /// The interface of the private network.
     async fn interface(&self, id: &str) -> Result<String, MachineError> {
         let output = self.run(&self.0.interfaces(id)).await?;
-        self.0.read_interface(&output.stdout).ok_or_else(|| no_interface(id))
+        self.0
+            .read_interface(&output.stdout)
+            .ok_or_else(|| no_interface(id))
     }
 }

@@ -26,12 +26,18 @@ pub enum App {
 impl App {
     /// The host in its address.
     pub fn host(&self) -> String {
-        self.address().parse::<Uri>().ok().and_then(|uri| uri.host().map(str::to_owned)).unwrap_or_default()
+        self.address()
+            .parse::<Uri>()
+            .ok()
+            .and_then(|uri| uri.host().map(str::to_owned))
+            .unwrap_or_default()
     }
 
-    /// The machine whose pod sends the requests, from the text that identifies an application in events.
+    /// The machine whose pod sends the requests, from the text that identifies an application in
+    /// events.
     pub(crate) fn sender(text: &str) -> Option<&str> {
-        text.rsplit_once(" from a pod on ").map(|(_, machine)| machine)
+        text.rsplit_once(" from a pod on ")
+            .map(|(_, machine)| machine)
     }
 
     /// The URL, `HOST:PORT` or name. Empty for the API.

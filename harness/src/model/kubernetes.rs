@@ -30,8 +30,8 @@ pub(crate) struct Release {
     pub(crate) conda_forge: bool,
 }
 
-/// The supported releases, oldest first. Each says what changed since the one before. To support a new one, add it here and run
-/// `ci/versions`.
+/// The supported releases, oldest first. Each says what changed since the one before. To support a
+/// new one, add it here and run `ci/versions`.
 pub(crate) static RELEASES: [Release; 10] = [V20, V30, V31, V32, V33, V34, V35, V36, V37, V38];
 
 /// The newest release that was tested successfully: see docs/reference/support.md.
@@ -68,7 +68,11 @@ const V31: Release = Release {
 const V32: Release = Release { minor: 32, ..V31 };
 const V33: Release = Release { minor: 33, ..V32 };
 const V34: Release = Release { minor: 34, ..V33 };
-const V35: Release = Release { minor: 35, conda_forge: false, ..V34 };
+const V35: Release = Release {
+    minor: 35,
+    conda_forge: false,
+    ..V34
+};
 const V36: Release = Release {
     minor: 36,
     // It has the option `--feature-gates`: <https://github.com/kubernetes/kubernetes/pull/135701>.
@@ -76,30 +80,46 @@ const V36: Release = Release {
     ..V35
 };
 const V37: Release = Release { minor: 37, ..V36 };
-const V38: Release = Release { minor: 38, containerd: "2.0.0", ..V37 };
+const V38: Release = Release {
+    minor: 38,
+    containerd: "2.0.0",
+    ..V37
+};
 
 impl Release {
     /// The release that a version belongs to, if it is supported.
     pub(crate) fn of(version: &Version) -> Option<&'static Self> {
-        RELEASES.iter().find(|release| (1, release.minor) == (version.major, version.minor))
+        RELEASES
+            .iter()
+            .find(|release| (1, release.minor) == (version.major, version.minor))
     }
 
     /// The release that can be upgraded to this one, if it is supported.
     pub(crate) fn before(&self) -> Option<&'static Self> {
-        RELEASES.iter().find(|release| release.minor + 1 == self.minor)
+        RELEASES
+            .iter()
+            .find(|release| release.minor + 1 == self.minor)
     }
 
     /// The newest proven release for which a condition holds.
     pub(crate) fn newest(condition: impl Fn(&Self) -> bool) -> &'static Self {
-        let mut proven = RELEASES.iter().rev().filter(|release| release.minor <= PROVEN);
-        proven.find(|release| condition(release)).unwrap_or(&RELEASES[0])
+        let mut proven = RELEASES
+            .iter()
+            .rev()
+            .filter(|release| release.minor <= PROVEN);
+        proven
+            .find(|release| condition(release))
+            .unwrap_or(&RELEASES[0])
     }
 
     /// The problem with a version that Quorate does not support.
     pub(crate) fn unsupported(version: impl fmt::Display) -> Problem {
         let [oldest, next, .., newest] = &RELEASES;
         let fix = format!("use Kubernetes {next} to {newest}, or {oldest}");
-        Problem { what: format!("Quorate does not support Kubernetes {version}"), fix }
+        Problem {
+            what: format!("Quorate does not support Kubernetes {version}"),
+            fix,
+        }
     }
 }
 
@@ -109,7 +129,8 @@ impl fmt::Display for Release {
     }
 }
 
-/// A version of Kubernetes that a user asks for: an exact one, such as `1.34.3`, or the newest patch release of `1.34`.
+/// A version of Kubernetes that a user asks for: an exact one, such as `1.34.3`, or the newest
+/// patch release of `1.34`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KubernetesVersion {
     /// The minor release that it belongs to.
@@ -119,16 +140,25 @@ pub struct KubernetesVersion {
 }
 
 impl KubernetesVersion {
-    /// The version that this one is upgraded to: the wanted one if kubeadm allows that, by default the next minor release.
+    /// The version that this one is upgraded to: the wanted one if kubeadm allows that, by default
+    /// the next minor release.
     pub(crate) fn upgrade(&self, wanted: Option<&Self>) -> Result<Self, Problem> {
         let next = format!("1.{}", self.release.minor + 1);
-        let Some(to) = wanted else { return next.parse() };
+        let Some(to) = wanted else {
+            return next.parse();
+        };
         let is_patch = to.release == self.release && self.exact.is_some() && self.exact < to.exact;
         if is_patch || to.release.before() == Some(self.release) {
             return Ok(to.clone());
         }
-        let fix = format!("upgrade to {next}, or name two patch releases, such as {0}.1 and {0}.2", self.release);
-        Err(Problem { what: format!("cannot upgrade Kubernetes from {self} to {to}"), fix })
+        let fix = format!(
+            "upgrade to {next}, or name two patch releases, such as {0}.1 and {0}.2",
+            self.release
+        );
+        Err(Problem {
+            what: format!("cannot upgrade Kubernetes from {self} to {to}"),
+            fix,
+        })
     }
 
     /// Whether this version is what the user asked for.
@@ -146,12 +176,18 @@ impl FromStr for KubernetesVersion {
     fn from_str(text: &str) -> Result<Self, Problem> {
         let text = text.strip_prefix('v').unwrap_or(text);
         let exact = Version::parse(text).ok();
-        let version =
-            exact.clone().or_else(|| Version::parse(&format!("{text}.0")).ok().filter(|it| it.pre.is_empty()));
+        let version = exact.clone().or_else(|| {
+            Version::parse(&format!("{text}.0"))
+                .ok()
+                .filter(|it| it.pre.is_empty())
+        });
         let Some(version) = version.filter(|version| version.build.is_empty()) else {
             let newest = Release::newest(|_| true);
             let fix = format!("write it like {newest}.2, or {newest} for its newest patch release");
-            return Err(Problem { what: format!("`{text}` is not a version of Kubernetes"), fix });
+            return Err(Problem {
+                what: format!("`{text}` is not a version of Kubernetes"),
+                fix,
+            });
         };
         let release = Release::of(&version).ok_or_else(|| Release::unsupported(text))?;
         Ok(Self { release, exact })
@@ -162,7 +198,10 @@ impl From<Version> for KubernetesVersion {
     /// Other versions than the supported ones must be refused first.
     fn from(version: Version) -> Self {
         let release = Release::of(&version).expect("the version is supported");
-        Self { release, exact: Some(version) }
+        Self {
+            release,
+            exact: Some(version),
+        }
     }
 }
 
@@ -191,16 +230,30 @@ mod tests {
             ("1.32.0-rc.1", "1.32.0-rc.1", true),
         ] {
             let wanted: KubernetesVersion = wanted.parse().unwrap();
-            assert_eq!(wanted.accepts(&offered.parse().unwrap()), accepted, "{wanted} and {offered}");
+            assert_eq!(
+                wanted.accepts(&offered.parse().unwrap()),
+                accepted,
+                "{wanted} and {offered}"
+            );
         }
     }
 
     #[test]
     fn other_versions_are_refused_with_a_fix() {
         let refusal = |text: &str| text.parse::<KubernetesVersion>().unwrap_err();
-        for text in
-            ["", "v", "1", "latest", "1.x", "1.20.2.1", "1.20.-2", "1.20.2-", "1.20.2-../..", "1.2/../..", "1.20-rc.1"]
-        {
+        for text in [
+            "",
+            "v",
+            "1",
+            "latest",
+            "1.x",
+            "1.20.2.1",
+            "1.20.-2",
+            "1.20.2-",
+            "1.20.2-../..",
+            "1.2/../..",
+            "1.20-rc.1",
+        ] {
             assert!(refusal(text).what.contains("is not a version"), "{text:?}");
         }
         for text in ["1.14.10", "1.25", "1.99", "2.1", "0.20.2"] {

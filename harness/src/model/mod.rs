@@ -1,4 +1,5 @@
-//! The data types of scenarios and topologies: machines and services. [`crate::fault`] and [`crate::check`] have their own.
+//! The data types of scenarios and topologies: machines and services. [`crate::fault`] and
+//! [`crate::check`] have their own.
 
 mod app;
 mod attachment;

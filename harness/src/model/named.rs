@@ -1,6 +1,7 @@
 //! Enums whose variants have a name in files.
 
-/// Defines such an enum. The name of each variant is written once, and used by serde, `as_str`, `Display` and `WORDS`.
+/// Defines such an enum. The name of each variant is written once, and used by serde, `as_str`,
+/// `Display` and `WORDS`.
 macro_rules! named {
     ($(#[$about:meta])* $visibility:vis enum $type:ident { $($(#[$variant_about:meta])* $variant:ident = $name:literal,)* }) => {
         $(#[$about])*

@@ -43,7 +43,10 @@ impl Service {
     /// What runs it in a cluster of kubeadm.
     pub(crate) fn keeper(self) -> Keeper {
         match self {
-            Self::Etcd | Self::KubeApiserver | Self::KubeControllerManager | Self::KubeScheduler => Keeper::StaticPod,
+            Self::Etcd
+            | Self::KubeApiserver
+            | Self::KubeControllerManager
+            | Self::KubeScheduler => Keeper::StaticPod,
             Self::Kubelet | Self::Containerd | Self::Haproxy => Keeper::Unit,
         }
     }
@@ -53,7 +56,9 @@ impl Service {
         let external_etcd = roles.etcd == Role::Etcd;
         match self {
             Self::Etcd if external_etcd => &[Role::Etcd],
-            Self::Kubelet | Self::Containerd if external_etcd => &[Role::Master, Role::Worker, Role::Etcd],
+            Self::Kubelet | Self::Containerd if external_etcd => {
+                &[Role::Master, Role::Worker, Role::Etcd]
+            }
             Self::Kubelet | Self::Containerd => &[Role::Master, Role::Worker],
             Self::Haproxy if roles.balancer == Role::Balancer => &[Role::Balancer],
             _ => &[Role::Master],

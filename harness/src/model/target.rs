@@ -82,7 +82,10 @@ impl Part {
 
     /// The choice with this name.
     pub fn of(name: &str) -> Option<Self> {
-        Self::WORDS.iter().find(|(known, _)| *known == name).map(|(_, part)| *part)
+        Self::WORDS
+            .iter()
+            .find(|(known, _)| *known == name)
+            .map(|(_, part)| *part)
     }
 
     /// How many machines it chooses out of a number of candidates.

@@ -34,7 +34,11 @@ impl MachineName {
 
     /// Joins names with commas.
     pub fn list(names: &[Self]) -> String {
-        names.iter().map(Self::as_str).collect::<Vec<_>>().join(", ")
+        names
+            .iter()
+            .map(Self::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 }
 
@@ -70,7 +74,8 @@ pub enum Origin {
 /// What Quorate installs on the machines of a cluster.
 #[derive(Debug, Clone)]
 pub struct Recipe {
-    /// Whether Quorate may move the machines to another network, because the user has not chosen one.
+    /// Whether Quorate may move the machines to another network, because the user has not chosen
+    /// one.
     pub any_network: bool,
     /// The DNS domain of the machines' host names.
     pub domain: String,
@@ -93,7 +98,9 @@ impl Topology {
         }
         if let Origin::Built(recipe) = &mut self.origin {
             recipe.any_network = false;
-            recipe.virtual_address = recipe.virtual_address.map(|address| relocate(address, network));
+            recipe.virtual_address = recipe
+                .virtual_address
+                .map(|address| relocate(address, network));
         }
     }
 
@@ -104,7 +111,9 @@ impl Topology {
 
     /// The machines of a role, in the order of the file.
     pub(crate) fn of_role(&self, role: Role) -> impl Iterator<Item = &Machine> {
-        self.machines.values().filter(move |machine| machine.role == role)
+        self.machines
+            .values()
+            .filter(move |machine| machine.role == role)
     }
 
     /// The masters, in the order of the file. The first initializes the cluster.
@@ -129,26 +138,36 @@ impl Topology {
 
     /// The nodes of the cluster, in the order of the file.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &Machine> {
-        self.machines.values().filter(|machine| matches!(machine.role, Role::Master | Role::Worker))
+        self.machines
+            .values()
+            .filter(|machine| matches!(machine.role, Role::Master | Role::Worker))
     }
 
-    /// The machines that can have the virtual address. In other people's clusters, masters may have it although there are balancers.
+    /// The machines that can have the virtual address. In other people's clusters, masters may have
+    /// it although there are balancers.
     pub(crate) fn address_candidates(&self) -> impl Iterator<Item = &Machine> {
-        let can_have = |role| role == self.roles().balancer || role == Role::Master && self.attachment().is_some();
-        self.machines.values().filter(move |machine| can_have(machine.role))
+        let can_have = |role| {
+            role == self.roles().balancer || role == Role::Master && self.attachment().is_some()
+        };
+        self.machines
+            .values()
+            .filter(move |machine| can_have(machine.role))
     }
 
     /// Whether the workload has an object of this kind and name.
     pub(crate) fn has_object(&self, kind: &str, name: &str) -> bool {
-        self.recipe().is_some_and(|recipe| recipe.workload.names(kind).contains(&name))
+        self.recipe()
+            .is_some_and(|recipe| recipe.workload.names(kind).contains(&name))
     }
 
     /// The machines that run the pods of a DaemonSet.
     pub(crate) fn placed(&self, pods: Placement) -> impl Iterator<Item = &Machine> {
-        self.nodes().filter(move |machine| pods == Placement::OnePerNode || machine.role == Role::Master)
+        self.nodes()
+            .filter(move |machine| pods == Placement::OnePerNode || machine.role == Role::Master)
     }
 
-    /// Checks whether Calico is ready on every node, if it connects the pods. Nodes can be Ready without it.
+    /// Checks whether Calico is ready on every node, if it connects the pods. Nodes can be Ready
+    /// without it.
     pub(crate) fn calico_check(&self) -> Option<Check> {
         let plugin = &self.recipe()?.kubernetes.network_plugin;
         let (name, pods) = ("kube-system/calico-node".to_owned(), Placement::OnePerNode);
@@ -162,22 +181,33 @@ impl Topology {
 
     /// What Quorate installs on the machines, if it builds the cluster.
     pub fn recipe(&self) -> Option<&Recipe> {
-        if let Origin::Built(recipe) = &self.origin { Some(recipe) } else { None }
+        if let Origin::Built(recipe) = &self.origin {
+            Some(recipe)
+        } else {
+            None
+        }
     }
 
     /// The port of the API servers.
     pub(crate) fn api_port(&self) -> u16 {
-        self.attachment().map_or(API_PORT, |attachment| attachment.api_port)
+        self.attachment()
+            .map_or(API_PORT, |attachment| attachment.api_port)
     }
 
     /// The address that moves between machines, so that clients always reach the API.
     pub(crate) fn virtual_address(&self) -> Option<Ipv4Addr> {
-        let Some(attachment) = self.attachment() else { return self.recipe()?.virtual_address };
+        let Some(attachment) = self.attachment() else {
+            return self.recipe()?.virtual_address;
+        };
         let address = address_in(attachment.api.as_ref()?)?;
-        self.machines.values().all(|machine| machine.ip != address).then_some(address)
+        self.machines
+            .values()
+            .all(|machine| machine.ip != address)
+            .then_some(address)
     }
 
-    /// The machines in front of the API servers, which share the virtual address if there is one. They may be the masters.
+    /// The machines in front of the API servers, which share the virtual address if there is one.
+    /// They may be the masters.
     pub(crate) fn balancers(&self) -> impl Iterator<Item = &Machine> {
         self.of_role(self.roles().balancer)
     }
@@ -185,12 +215,19 @@ impl Topology {
     /// The master whose own address clients use for the API, instead of a balancer's.
     pub(crate) fn sole_api(&self) -> Option<&Machine> {
         let api = self.attachment()?.api.as_ref()?;
-        self.masters().find(|master| api.split(['/', ':']).any(|part| part.parse() == Ok(master.ip)))
+        self.masters().find(|master| {
+            api.split(['/', ':'])
+                .any(|part| part.parse() == Ok(master.ip))
+        })
     }
 
     /// How to reach the cluster, if somebody else built it.
     pub(crate) fn attachment(&self) -> Option<&Attachment> {
-        if let Origin::Attached(attachment) = &self.origin { Some(attachment) } else { None }
+        if let Origin::Attached(attachment) = &self.origin {
+            Some(attachment)
+        } else {
+            None
+        }
     }
 }
 
@@ -246,7 +283,8 @@ impl Role {
     }
 }
 
-/// The roles of the machines that run etcd and the balancers. Without machines of their own, both run on the masters.
+/// The roles of the machines that run etcd and the balancers. Without machines of their own, both
+/// run on the masters.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Roles {
     pub etcd: Role,
@@ -257,7 +295,10 @@ impl Roles {
     /// `exists` says whether the cluster has a machine with a role.
     pub(crate) fn new(exists: impl Fn(Role) -> bool) -> Self {
         let or_master = |role| if exists(role) { role } else { Role::Master };
-        Self { etcd: or_master(Role::Etcd), balancer: or_master(Role::Balancer) }
+        Self {
+            etcd: or_master(Role::Etcd),
+            balancer: or_master(Role::Balancer),
+        }
     }
 }
 
@@ -280,7 +321,8 @@ named! {
 pub struct Kubernetes {
     /// If absent, the run chooses the default version.
     pub version: Option<KubernetesVersion>,
-    /// The version that the cluster starts with if steps upgrade it to `version`. If absent, it is the minor release before that.
+    /// The version that the cluster starts with if steps upgrade it to `version`. If absent, it is
+    /// the minor release before that.
     pub upgraded_from: Option<KubernetesVersion>,
     /// The network of the pods.
     pub pod_subnet: Ipv4Net,
@@ -298,7 +340,11 @@ pub enum NetworkPlugin {
 impl NetworkPlugin {
     /// The release of Calico, if it is Calico.
     pub(crate) fn into_calico(self) -> Option<CalicoRelease> {
-        if let Self::Calico(release) = self { Some(release) } else { None }
+        if let Self::Calico(release) = self {
+            Some(release)
+        } else {
+            None
+        }
     }
 }
 
@@ -349,10 +395,15 @@ impl Workload {
     /// The names of the objects of a kind that checks can name.
     pub fn names(&self, kind: &str) -> Vec<&str> {
         match self {
-            Self::ShCgi => ["sh-cgi"].into_iter().filter(|_| matches!(kind, "DaemonSet" | "Service")).collect(),
-            Self::Manifest { objects, .. } => {
-                objects.iter().filter(|(other, _)| other == kind).map(|(_, name)| name.as_str()).collect()
-            }
+            Self::ShCgi => ["sh-cgi"]
+                .into_iter()
+                .filter(|_| matches!(kind, "DaemonSet" | "Service"))
+                .collect(),
+            Self::Manifest { objects, .. } => objects
+                .iter()
+                .filter(|(other, _)| other == kind)
+                .map(|(_, name)| name.as_str())
+                .collect(),
         }
     }
 }
@@ -368,7 +419,10 @@ mod tests {
             ("172.27.11.200", "10.1.0.0/16", "10.1.11.200"),
             ("172.27.11.13", "10.0.0.8/29", "10.0.0.13"),
         ] {
-            assert_eq!(relocate(ip.parse().unwrap(), net.parse().unwrap()).to_string(), moved);
+            assert_eq!(
+                relocate(ip.parse().unwrap(), net.parse().unwrap()).to_string(),
+                moved
+            );
         }
     }
 }

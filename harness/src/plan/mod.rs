@@ -1,5 +1,5 @@
-//! Goes through the steps of a scenario. Before any machine starts, it refuses steps that cannot work, such as `kill` of a machine that
-//! is off, and warns about checks that will fail.
+//! Goes through the steps of a scenario. Before any machine starts, it refuses steps that cannot
+//! work, such as `kill` of a machine that is off, and warns about checks that will fail.
 
 pub(crate) mod outline;
 mod provider;
@@ -14,7 +14,8 @@ use crate::scenario::{Action, Problems, Scenario, Step};
 pub use provider::unsupported;
 use walk::Walk;
 
-/// Everything that is wrong with the steps of a scenario. If they can work, this warns about checks that will fail.
+/// Everything that is wrong with the steps of a scenario. If they can work, this warns about checks
+/// that will fail.
 pub fn check(scenario: &Scenario) -> Problems {
     let mut walk = Walk::new(&scenario.topology);
     let mut problems = Problems::default();
@@ -33,7 +34,11 @@ pub fn check(scenario: &Scenario) -> Problems {
             problems.error(&step.place, what).fix(fix);
         }
     }
-    if problems.is_empty() { walk.warnings } else { problems }
+    if problems.is_empty() {
+        walk.warnings
+    } else {
+        problems
+    }
 }
 
 impl Step {

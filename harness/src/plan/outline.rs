@@ -112,11 +112,18 @@ impl Outline {
             cpus: topology.recipe().map(|_| machine.cpus),
             memory: topology.recipe().map(|_| machine.memory),
         });
-        let always =
-            scenario.always.iter().map(|always| LineOutline { title: always.invariant.to_string(), line: always.line });
-        let line = |step: &Step| LineOutline { title: step.to_string(), line: step.line() };
+        let always = scenario.always.iter().map(|always| LineOutline {
+            title: always.invariant.to_string(),
+            line: always.line,
+        });
+        let line = |step: &Step| LineOutline {
+            title: step.to_string(),
+            line: step.line(),
+        };
         let reverted_by = |step: &Step| {
-            let Action::Fault(fault) = &step.action else { return None };
+            let Action::Fault(fault) = &step.action else {
+                return None;
+            };
             Some(fault::inverse(&fault.verb)?.as_str().to_owned())
         };
         let changes = |step: &Step| {
@@ -138,7 +145,11 @@ impl Outline {
         let recipe = topology.recipe().map(|recipe| RecipeOutline {
             kubernetes: recipe.kubernetes.version.as_ref().map(ToString::to_string),
             upgrades: scenario.upgrades(),
-            upgraded_from: recipe.kubernetes.upgraded_from.as_ref().map(ToString::to_string),
+            upgraded_from: recipe
+                .kubernetes
+                .upgraded_from
+                .as_ref()
+                .map(ToString::to_string),
             network_plugin: recipe.kubernetes.network_plugin.to_string(),
             memory: topology.memory(),
             load_balancer: load_balancer(topology, &recipe.load_balancer),
@@ -162,30 +173,69 @@ fn load_balancer(topology: &Topology, settings: &LoadBalancer) -> String {
     if settings.kube_vip.is_some() {
         return "kube-vip: all requests go to the master that has the virtual address".to_owned();
     }
-    let file = settings.template.as_ref().map(|template| format!("{}: ", template.path.display()));
+    let file = settings
+        .template
+        .as_ref()
+        .map(|template| format!("{}: ", template.path.display()));
     let behavior = Haproxy::of(topology, settings).map(|haproxy| haproxy.behavior.to_string());
     file.unwrap_or_default() + &behavior.unwrap_or_else(|error| error.to_string())
 }
 
 impl fmt::Display for Outline {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { scenario, topology, network, .. } = self;
+        let Self {
+            scenario,
+            topology,
+            network,
+            ..
+        } = self;
         write!(f, "{scenario}\n\nmachines ({topology}, network {network}")?;
-        if let Some(RecipeOutline { kubernetes, upgrades, upgraded_from, network_plugin, .. }) = &self.recipe {
+        if let Some(RecipeOutline {
+            kubernetes,
+            upgrades,
+            upgraded_from,
+            network_plugin,
+            ..
+        }) = &self.recipe
+        {
             let version = kubernetes.as_deref().unwrap_or("(default version)");
             let from = upgraded_from.as_deref().unwrap_or("the previous release");
-            let from = if *upgrades { format!("upgraded from {from} to ") } else { String::new() };
-            write!(f, ", {from}Kubernetes {version}, network plugin {network_plugin}")?;
+            let from = if *upgrades {
+                format!("upgraded from {from} to ")
+            } else {
+                String::new()
+            };
+            write!(
+                f,
+                ", {from}Kubernetes {version}, network plugin {network_plugin}"
+            )?;
         }
         writeln!(f, ")")?;
-        for MachineOutline { name, role, ip, cpus, memory } in &self.machines {
+        for MachineOutline {
+            name,
+            role,
+            ip,
+            cpus,
+            memory,
+        } in &self.machines
+        {
             write!(f, "  {name:<12} {role:<9} {ip:<15}")?;
             if let (Some(cpus), Some(memory)) = (cpus, memory) {
-                write!(f, " {cpus} CPU{}, {}", if *cpus == 1 { "" } else { "s" }, format_size(*memory))?;
+                write!(
+                    f,
+                    " {cpus} CPU{}, {}",
+                    if *cpus == 1 { "" } else { "s" },
+                    format_size(*memory)
+                )?;
             }
             writeln!(f)?;
         }
-        if let Some(RecipeOutline { load_balancer, workload, .. }) = &self.recipe {
+        if let Some(RecipeOutline {
+            load_balancer,
+            workload,
+            ..
+        }) = &self.recipe
+        {
             writeln!(f, "load balancer: {load_balancer}\nworkload: {workload}")?;
         }
         if !self.load.is_empty() {
@@ -193,10 +243,26 @@ impl fmt::Display for Outline {
         }
         write_lines(f, "always", &self.always)?;
         writeln!(f, "\nsteps")?;
-        for (number, StepOutline { title, line, deadline, reverted_by, changes }) in (1..).zip(&self.steps) {
+        for (
+            number,
+            StepOutline {
+                title,
+                line,
+                deadline,
+                reverted_by,
+                changes,
+            },
+        ) in (1..).zip(&self.steps)
+        {
             let deadline = format_duration(Duration::from_secs_f64(*deadline));
-            let reverted = reverted_by.as_ref().map(|verb| format!(", reverted by `{verb}`")).unwrap_or_default();
-            writeln!(f, "  {number:>2}. {title} (line {line}, at most {deadline}{reverted})")?;
+            let reverted = reverted_by
+                .as_ref()
+                .map(|verb| format!(", reverted by `{verb}`"))
+                .unwrap_or_default();
+            writeln!(
+                f,
+                "  {number:>2}. {title} (line {line}, at most {deadline}{reverted})"
+            )?;
             if let Some(changes) = changes {
                 writeln!(f, "      {changes}")?;
             }
@@ -209,7 +275,9 @@ fn write_lines(f: &mut fmt::Formatter<'_>, heading: &str, lines: &[LineOutline])
     if !lines.is_empty() {
         writeln!(f, "\n{heading}")?;
     }
-    lines.iter().try_for_each(|LineOutline { title, line }| writeln!(f, "  {title} (line {line})"))
+    lines
+        .iter()
+        .try_for_each(|LineOutline { title, line }| writeln!(f, "  {title} (line {line})"))
 }
 
 #[cfg(test)]
@@ -226,8 +294,12 @@ mod tests {
         let outline = Outline::of(&scenario);
         insta::assert_snapshot!("outline", outline.to_string());
         let json = serde_json::to_value(&outline).unwrap();
-        let memory: Vec<u64> =
-            json["machines"].as_array().unwrap().iter().map(|it| it["memory"].as_u64().unwrap()).collect();
+        let memory: Vec<u64> = json["machines"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|it| it["memory"].as_u64().unwrap())
+            .collect();
         assert_eq!(json["memory"].as_u64(), Some(memory.iter().sum()));
     }
 }

@@ -37,7 +37,8 @@ pause: one-master; hold: { not: { nodes: ready }, for: 10s }; resume: chosen
 run: { command: sleep 1, within: 1m, snapshot: saved }; run: { command: sleep 1, within: 1m, snapshot: restored }
 ";
 
-/// The same for plans that are refused, with the index of the refused step, the start of the problem and the start of the fix.
+/// The same for plans that are refused, with the index of the refused step, the start of the
+/// problem and the start of the fix.
 const BAD: &str = "
 upgrade: [master1, balancer] => 0: balancer does not run Kubernetes => name masters and workers
 restore: master1 => 0: there is no fault on master1 that `restore` can revert => remove
@@ -159,8 +160,15 @@ fn scenario(always: &str, steps: &str) -> Scenario {
     let (topology, steps) = steps.split_once(" | ").unwrap_or(("stacked-3", steps));
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("scenario.yaml");
-    let steps: String = steps.split("; ").map(|step| format!("  - {step}\n")).collect();
-    std::fs::write(&file, format!("name: planned\ntopology: {topology}\nsteps:\n{steps}{always}")).unwrap();
+    let steps: String = steps
+        .split("; ")
+        .map(|step| format!("  - {step}\n"))
+        .collect();
+    std::fs::write(
+        &file,
+        format!("name: planned\ntopology: {topology}\nsteps:\n{steps}{always}"),
+    )
+    .unwrap();
     load(&file, &LoadOptions::default()).unwrap().scenario
 }
 
@@ -185,32 +193,53 @@ fn steps_that_work_together_are_planned() {
 #[test]
 fn half_of_the_members_are_no_quorum() {
     let fourth = "master4: { role: master, ip: 172.27.11.40, memory: 2GiB, cpus: 2 }";
-    let problems = plan(&format!("{{ extends: stacked-3, machines: {{ {fourth} }} }} | wipe: [master1, master2]"));
-    assert_only(&problems, "0: etcd would lose its quorum: 2 of 4", "wipe fewer", "four members");
+    let problems = plan(&format!(
+        "{{ extends: stacked-3, machines: {{ {fourth} }} }} | wipe: [master1, master2]"
+    ));
+    assert_only(
+        &problems,
+        "0: etcd would lose its quorum: 2 of 4",
+        "wipe fewer",
+        "four members",
+    );
 }
 
 #[test]
 fn steps_that_cannot_work_are_refused_with_their_line_and_a_fix() {
     for case in BAD.trim().lines() {
-        let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else { panic!("{case}") };
+        let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else {
+            panic!("{case}")
+        };
         let problems = plan(steps);
         assert!(problems.has_errors(), "{case}");
         assert_only(&problems, problem, fix, case);
     }
 }
 
-/// Checks the only problem. `expected` has the index of its step and the start of its message: `1: master1 is off`.
+/// Checks the only problem. `expected` has the index of its step and the start of its message: `1:
+/// master1 is off`.
 fn assert_only(problems: &Problems, expected: &str, fix: &str, case: &str) {
     let (index, message) = expected.split_once(": ").unwrap();
-    let [problem] = *problems.iter().collect::<Vec<_>>() else { panic!("{case}: {problems:?}") };
-    assert_eq!(problem.position().unwrap().0, index.parse::<usize>().unwrap() + 4, "{case}");
-    assert!(problem.message().starts_with(message) && problem.help().unwrap().starts_with(fix), "{case}: {problem:?}");
+    let [problem] = *problems.iter().collect::<Vec<_>>() else {
+        panic!("{case}: {problems:?}")
+    };
+    assert_eq!(
+        problem.position().unwrap().0,
+        index.parse::<usize>().unwrap() + 4,
+        "{case}"
+    );
+    assert!(
+        problem.message().starts_with(message) && problem.help().unwrap().starts_with(fix),
+        "{case}: {problem:?}"
+    );
 }
 
 #[test]
 fn checks_that_will_fail_are_reported_with_their_line_and_a_fix() {
     for case in IMPOSSIBLE.trim().lines() {
-        let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else { panic!("{case}") };
+        let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else {
+            panic!("{case}")
+        };
         let warnings = plan(steps);
         assert!(!warnings.has_errors(), "{case}");
         assert_only(&warnings, problem, fix, case);
@@ -223,7 +252,11 @@ fn checks_that_may_succeed_are_not_reported() {
         let warnings = plan(steps);
         assert!(warnings.is_empty(), "{steps}: {warnings:?}");
     }
-    for entry in Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").read_dir().unwrap() {
+    for entry in Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../scenarios")
+        .read_dir()
+        .unwrap()
+    {
         let path = entry.unwrap().path();
         if path.is_file() {
             let warnings = check(&load(&path, &LoadOptions::default()).unwrap().scenario);
@@ -235,10 +268,12 @@ fn checks_that_may_succeed_are_not_reported() {
 #[test]
 fn a_step_that_breaks_an_invariant_is_reported_once() {
     let always = "always:\n  - etcd: healthy\n  - api: reachable\n";
-    let steps =
-        "expect: { nodes: ready, within: 5m }; kill: master2; hold: 2m; kill: balancer; start: [balancer, master2]";
+    let steps = "expect: { nodes: ready, within: 5m }; kill: master2; hold: 2m; kill: balancer; start: [balancer, master2]";
     let warnings = check(&scenario(always, steps));
-    let lines: Vec<_> = warnings.iter().map(|warning| warning.position().unwrap().0).collect();
+    let lines: Vec<_> = warnings
+        .iter()
+        .map(|warning| warning.position().unwrap().0)
+        .collect();
     assert_eq!(lines, [5, 7], "{warnings:?}");
 }
 
@@ -246,37 +281,84 @@ fn a_step_that_breaks_an_invariant_is_reported_once() {
 fn all_steps_that_cannot_work_are_reported_at_once() {
     let problems = plan("start: master1; kill: master2; start: master3");
     assert!(problems.has_errors());
-    assert_eq!(problems.iter().map(|problem| problem.position().unwrap().0).collect::<Vec<_>>(), [4, 6]);
+    assert_eq!(
+        problems
+            .iter()
+            .map(|problem| problem.position().unwrap().0)
+            .collect::<Vec<_>>(),
+        [4, 6]
+    );
 }
 
 #[test]
 fn steps_keep_their_order_lines_and_deadlines() {
-    let scenario = scenario("", "expect: { nodes: ready, within: 90s }; kill: [master1, master2]; hold: 30s");
-    let steps: Vec<_> = scenario.steps.iter().map(|step| (step.to_string(), step.line(), step.deadline())).collect();
+    let scenario = scenario(
+        "",
+        "expect: { nodes: ready, within: 90s }; kill: [master1, master2]; hold: 30s",
+    );
+    let steps: Vec<_> = scenario
+        .steps
+        .iter()
+        .map(|step| (step.to_string(), step.line(), step.deadline()))
+        .collect();
     let expected = [
-        ("expect all nodes Ready within 1m30s", 4, Duration::from_secs(90)),
+        (
+            "expect all nodes Ready within 1m30s",
+            4,
+            Duration::from_secs(90),
+        ),
         ("kill master1, master2", 5, fault::LIMIT),
         ("hold for 30s", 6, Duration::from_secs(30)),
     ];
-    assert_eq!(steps, expected.map(|(title, line, limit)| (title.to_owned(), line, limit)));
+    assert_eq!(
+        steps,
+        expected.map(|(title, line, limit)| (title.to_owned(), line, limit))
+    );
 }
 
 #[test]
 fn titles_include_the_parameters_of_a_fault() {
     for (step, title) in [
-        ("stop-service: { service: etcd, on: master2 }", "stop-service etcd on master2"),
-        ("partition: { on: master1 }", "partition master1 from all others"),
+        (
+            "stop-service: { service: etcd, on: master2 }",
+            "stop-service etcd on master2",
+        ),
+        (
+            "partition: { on: master1 }",
+            "partition master1 from all others",
+        ),
         (
             "partition: { on: master1, from: other-masters, direction: in }",
             "partition master1 from the other masters (incoming only)",
         ),
-        ("stacked-3-workers | partition: { on: master1, from: workers }", "partition master1 from worker1, worker2"),
-        ("block: { on: masters, ports: [2379, 2380] }", "block master1, master2, master3 on ports 2379, 2380"),
-        ("slow: { on: master1, rate: 500kbit, loss: 5% }", "slow master1 to 500kbit/s dropping 5%"),
-        ("fill-disk: { on: master1, leave: 1MiB }", "fill-disk master1 leaving 1MiB"),
-        ("slow-disk: { on: master1, rate: 64KiB }", "slow-disk master1 to 64KiB/s"),
-        ("eat-memory: { on: balancer, leave: 100MiB }", "eat-memory balancer leaving 100MiB"),
-        ("skew-clock: { on: balancer, by: -5m }", "skew-clock balancer by -5m"),
+        (
+            "stacked-3-workers | partition: { on: master1, from: workers }",
+            "partition master1 from worker1, worker2",
+        ),
+        (
+            "block: { on: masters, ports: [2379, 2380] }",
+            "block master1, master2, master3 on ports 2379, 2380",
+        ),
+        (
+            "slow: { on: master1, rate: 500kbit, loss: 5% }",
+            "slow master1 to 500kbit/s dropping 5%",
+        ),
+        (
+            "fill-disk: { on: master1, leave: 1MiB }",
+            "fill-disk master1 leaving 1MiB",
+        ),
+        (
+            "slow-disk: { on: master1, rate: 64KiB }",
+            "slow-disk master1 to 64KiB/s",
+        ),
+        (
+            "eat-memory: { on: balancer, leave: 100MiB }",
+            "eat-memory balancer leaving 100MiB",
+        ),
+        (
+            "skew-clock: { on: balancer, by: -5m }",
+            "skew-clock balancer by -5m",
+        ),
     ] {
         assert_eq!(titles(step), [title]);
     }
@@ -285,7 +367,11 @@ fn titles_include_the_parameters_of_a_fault() {
 #[test]
 fn titles_name_chosen_machines() {
     let steps = "kill: one-master as first; kill: one-master as second; expect: { node: first, is: not-ready, within: 90s }; start: first; start: chosen";
-    let expected = ["expect first NotReady within 1m30s", "start first", "start the chosen machines"];
+    let expected = [
+        "expect first NotReady within 1m30s",
+        "start first",
+        "start the chosen machines",
+    ];
     assert_eq!(titles(steps)[0], "kill one-master as first");
     assert_eq!(titles(steps)[2..], expected);
 }

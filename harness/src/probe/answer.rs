@@ -24,7 +24,8 @@ pub(super) enum Cause {
     Refused,
     /// The server took too long, reported an error of its own, or has an expired certificate.
     Server,
-    /// This host could not send the request, for example because it has too many open files. That says nothing about the server.
+    /// This host could not send the request, for example because it has too many open files. That
+    /// says nothing about the server.
     Host,
     Other,
 }
@@ -32,12 +33,19 @@ pub(super) enum Cause {
 impl NoAnswer {
     /// An error of Quorate, before it sent the request.
     pub(crate) fn own(error: &dyn Error) -> Self {
-        Self { reason: chain(error), cause: Cause::Host }
+        Self {
+            reason: chain(error),
+            cause: Cause::Host,
+        }
     }
 
     /// What kept Quorate from looking, if it needed the answer for that.
     pub(crate) fn obstacle(&self) -> Obstacle {
-        if self.cause == Cause::Host { Obstacle::Quorate } else { Obstacle::Cluster }
+        if self.cause == Cause::Host {
+            Obstacle::Quorate
+        } else {
+            Obstacle::Cluster
+        }
     }
 
     pub(super) fn doubt(self) -> Doubt {
@@ -45,28 +53,48 @@ impl NoAnswer {
     }
 }
 
-/// The result of a request. If it takes too long, the error says what was `awaited`, such as an `answer`.
+/// The result of a request. If it takes too long, the error says what was `awaited`, such as an
+/// `answer`.
 pub(crate) async fn within<T, E: Error + 'static>(
     timeout: Duration,
     awaited: &str,
     request: impl Future<Output = Result<T, E>>,
 ) -> Result<T, NoAnswer> {
     match tokio::time::timeout(timeout, request).await {
-        Ok(result) => result.map_err(|error| NoAnswer { reason: chain(&error), cause: cause(&error) }),
-        Err(_) => Err(NoAnswer { reason: format!("no {awaited} within {timeout:?}"), cause: Cause::Server }),
+        Ok(result) => result.map_err(|error| NoAnswer {
+            reason: chain(&error),
+            cause: cause(&error),
+        }),
+        Err(_) => Err(NoAnswer {
+            reason: format!("no {awaited} within {timeout:?}"),
+            cause: Cause::Server,
+        }),
     }
 }
 
 fn cause(error: &(dyn Error + 'static)) -> Cause {
     /// The host has run out of files, memory or ports.
-    const EXHAUSTED: [Errno; 5] = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOBUFS, Errno::ADDRNOTAVAIL];
-    if error.downcast_ref::<RequestError>().is_some_and(RequestError::is_server_error) {
+    const EXHAUSTED: [Errno; 5] = [
+        Errno::MFILE,
+        Errno::NFILE,
+        Errno::NOMEM,
+        Errno::NOBUFS,
+        Errno::ADDRNOTAVAIL,
+    ];
+    if error
+        .downcast_ref::<RequestError>()
+        .is_some_and(RequestError::is_server_error)
+    {
         return Cause::Server;
     }
     let mut causes = std::iter::successors(Some(error), |error| (*error).source());
     match causes.find_map(|cause| cause.downcast_ref::<io::Error>()) {
         Some(error) if error.kind() == ErrorKind::ConnectionRefused => Cause::Refused,
-        Some(error) if Errno::from_io_error(error).is_some_and(|errno| EXHAUSTED.contains(&errno)) => Cause::Host,
+        Some(error)
+            if Errno::from_io_error(error).is_some_and(|errno| EXHAUSTED.contains(&errno)) =>
+        {
+            Cause::Host
+        }
         _ => Cause::Other,
     }
 }

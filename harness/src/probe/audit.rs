@@ -23,10 +23,20 @@ struct Found {
 }
 
 /// Compares the objects in the cluster with the acknowledged writes.
-pub(super) async fn read(client: Client, server: &str, writes: Vec<Write>) -> Result<WritesAudit, kube::Error> {
+pub(super) async fn read(
+    client: Client,
+    server: &str,
+    writes: Vec<Write>,
+) -> Result<WritesAudit, kube::Error> {
     let found = list(client).await?;
     let (lost, disordered, leftover) = compare(&writes, &found);
-    let name = |writes: &[u64]| writes.iter().take(EXAMPLES).map(|seq| format!("write {seq}")).collect::<Vec<_>>();
+    let name = |writes: &[u64]| {
+        writes
+            .iter()
+            .take(EXAMPLES)
+            .map(|seq| format!("write {seq}"))
+            .collect::<Vec<_>>()
+    };
     Ok(WritesAudit {
         server: server.to_owned(),
         acknowledged: writes.len(),
@@ -38,7 +48,8 @@ pub(super) async fn read(client: Client, server: &str, writes: Vec<Write>) -> Re
     })
 }
 
-/// A list without a revision is read from etcd with a quorum, and all its pages have the same revision.
+/// A list without a revision is read from etcd with a quorum, and all its pages have the same
+/// revision.
 async fn list(client: Client) -> Result<Found, kube::Error> {
     let objects: Api<ConfigMap> = Api::namespaced(client, NAMESPACE);
     let mut found = Found::default();
@@ -48,10 +59,15 @@ async fn list(client: Client) -> Result<Found, kube::Error> {
         for object in &list.items {
             let name = object.name_any();
             if name == REGISTER {
-                let write = object.data.as_ref().and_then(|data| data.get(KEY)?.parse().ok());
+                let write = object
+                    .data
+                    .as_ref()
+                    .and_then(|data| data.get(KEY)?.parse().ok());
                 found.register = write.unwrap_or_default();
             } else {
-                found.objects.insert(name, revision(object).unwrap_or_default());
+                found
+                    .objects
+                    .insert(name, revision(object).unwrap_or_default());
             }
         }
         match list.metadata.continue_.filter(|token| !token.is_empty()) {
@@ -61,8 +77,9 @@ async fn list(client: Client) -> Result<Found, kube::Error> {
     }
 }
 
-/// The writes that were lost, those whose revision differs from the acknowledged one or did not increase, and those that should be gone
-/// since a snapshot was restored. Even then, revisions must not decrease: clients that watch the API would miss changes.
+/// The writes that were lost, those whose revision differs from the acknowledged one or did not
+/// increase, and those that should be gone since a snapshot was restored. Even then, revisions must
+/// not decrease: clients that watch the API would miss changes.
 fn compare(writes: &[Write], found: &Found) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
     let mut lost = Vec::new();
     let mut disordered = Vec::new();
@@ -70,8 +87,15 @@ fn compare(writes: &[Write], found: &Found) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
     let mut last = 0;
     for write in writes {
         let name = object(write.seq);
-        let exists = if name == REGISTER { found.register >= write.seq } else { found.objects.contains_key(&name) };
-        let same = found.objects.get(&name).is_none_or(|revision| *revision == write.revision);
+        let exists = if name == REGISTER {
+            found.register >= write.seq
+        } else {
+            found.objects.contains_key(&name)
+        };
+        let same = found
+            .objects
+            .get(&name)
+            .is_none_or(|revision| *revision == write.revision);
         // A later write to the register hides an earlier one.
         let visible = found.register == write.seq || found.objects.contains_key(&name);
         match write.kept {
@@ -94,58 +118,178 @@ mod tests {
 
     #[test]
     fn lost_and_disordered_writes_are_found() {
-        type Case<'a> = (&'a str, &'a [(u64, u64)], &'a [(u64, u64)], u64, &'a [u64], &'a [u64]);
+        type Case<'a> = (
+            &'a str,
+            &'a [(u64, u64)],
+            &'a [(u64, u64)],
+            u64,
+            &'a [u64],
+            &'a [u64],
+        );
         let cases: [Case<'_>; 7] = [
             ("nothing was written", &[], &[], 0, &[], &[]),
-            ("all exist", &[(1, 10), (2, 11), (3, 15)], &[(1, 10), (3, 15)], 2, &[], &[]),
-            ("some writes were not acknowledged", &[(1, 10)], &[(1, 10), (3, 12)], 4, &[], &[]),
-            ("an object is missing", &[(1, 10), (3, 12)], &[(3, 12)], 0, &[1], &[]),
-            ("the register has an older write", &[(2, 10), (4, 12)], &[], 2, &[4], &[]),
-            ("an object was created again", &[(1, 10), (3, 12)], &[(1, 30), (3, 12)], 0, &[], &[1]),
-            ("a revision decreased", &[(1, 10), (3, 9)], &[(1, 10), (3, 9)], 0, &[], &[3]),
+            (
+                "all exist",
+                &[(1, 10), (2, 11), (3, 15)],
+                &[(1, 10), (3, 15)],
+                2,
+                &[],
+                &[],
+            ),
+            (
+                "some writes were not acknowledged",
+                &[(1, 10)],
+                &[(1, 10), (3, 12)],
+                4,
+                &[],
+                &[],
+            ),
+            (
+                "an object is missing",
+                &[(1, 10), (3, 12)],
+                &[(3, 12)],
+                0,
+                &[1],
+                &[],
+            ),
+            (
+                "the register has an older write",
+                &[(2, 10), (4, 12)],
+                &[],
+                2,
+                &[4],
+                &[],
+            ),
+            (
+                "an object was created again",
+                &[(1, 10), (3, 12)],
+                &[(1, 30), (3, 12)],
+                0,
+                &[],
+                &[1],
+            ),
+            (
+                "a revision decreased",
+                &[(1, 10), (3, 9)],
+                &[(1, 10), (3, 9)],
+                0,
+                &[],
+                &[3],
+            ),
         ];
         for (name, writes, objects, register, lost, disordered) in cases {
             let at = Instant::now();
-            let write = |(seq, revision): &(u64, u64)| Write { seq: *seq, revision: *revision, at, kept: Some(true) };
+            let write = |(seq, revision): &(u64, u64)| Write {
+                seq: *seq,
+                revision: *revision,
+                at,
+                kept: Some(true),
+            };
             let writes: Vec<_> = writes.iter().map(write).collect();
-            let objects = objects.iter().map(|(seq, revision)| (object(*seq), *revision)).collect();
+            let objects = objects
+                .iter()
+                .map(|(seq, revision)| (object(*seq), *revision))
+                .collect();
             let compared = compare(&writes, &Found { objects, register });
-            assert_eq!(compared, (lost.to_vec(), disordered.to_vec(), Vec::new()), "{name}");
+            assert_eq!(
+                compared,
+                (lost.to_vec(), disordered.to_vec(), Vec::new()),
+                "{name}"
+            );
         }
     }
 
     #[test]
     fn a_restored_snapshot_has_exactly_the_writes_before_it() {
-        // How much the restore increased the revision, what exists afterwards, and which writes are lost, disordered and left over.
+        // How much the restore increased the revision, what exists afterwards, and which writes are
+        // lost, disordered and left over.
         type Case<'a> = (&'a str, u64, &'a [u64], u64, [&'a [u64]; 3]);
         let cases: [Case<'_>; 6] = [
-            ("earlier and new writes exist", 1000, &[1, 3, 11], 12, [&[], &[], &[]]),
-            ("so do writes that were sent meanwhile", 1000, &[1, 3, 5, 9, 11], 12, [&[], &[], &[]]),
-            ("an earlier object is missing", 1000, &[3, 11], 12, [&[1], &[], &[]]),
-            ("a later object exists", 1000, &[1, 3, 7, 11], 12, [&[], &[], &[7]]),
-            ("the register has a later write", 1000, &[1, 3, 11], 8, [&[10, 12], &[], &[8]]),
-            ("the revision decreased", 0, &[1, 3, 11], 12, [&[], &[10], &[]]),
+            (
+                "earlier and new writes exist",
+                1000,
+                &[1, 3, 11],
+                12,
+                [&[], &[], &[]],
+            ),
+            (
+                "so do writes that were sent meanwhile",
+                1000,
+                &[1, 3, 5, 9, 11],
+                12,
+                [&[], &[], &[]],
+            ),
+            (
+                "an earlier object is missing",
+                1000,
+                &[3, 11],
+                12,
+                [&[1], &[], &[]],
+            ),
+            (
+                "a later object exists",
+                1000,
+                &[1, 3, 7, 11],
+                12,
+                [&[], &[], &[7]],
+            ),
+            (
+                "the register has a later write",
+                1000,
+                &[1, 3, 11],
+                8,
+                [&[10, 12], &[], &[8]],
+            ),
+            (
+                "the revision decreased",
+                0,
+                &[1, 3, 11],
+                12,
+                [&[], &[10], &[]],
+            ),
         ];
         for (name, bump, objects, register, [lost, disordered, leftover]) in cases {
             let revision = |seq: u64| if seq < 10 { 10 + seq } else { bump + seq };
-            let write = |seq| Write { seq, revision: revision(seq), at: Instant::now(), kept: Some(true) };
+            let write = |seq| Write {
+                seq,
+                revision: revision(seq),
+                at: Instant::now(),
+                kept: Some(true),
+            };
             let writes = Writes::default();
             writes.lock().extend((1..=9).map(write));
-            // Writes 4 and 5 were under way while the snapshot was saved. Write 9 was acknowledged while it was restored.
+            // Writes 4 and 5 were under way while the snapshot was saved. Write 9 was acknowledged
+            // while it was restored.
             assert!(writes.restored((3, 4), (8, 9)));
             writes.lock().extend((10..=12).map(write));
-            let objects = objects.iter().map(|seq| (object(*seq), revision(*seq))).collect();
+            let objects = objects
+                .iter()
+                .map(|seq| (object(*seq), revision(*seq)))
+                .collect();
             let compared = compare(&writes.lock(), &Found { objects, register });
-            assert_eq!(compared, (lost.to_vec(), disordered.to_vec(), leftover.to_vec()), "{name}");
+            assert_eq!(
+                compared,
+                (lost.to_vec(), disordered.to_vec(), leftover.to_vec()),
+                "{name}"
+            );
         }
     }
 
     #[test]
     fn only_a_new_object_between_snapshot_and_restore_shows_that_it_was_restored() {
         let writes = Writes::default();
-        writes.lock().extend((1..=9).map(|seq| Write { seq, revision: seq, at: Instant::now(), kept: Some(true) }));
+        writes.lock().extend((1..=9).map(|seq| Write {
+            seq,
+            revision: seq,
+            at: Instant::now(),
+            kept: Some(true),
+        }));
         for (before_restore, expected) in [(4, false), (5, false), (6, false), (7, true)] {
-            assert_eq!(writes.restored((3, 4), (before_restore, 9)), expected, "{before_restore}");
+            assert_eq!(
+                writes.restored((3, 4), (before_restore, 9)),
+                expected,
+                "{before_restore}"
+            );
         }
     }
 }

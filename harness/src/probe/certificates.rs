@@ -16,7 +16,9 @@ impl ServerCertificates {
     /// The machine whose API server has this certificate. None if several share it.
     pub(super) fn machine(&self, certificate: &[u8]) -> Option<String> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut same = known.iter().filter(|(_, known)| !known.is_empty() && known.as_slice() == certificate);
+        let mut same = known
+            .iter()
+            .filter(|(_, known)| !known.is_empty() && known.as_slice() == certificate);
         let (machine, _) = same.next()?;
         same.next().is_none().then(|| machine.clone())
     }
@@ -29,11 +31,25 @@ mod tests {
     #[test]
     fn a_unique_certificate_identifies_its_server() {
         let certificates = ServerCertificates::default();
-        for (machine, certificate) in [("master1", "one"), ("master2", "two"), ("master3", "two"), ("master4", "")] {
+        for (machine, certificate) in [
+            ("master1", "one"),
+            ("master2", "two"),
+            ("master3", "two"),
+            ("master4", ""),
+        ] {
             certificates.learn(machine, certificate.as_bytes());
         }
-        for (certificate, machine) in [("one", Some("master1")), ("two", None), ("three", None), ("", None)] {
-            assert_eq!(certificates.machine(certificate.as_bytes()).as_deref(), machine, "{certificate}");
+        for (certificate, machine) in [
+            ("one", Some("master1")),
+            ("two", None),
+            ("three", None),
+            ("", None),
+        ] {
+            assert_eq!(
+                certificates.machine(certificate.as_bytes()).as_deref(),
+                machine,
+                "{certificate}"
+            );
         }
     }
 }

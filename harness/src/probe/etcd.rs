@@ -55,26 +55,48 @@ pub(super) struct Member {
 
 impl Member {
     pub(super) fn new(machine: String, route: Route) -> Self {
-        Self { machine, connector: Arc::new(Mutex::new(route.direct.clone())), route }
+        Self {
+            machine,
+            connector: Arc::new(Mutex::new(route.direct.clone())),
+            route,
+        }
     }
 
     /// Connects on the way on which the member last answered.
     pub(super) fn connector(&self) -> Connector {
-        self.connector.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.connector
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// The member's latest revision.
     pub(super) async fn revision(&self) -> Result<u64, RequestError> {
-        let response: Response = post(&mut self.connector().connect().await?, "/v3/maintenance/status").await?;
+        let response: Response = post(
+            &mut self.connector().connect().await?,
+            "/v3/maintenance/status",
+        )
+        .await?;
         Ok(response.header.revision.parse().unwrap_or_default())
     }
 
     /// Asks for its status. Also asks how many members it knows, unless that is given.
-    async fn status(&self, connection: &mut Connection, members: Option<usize>) -> Result<Etcd, RequestError> {
-        let Response { header, leader, errors } = post(connection, "/v3/maintenance/status").await?;
+    async fn status(
+        &self,
+        connection: &mut Connection,
+        members: Option<usize>,
+    ) -> Result<Etcd, RequestError> {
+        let Response {
+            header,
+            leader,
+            errors,
+        } = post(connection, "/v3/maintenance/status").await?;
         let members = match members {
             Some(members) => members,
-            None => post::<Members>(connection, "/v3/cluster/member/list").await?.members.len(),
+            None => post::<Members>(connection, "/v3/cluster/member/list")
+                .await?
+                .members
+                .len(),
         };
         let leader = hexadecimal(&leader);
         Ok(Etcd {
@@ -99,7 +121,10 @@ impl Member {
             Ok((connector, connection, status))
         });
         let (connector, connection, status) = asked.await?;
-        *self.connector.lock().unwrap_or_else(PoisonError::into_inner) = connector;
+        *self
+            .connector
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = connector;
         Ok((connection, status))
     }
 }
@@ -116,18 +141,32 @@ pub(super) struct Poller {
 
 impl Poller {
     pub(super) fn new(member: Member) -> Self {
-        Self { member, connection: None, members: None, is_down: false }
+        Self {
+            member,
+            connection: None,
+            members: None,
+            is_down: false,
+        }
     }
 
     async fn status(&mut self) -> Result<Etcd, (Silence, String)> {
         let timeout = TIMEOUT * slowness();
         // A failure on an old connection proves nothing.
         if let Some(mut connection) = self.connection.take() {
-            self.members.take_if(|(since, _)| since.elapsed() >= MEMBERS_AGE);
+            self.members
+                .take_if(|(since, _)| since.elapsed() >= MEMBERS_AGE);
             let members = self.members.map(|(_, members)| members);
-            if let Ok(status) = within(timeout, "answer", self.member.status(&mut connection, members)).await {
+            if let Ok(status) = within(
+                timeout,
+                "answer",
+                self.member.status(&mut connection, members),
+            )
+            .await
+            {
                 self.connection = Some(connection);
-                self.members = self.members.or(status.members.map(|members| (Instant::now(), members)));
+                self.members = self
+                    .members
+                    .or(status.members.map(|members| (Instant::now(), members)));
                 return Ok(status);
             }
         }
@@ -149,20 +188,28 @@ impl Poller {
 #[async_trait]
 impl Server for Poller {
     async fn ask(&mut self) -> Option<What> {
-        Some(What::Etcd(self.status().await.unwrap_or_else(|(silence, reason)| Etcd {
-            machine: self.member.machine.clone(),
-            error: Some(reason),
-            silence: Some(silence),
-            ..Etcd::default()
-        })))
+        Some(What::Etcd(self.status().await.unwrap_or_else(
+            |(silence, reason)| Etcd {
+                machine: self.member.machine.clone(),
+                error: Some(reason),
+                silence: Some(silence),
+                ..Etcd::default()
+            },
+        )))
     }
 
     fn is_same(earlier: &What, later: &What) -> bool {
         match (earlier, later) {
-            (What::Etcd(earlier), What::Etcd(later)) if later.silence.is_some() => earlier.silence == later.silence,
+            (What::Etcd(earlier), What::Etcd(later)) if later.silence.is_some() => {
+                earlier.silence == later.silence
+            }
             // Every write changes the revision.
             (What::Etcd(earlier), What::Etcd(later)) => {
-                *earlier == Etcd { revision: earlier.revision, ..later.clone() }
+                *earlier
+                    == Etcd {
+                        revision: earlier.revision,
+                        ..later.clone()
+                    }
             }
             _ => false,
         }
@@ -174,19 +221,28 @@ impl Server for Poller {
     }
 }
 
-/// The alarms among the errors of a member, e.g. `memberID:1234 alarm:NOSPACE`. The call that lists alarms needs a leader.
-/// Source: server/etcdserver/api/v3rpc/maintenance.go of etcd.
+/// The alarms among the errors of a member, e.g. `memberID:1234 alarm:NOSPACE`. The call that lists
+/// alarms needs a leader. Source: server/etcdserver/api/v3rpc/maintenance.go of etcd.
 fn alarms(errors: &[String]) -> Vec<String> {
     let words = errors.iter().flat_map(|error| error.split_whitespace());
-    words.filter_map(|word| word.strip_prefix("alarm:")).map(str::to_owned).collect()
+    words
+        .filter_map(|word| word.strip_prefix("alarm:"))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// An id as etcdctl shows it. Zero means none.
 fn hexadecimal(id: &str) -> Option<String> {
-    id.parse::<u64>().ok().filter(|id| *id != 0).map(|id| format!("{id:x}"))
+    id.parse::<u64>()
+        .ok()
+        .filter(|id| *id != 0)
+        .map(|id| format!("{id:x}"))
 }
 
-async fn post<T: DeserializeOwned>(connection: &mut Connection, path: &str) -> Result<T, RequestError> {
+async fn post<T: DeserializeOwned>(
+    connection: &mut Connection,
+    path: &str,
+) -> Result<T, RequestError> {
     let (status, body) = connection.post(path, Bytes::from_static(b"{}")).await?;
     if !status.is_success() {
         return Err(RequestError::Status(status.as_u16()));
@@ -200,14 +256,20 @@ mod tests {
 
     #[test]
     fn ids_are_shown_as_etcdctl_shows_them() {
-        assert_eq!(hexadecimal("10276657743932975437").as_deref(), Some("8e9e05c52164694d"));
+        assert_eq!(
+            hexadecimal("10276657743932975437").as_deref(),
+            Some("8e9e05c52164694d")
+        );
         assert_eq!(hexadecimal("0"), None);
         assert_eq!(hexadecimal(""), None);
     }
 
     #[test]
     fn alarms_are_found_among_other_errors() {
-        let errors = ["memberID:10276657743932975437 alarm:NOSPACE ".to_owned(), "etcdserver: no leader".to_owned()];
+        let errors = [
+            "memberID:10276657743932975437 alarm:NOSPACE ".to_owned(),
+            "etcdserver: no leader".to_owned(),
+        ];
         assert_eq!(alarms(&errors), ["NOSPACE"]);
         assert_eq!(alarms(&errors[1..]), Vec::<String>::new());
     }
@@ -217,7 +279,13 @@ mod tests {
         let text = r#"{"header":{"cluster_id":"1","member_id":"255","revision":"812","raft_term":"4"},"version":"3.4.23",
             "dbSize":"20480","leader":"16","raftIndex":"901","raftTerm":"4","raftAppliedIndex":"901","dbSizeInUse":"1"}"#;
         let response: Response = serde_json::from_str(text).unwrap();
-        assert_eq!((response.header.revision.as_str(), response.header.raft_term.as_str()), ("812", "4"));
+        assert_eq!(
+            (
+                response.header.revision.as_str(),
+                response.header.raft_term.as_str()
+            ),
+            ("812", "4")
+        );
         assert_eq!(hexadecimal(&response.leader).as_deref(), Some("10"));
     }
 }

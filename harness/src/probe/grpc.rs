@@ -1,4 +1,5 @@
-//! The gRPC call `HashKV`, which etcd's JSON gateway does not have. Its two messages are so small that they are encoded by hand.
+//! The gRPC call `HashKV`, which etcd's JSON gateway does not have. Its two messages are so small
+//! that they are encoded by hand.
 //!
 //! Source: etcdserver/etcdserverpb/rpc.proto of etcd, and <https://protobuf.dev/programming-guides/encoding/>.
 
@@ -20,11 +21,17 @@ pub(super) struct KeysHash {
 
 /// Asks a member for the hash of its keys at a revision.
 pub(super) async fn hash(connector: &Connector, revision: u64) -> Result<KeysHash, RequestError> {
-    let request = Request::post(connector.uri(METHOD)).header(CONTENT_TYPE, "application/grpc").header(TE, "trailers");
-    let response = connector.call(request.body(Full::new(frame(&field(1, revision))))?).await?;
+    let request = Request::post(connector.uri(METHOD))
+        .header(CONTENT_TYPE, "application/grpc")
+        .header(TE, "trailers");
+    let response = connector
+        .call(request.body(Full::new(frame(&field(1, revision))))?)
+        .await?;
     check_status(response.body().trailers().unwrap_or(response.headers()))?;
     let body = response.into_body().to_bytes();
-    body.get(5..).and_then(decode).ok_or_else(|| RequestError::Grpc("invalid response".into()))
+    body.get(5..)
+        .and_then(decode)
+        .ok_or_else(|| RequestError::Grpc("invalid response".into()))
 }
 
 /// Whether a member has answered that it has not reached the revision yet.
@@ -34,17 +41,26 @@ pub(super) fn is_future_revision(error: &RequestError) -> bool {
 
 /// A message after its header: one byte for "not compressed" and four for the length.
 fn frame(message: &[u8]) -> Bytes {
-    let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
+    let length = u32::try_from(message.len())
+        .unwrap_or(u32::MAX)
+        .to_be_bytes();
     [&[0], length.as_slice(), message].concat().into()
 }
 
 fn check_status(trailers: &HeaderMap) -> Result<(), RequestError> {
-    let text = |name| trailers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    let text = |name| {
+        trailers
+            .get(name)
+            .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
+    };
     match text("grpc-status").as_deref() {
         Some("0") => Ok(()),
         status => {
             let message = text("grpc-message").unwrap_or_default();
-            Err(RequestError::Grpc(format!("status {}: {message}", status.unwrap_or("none"))))
+            Err(RequestError::Grpc(format!(
+                "status {}: {message}",
+                status.unwrap_or("none")
+            )))
         }
     }
 }
@@ -103,14 +119,23 @@ mod tests {
 
     #[test]
     fn a_request_is_what_etcdctl_sends() {
-        assert_eq!(frame(&field(1, 300)).as_ref(), [0, 0, 0, 0, 3, 0x08, 0xac, 0x02]);
+        assert_eq!(
+            frame(&field(1, 300)).as_ref(),
+            [0, 0, 0, 0, 3, 0x08, 0xac, 0x02]
+        );
     }
 
     #[test]
     fn unknown_fields_are_skipped() {
         let header = [0x0a, 4, 0x08, 1, 0x18, 9];
         let response = [header.as_slice(), &field(2, 4_000_000_000), &field(3, 77)].concat();
-        assert_eq!(decode(&response), Some(KeysHash { hash: 4_000_000_000, compacted: 77 }));
+        assert_eq!(
+            decode(&response),
+            Some(KeysHash {
+                hash: 4_000_000_000,
+                compacted: 77
+            })
+        );
         assert_eq!(decode(&response[..response.len() - 1]), None);
         assert_eq!(decode(&[0x0a, 200]), None);
     }
@@ -118,11 +143,24 @@ mod tests {
     #[test]
     fn an_error_includes_status_and_message() {
         let mut trailers = HeaderMap::new();
-        assert!(check_status(&trailers).unwrap_err().to_string().contains("status none"));
-        trailers.insert("grpc-status", "11".parse().unwrap());
-        trailers.insert("grpc-message", "mvcc: required revision is a future revision".parse().unwrap());
         assert!(
-            check_status(&trailers).unwrap_err().to_string().contains("status 11: mvcc: required revision is a future")
+            check_status(&trailers)
+                .unwrap_err()
+                .to_string()
+                .contains("status none")
+        );
+        trailers.insert("grpc-status", "11".parse().unwrap());
+        trailers.insert(
+            "grpc-message",
+            "mvcc: required revision is a future revision"
+                .parse()
+                .unwrap(),
+        );
+        assert!(
+            check_status(&trailers)
+                .unwrap_err()
+                .to_string()
+                .contains("status 11: mvcc: required revision is a future")
         );
         trailers.insert("grpc-status", "0".parse().unwrap());
         assert!(check_status(&trailers).is_ok());

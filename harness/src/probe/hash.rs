@@ -48,34 +48,63 @@ pub(super) async fn compare(members: Vec<Member>, mut context: Context) {
 /// The hashes at the newest revision that any member reports. None if no member answers.
 async fn hashes(members: &[Member], timeout: Duration) -> Option<EtcdHash> {
     let deadline = Instant::now() + timeout;
-    let revisions = join_all(members.iter().map(|member| timeout_at(deadline, member.revision()))).await;
-    let revision = revisions.into_iter().filter_map(|revision| revision.ok()?.ok()).max()?;
+    let revisions = join_all(
+        members
+            .iter()
+            .map(|member| timeout_at(deadline, member.revision())),
+    )
+    .await;
+    let revision = revisions
+        .into_iter()
+        .filter_map(|revision| revision.ok()?.ok())
+        .max()?;
     let deadline = Instant::now() + timeout;
     loop {
         let mut hashes = BTreeMap::new();
         let mut behind = BTreeSet::new();
-        let answers = join_all(members.iter().map(|member| hash(member, revision, deadline))).await;
+        let answers = join_all(
+            members
+                .iter()
+                .map(|member| hash(member, revision, deadline)),
+        )
+        .await;
         for (member, answer) in members.iter().zip(answers) {
             match answer {
                 Some(Ok(hash)) => _ = hashes.insert(member.machine.clone(), hash),
-                Some(Err(error)) if grpc::is_future_revision(&error) => _ = behind.insert(member.machine.clone()),
+                Some(Err(error)) if grpc::is_future_revision(&error) => {
+                    _ = behind.insert(member.machine.clone())
+                }
                 _ => {}
             }
         }
         // Hashes are only comparable if the members have compacted to the same revision.
         let compacted = hashes.values().map(|hash| hash.compacted).max();
-        let same = hashes.values().all(|hash| Some(hash.compacted) == compacted);
+        let same = hashes
+            .values()
+            .all(|hash| Some(hash.compacted) == compacted);
         if same || Instant::now() + RETRY >= deadline {
-            let comparable = hashes.into_iter().filter(|(_, hash)| Some(hash.compacted) == compacted);
-            let hashes = comparable.map(|(machine, hash)| (machine, hash.hash)).collect();
-            return Some(EtcdHash { revision, hashes, behind });
+            let comparable = hashes
+                .into_iter()
+                .filter(|(_, hash)| Some(hash.compacted) == compacted);
+            let hashes = comparable
+                .map(|(machine, hash)| (machine, hash.hash))
+                .collect();
+            return Some(EtcdHash {
+                revision,
+                hashes,
+                behind,
+            });
         }
         tokio::time::sleep(RETRY).await;
     }
 }
 
 /// Retries until the member has reached the revision. Returns its last answer, if there was one.
-async fn hash(member: &Member, revision: u64, deadline: Instant) -> Option<Result<KeysHash, RequestError>> {
+async fn hash(
+    member: &Member,
+    revision: u64,
+    deadline: Instant,
+) -> Option<Result<KeysHash, RequestError>> {
     let mut last = None;
     while let Ok(answer) = timeout_at(deadline, grpc::hash(&member.connector(), revision)).await {
         if answer.is_ok() || Instant::now() + RETRY >= deadline {

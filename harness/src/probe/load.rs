@@ -1,4 +1,5 @@
-//! Writes objects through the balancer to keep the cluster busy. Unlike the writer's, these writes are not checked.
+//! Writes objects through the balancer to keep the cluster busy. Unlike the writer's, these writes
+//! are not checked.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use tokio::task::JoinSet;
 use super::Context;
 use super::writer::NAMESPACE;
 
-/// How many objects are written in turn. The writer and its watch use ConfigMaps, so these are Secrets.
+/// How many objects are written in turn. The writer and its watch use ConfigMaps, so these are
+/// Secrets.
 const OBJECTS: u64 = 100;
 /// How many writes can wait for an answer. During an outage, there are no more.
 const WAITING: usize = 200;
@@ -44,12 +46,19 @@ pub(super) async fn write(client: Client, per_second: u32, context: Context) -> 
                     "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name },
                     "stringData": { "write": number.to_string() },
                 });
-                objects.patch(&name, &PatchParams::apply("quorate").force(), &Patch::Apply(object)).await.is_ok()
+                objects
+                    .patch(
+                        &name,
+                        &PatchParams::apply("quorate").force(),
+                        &Patch::Apply(object),
+                    )
+                    .await
+                    .is_ok()
             });
         }
     }
-    context
-        .recorder
-        .notice(format!("background load: {done} writes succeeded, {failed} failed, {skipped} were not tried"));
+    context.recorder.notice(format!(
+        "background load: {done} writes succeeded, {failed} failed, {skipped} were not tried"
+    ));
     done
 }

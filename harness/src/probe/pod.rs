@@ -19,28 +19,66 @@ pub(crate) const SCRIPT: &str = include_str!("from-pod.sh");
 const NO_POD: &str = "no pod";
 
 /// Uses the application at `address` until cancelled.
-pub(super) async fn sample(app: String, address: String, machine: MachineName, fleet: Arc<Fleet>, context: Context) {
+pub(super) async fn sample(
+    app: String,
+    address: String,
+    machine: MachineName,
+    fleet: Arc<Fleet>,
+    context: Context,
+) {
     let recorder = context.recorder.clone();
     let client = app.clone();
     let record = move |line: &str| {
-        let Some((latency_ms, error)) = attempt(line) else { return };
+        let Some((latency_ms, error)) = attempt(line) else {
+            return;
+        };
         let error = Some(error.to_owned()).filter(|error| !error.is_empty());
-        recorder.record(What::AppSample { app: app.clone(), ok: error.is_none(), latency_ms, error });
+        recorder.record(What::AppSample {
+            app: app.clone(),
+            ok: error.is_none(),
+            latency_ms,
+            error,
+        });
     };
-    let unsent =
-        |error| context.recorder.record(What::Unsent { client: client.clone(), doubt: doubt(&machine, &error) });
-    context.keep_running(SCRIPT, &[&address], &machine, &fleet, record, unsent).await;
+    let unsent = |error| {
+        context.recorder.record(What::Unsent {
+            client: client.clone(),
+            doubt: doubt(&machine, &error),
+        })
+    };
+    context
+        .keep_running(SCRIPT, &[&address], &machine, &fleet, record, unsent)
+        .await;
 }
 
-/// Why a script could not send requests from a pod. That says nothing about what the requests are for.
+/// Why a script could not send requests from a pod. That says nothing about what the requests are
+/// for.
 pub(crate) fn doubt(machine: &MachineName, error: &ProcessError) -> Doubt {
-    let error = error.tail().last().cloned().unwrap_or_else(|| error.to_string());
-    let obstacle = if error.starts_with(NO_POD) { Obstacle::Cluster } else { Obstacle::Quorate };
-    Doubt::new(obstacle, format!("Quorate cannot send requests from a pod on {machine}: {error}"))
+    let error = error
+        .tail()
+        .last()
+        .cloned()
+        .unwrap_or_else(|| error.to_string());
+    let obstacle = if error.starts_with(NO_POD) {
+        Obstacle::Cluster
+    } else {
+        Obstacle::Quorate
+    };
+    Doubt::new(
+        obstacle,
+        format!("Quorate cannot send requests from a pod on {machine}: {error}"),
+    )
 }
 
-/// Uses the API through the Service `kubernetes` until cancelled. Like the clients in pods, it does not need DNS for that.
-pub(super) async fn sample_api(app: String, client: Client, machine: MachineName, fleet: Arc<Fleet>, context: Context) {
+/// Uses the API through the Service `kubernetes` until cancelled. Like the clients in pods, it does
+/// not need DNS for that.
+pub(super) async fn sample_api(
+    app: String,
+    client: Client,
+    machine: MachineName,
+    fleet: Arc<Fleet>,
+    context: Context,
+) {
     let services: Api<Service> = Api::namespaced(client, "default");
     let find = async {
         loop {
@@ -53,7 +91,14 @@ pub(super) async fn sample_api(app: String, client: Client, machine: MachineName
         }
     };
     if let Some(address) = context.cancel.run_until_cancelled(find).await {
-        sample(app, format!("kubernetes:{address}"), machine, fleet, context).await;
+        sample(
+            app,
+            format!("kubernetes:{address}"),
+            machine,
+            fleet,
+            context,
+        )
+        .await;
     }
 }
 

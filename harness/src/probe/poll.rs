@@ -10,7 +10,8 @@ use crate::event::What;
 /// A server that can be polled.
 #[async_trait]
 pub(super) trait Server: Send {
-    /// Sends one request, and returns the event for its answer, or for the reason why there is none. `None` if this host could not ask.
+    /// Sends one request, and returns the event for its answer, or for the reason why there is
+    /// none. `None` if this host could not ask.
     ///
     /// If this is cancelled, the connection is closed, because its answer would be out of date.
     async fn ask(&mut self) -> Option<What>;
@@ -22,7 +23,8 @@ pub(super) trait Server: Send {
     fn forget(&mut self) {}
 }
 
-/// Polls until cancelled. An answer that stays the same is repeated now and then, which shows that it is still current.
+/// Polls until cancelled. An answer that stays the same is repeated now and then, which shows that
+/// it is still current.
 pub(super) async fn poll<S: Server>(mut server: S, interval: Duration, mut context: Context) {
     let mut ticks = context.ticks(interval);
     let mut last: Option<(What, u64)> = None;

@@ -29,7 +29,8 @@ pub(super) struct ApiServer {
 impl ApiServer {
     /// The status of its answer, and what is wrong.
     async fn readiness(&mut self) -> Result<(StatusCode, Option<String>), RequestError> {
-        // The server may have restarted since the last request, so a failure on the old connection proves nothing.
+        // The server may have restarted since the last request, so a failure on the old connection
+        // proves nothing.
         if let Some(mut open) = self.connection.take()
             && let Ok((status, body)) = open.get("/readyz").await
         {
@@ -52,7 +53,12 @@ impl Server for ApiServer {
             Err(error) if error.cause == Cause::Host => return None,
             Err(error) => (None, Some(error.reason)),
         };
-        Some(What::Readyz(Readyz { machine: self.machine.clone(), ready: error.is_none(), status, error }))
+        Some(What::Readyz(Readyz {
+            machine: self.machine.clone(),
+            ready: error.is_none(),
+            status,
+            error,
+        }))
     }
 
     fn is_same(earlier: &What, later: &What) -> bool {
@@ -66,9 +72,16 @@ fn problem(status: StatusCode, body: &[u8]) -> Option<String> {
         return None;
     }
     let body = String::from_utf8_lossy(body);
-    let failed: Vec<_> = body.lines().filter_map(|line| line.strip_prefix("[-]")?.split(' ').next()).collect();
+    let failed: Vec<_> = body
+        .lines()
+        .filter_map(|line| line.strip_prefix("[-]")?.split(' ').next())
+        .collect();
     let separator = if failed.is_empty() { "" } else { ": " };
-    Some(format!("HTTP status {}{separator}{}", status.as_u16(), failed.join(", ")))
+    Some(format!(
+        "HTTP status {}{separator}{}",
+        status.as_u16(),
+        failed.join(", ")
+    ))
 }
 
 #[cfg(test)]
@@ -77,11 +90,14 @@ mod tests {
 
     #[test]
     fn failed_checks_are_named() {
-        let body =
-            "[+]ping ok\n[-]etcd failed: reason withheld\n[-]shutdown failed: reason withheld\nreadyz check failed";
+        let body = "[+]ping ok\n[-]etcd failed: reason withheld\n[-]shutdown failed: reason withheld\nreadyz check failed";
         for (status, body, expected) in [
             (StatusCode::OK, "ok", None),
-            (StatusCode::INTERNAL_SERVER_ERROR, body, Some("HTTP status 500: etcd, shutdown")),
+            (
+                StatusCode::INTERNAL_SERVER_ERROR,
+                body,
+                Some("HTTP status 500: etcd, shutdown"),
+            ),
             (StatusCode::FORBIDDEN, "{}", Some("HTTP status 403")),
         ] {
             assert_eq!(problem(status, body.as_bytes()).as_deref(), expected);

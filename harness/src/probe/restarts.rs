@@ -1,4 +1,5 @@
-//! Notices when somebody stops or replaces a service of the control plane, for example during an upgrade.
+//! Notices when somebody stops or replaces a service of the control plane, for example during an
+//! upgrade.
 //!
 //! It watches the machines instead of the output of a command, so it works with any tool.
 
@@ -14,23 +15,50 @@ use crate::machine::Fleet;
 use crate::model::{Keeper, Layout, MachineName, Service};
 
 /// Records each restart on a machine until cancelled.
-pub(super) async fn watch(layout: &Layout, machine: MachineName, fleet: Arc<Fleet>, context: Context) {
-    let services: HashMap<String, Service> =
-        Service::all().into_iter().filter_map(|service| Some((file(layout, service)?, service))).collect();
+pub(super) async fn watch(
+    layout: &Layout,
+    machine: MachineName,
+    fleet: Arc<Fleet>,
+    context: Context,
+) {
+    let services: HashMap<String, Service> = Service::all()
+        .into_iter()
+        .filter_map(|service| Some((file(layout, service)?, service)))
+        .collect();
     let files: Vec<String> = services.keys().cloned().collect();
     let (name, recorder) = (machine.to_string(), context.recorder.clone());
     let states = Arc::new(Mutex::new(HashMap::new()));
     let report = move |line: &str| {
-        let Some(&service) = line.split(' ').next().and_then(|file| services.get(file)) else { return };
-        let Some((state, times)) = line.split_once(';') else { return };
-        let before = states.lock().unwrap_or_else(PoisonError::into_inner).insert(service, state.to_owned());
+        let Some(&service) = line.split(' ').next().and_then(|file| services.get(file)) else {
+            return;
+        };
+        let Some((state, times)) = line.split_once(';') else {
+            return;
+        };
+        let before = states
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(service, state.to_owned());
         if before.is_some_and(|before| before != state) {
             let since = age(times).and_then(|age| Timestamp::now().checked_sub(age).ok());
-            recorder.record(What::Restart { machine: name.clone(), service, since });
+            recorder.record(What::Restart {
+                machine: name.clone(),
+                service,
+                since,
+            });
         }
     };
     let files: Vec<&str> = files.iter().map(String::as_str).collect();
-    context.keep_running(include_str!("restarts.sh"), &files, &machine, &fleet, report, drop).await;
+    context
+        .keep_running(
+            include_str!("restarts.sh"),
+            &files,
+            &machine,
+            &fleet,
+            report,
+            drop,
+        )
+        .await;
 }
 
 /// How long ago a file changed. The clock of its machine may differ from the host's.

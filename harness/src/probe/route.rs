@@ -1,4 +1,5 @@
-//! Reaches a server on a machine, even if a fault cuts this host off from it: then from the machine itself, over ssh.
+//! Reaches a server on a machine, even if a fault cuts this host off from it: then from the machine
+//! itself, over ssh.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -33,11 +34,19 @@ pub(crate) struct Route {
 
 impl Route {
     pub(crate) fn new(direct: Connector, machine: &MachineName, fleet: &Arc<Fleet>) -> Self {
-        Self { direct, machine: machine.clone(), fleet: Arc::clone(fleet) }
+        Self {
+            direct,
+            machine: machine.clone(),
+            fleet: Arc::clone(fleet),
+        }
     }
 
-    /// Sends a request, and returns the first answer on either way. Without one, returns what that shows, and the error.
-    pub(crate) async fn ask<T, F>(&self, request: impl Fn(Connector) -> F) -> Result<T, (Silence, String)>
+    /// Sends a request, and returns the first answer on either way. Without one, returns what that
+    /// shows, and the error.
+    pub(crate) async fn ask<T, F>(
+        &self,
+        request: impl Fn(Connector) -> F,
+    ) -> Result<T, (Silence, String)>
     where
         F: Future<Output = Result<T, RequestError>>,
     {
@@ -45,7 +54,9 @@ impl Route {
         let accepted = Arc::new(AtomicBool::new(false));
         let mut direct = Box::pin(within(timeout, "answer", request(self.direct.clone())));
         let inside = async || within(timeout, "answer", request(self.inside(&accepted))).await;
-        let (direct, inside) = match tokio::time::timeout(HEAD_START * slowness(), &mut direct).await {
+        let (direct, inside) = match tokio::time::timeout(HEAD_START * slowness(), &mut direct)
+            .await
+        {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(direct)) => match inside().await {
                 Ok(answer) => return Ok(answer),
@@ -65,8 +76,18 @@ impl Route {
         let route = self.clone();
         let accepted = Arc::clone(accepted);
         self.direct.through(move |host, port| {
-            let words = ["bash", "-c", include_str!("relay.sh"), "relay.sh", host, &port.to_string()];
-            let command = route.fleet.ssh(&route.machine).map(|ssh| ssh.command(words));
+            let words = [
+                "bash",
+                "-c",
+                include_str!("relay.sh"),
+                "relay.sh",
+                host,
+                &port.to_string(),
+            ];
+            let command = route
+                .fleet
+                .ssh(&route.machine)
+                .map(|ssh| ssh.command(words));
             let accepted = Arc::clone(&accepted);
             Box::pin(async move {
                 let stream = relay(command.map_err(io::Error::other)?).await?;
@@ -81,7 +102,8 @@ fn flip<T, E>(result: Result<T, E>) -> Result<E, T> {
     result.map_or_else(Ok, Err)
 }
 
-/// What the errors on both ways show. A packet filter can refuse or drop connections from this host, so the machine's own view counts.
+/// What the errors on both ways show. A packet filter can refuse or drop connections from this
+/// host, so the machine's own view counts.
 fn silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, String) {
     match (direct.cause, inside.cause) {
         (_, Cause::Server) if accepted => (Silence::Mute, inside.reason),
@@ -97,7 +119,10 @@ async fn relay(command: Command) -> io::Result<Box<dyn Stream>> {
     let theirs = theirs.into_std()?;
     theirs.set_nonblocking(false)?;
     let (mut connection, other_end) = duplex(BUFFER);
-    let program = command.talk_over(theirs.into()).deadline(Duration::MAX).output();
+    let program = command
+        .talk_over(theirs.into())
+        .deadline(Duration::MAX)
+        .output();
     tokio::spawn(async move {
         let (mut from_program, mut to_program) = split(socket);
         let (mut from_client, mut to_client) = split(other_end);
@@ -109,7 +134,10 @@ async fn relay(command: Command) -> io::Result<Box<dyn Stream>> {
     });
     match connection.read_u8().await {
         Ok(b'+') => Ok(Box::new(connection)),
-        Ok(b'-') => Err(io::Error::new(ErrorKind::ConnectionRefused, "Connection refused")),
+        Ok(b'-') => Err(io::Error::new(
+            ErrorKind::ConnectionRefused,
+            "Connection refused",
+        )),
         _ => Err(io::Error::other("ssh does not reach it either")),
     }
 }
@@ -122,14 +150,22 @@ mod tests {
     use super::*;
 
     fn relay_to(port: u16) -> Command {
-        Command::new("bash").args(["-c", include_str!("relay.sh"), "relay.sh", "127.0.0.1", &port.to_string()])
+        Command::new("bash").args([
+            "-c",
+            include_str!("relay.sh"),
+            "relay.sh",
+            "127.0.0.1",
+            &port.to_string(),
+        ])
     }
 
     #[tokio::test]
     async fn a_relay_carries_both_directions_and_ends_with_either_side() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         for client_ends in [true, false] {
-            let mut client = relay(relay_to(listener.local_addr().unwrap().port())).await.unwrap();
+            let mut client = relay(relay_to(listener.local_addr().unwrap().port()))
+                .await
+                .unwrap();
             // The first connection only shows that something listens.
             listener.accept().await.unwrap();
             let (mut server, _) = listener.accept().await.unwrap();
@@ -156,7 +192,10 @@ mod tests {
 
     #[test]
     fn what_the_machine_itself_sees_decides() {
-        let error = |cause| NoAnswer { reason: String::new(), cause };
+        let error = |cause| NoAnswer {
+            reason: String::new(),
+            cause,
+        };
         for (direct, inside, accepted, expected) in [
             (Cause::Server, Cause::Refused, false, Silence::Down),
             (Cause::Refused, Cause::Other, false, Silence::Down),
@@ -166,7 +205,11 @@ mod tests {
             (Cause::Refused, Cause::Other, true, Silence::Unreached),
             (Cause::Host, Cause::Other, false, Silence::Unreached),
         ] {
-            assert_eq!(silence(error(direct), error(inside), accepted).0, expected, "{direct:?} {inside:?} {accepted}");
+            assert_eq!(
+                silence(error(direct), error(inside), accepted).0,
+                expected,
+                "{direct:?} {inside:?} {accepted}"
+            );
         }
     }
 }

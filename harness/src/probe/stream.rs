@@ -1,5 +1,6 @@
-//! One long watch of the writer's objects through the balancer, like that of a controller. After a disconnect it resumes where
-//! it stopped. The delivered changes are compared with the acknowledged writes.
+//! One long watch of the writer's objects through the balancer, like that of a controller. After a
+//! disconnect it resumes where it stopped. The delivered changes are compared with the acknowledged
+//! writes.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -71,7 +72,10 @@ impl Delivery {
     }
 
     fn settle(&mut self, writes: &[Write]) {
-        while let Some(write) = writes.get(self.settled).filter(|write| write.revision <= self.latest) {
+        while let Some(write) = writes
+            .get(self.settled)
+            .filter(|write| write.revision <= self.latest)
+        {
             let delivered = self.early.remove(&write.revision) || write.revision <= self.listed;
             self.missed += u64::from(!delivered);
             self.settled += 1;
@@ -111,7 +115,8 @@ impl Stream {
         }
     }
 
-    /// Watches until cancelled. Once the writes are `complete`, watches until all have been delivered, or time is up.
+    /// Watches until cancelled. Once the writes are `complete`, watches until all have been
+    /// delivered, or time is up.
     pub(super) async fn run(mut self, complete: &CancellationToken) {
         let (cancel, drain) = (self.context.cancel.clone(), DRAIN * slowness());
         let late = async {
@@ -138,21 +143,32 @@ impl Stream {
     async fn watch(&mut self, complete: &CancellationToken) -> Result<(), String> {
         let timeout = TIMEOUT * slowness();
         if self.delivery.listed == 0 {
-            let list = within(timeout, "list", self.objects.list_metadata(&ListParams::default().limit(1))).await;
+            let list = within(
+                timeout,
+                "list",
+                self.objects.list_metadata(&ListParams::default().limit(1)),
+            )
+            .await;
             let list = list.map_err(|error| error.reason)?;
-            let revision = list.metadata.resource_version.and_then(|revision| revision.parse().ok());
-            self.delivery.list(revision.unwrap_or_default(), &self.writes.lock());
+            let revision = list
+                .metadata
+                .resource_version
+                .and_then(|revision| revision.parse().ok());
+            self.delivery
+                .list(revision.unwrap_or_default(), &self.writes.lock());
         }
         let from = self.delivery.latest.to_string();
         let params = WatchParams::default();
-        let changes = tokio::time::timeout(timeout, self.objects.watch_metadata(&params, &from)).await;
+        let changes =
+            tokio::time::timeout(timeout, self.objects.watch_metadata(&params, &from)).await;
         let changes = changes.map_err(|_| format!("no watch within {timeout:?}"))?;
         let changes = changes.map_err(|error| self.refused(&error))?;
         futures::pin_mut!(changes);
         let mut ticks = self.context.ticks(INTERVAL);
         loop {
             self.update();
-            if complete.is_cancelled() && self.delivery.pending_since(&self.writes.lock()).is_none() {
+            if complete.is_cancelled() && self.delivery.pending_since(&self.writes.lock()).is_none()
+            {
                 return Ok(());
             }
             tokio::select! {
@@ -168,19 +184,25 @@ impl Stream {
 
     fn deliver(&mut self, change: &WatchEvent<PartialObjectMeta<ConfigMap>>) -> Result<(), String> {
         match change {
-            WatchEvent::Added(object) | WatchEvent::Modified(object) | WatchEvent::Deleted(object) => {
-                self.delivery.change(revision(object).unwrap_or_default(), &self.writes.lock());
+            WatchEvent::Added(object)
+            | WatchEvent::Modified(object)
+            | WatchEvent::Deleted(object) => {
+                self.delivery
+                    .change(revision(object).unwrap_or_default(), &self.writes.lock());
             }
             WatchEvent::Bookmark(mark) => {
                 let revision = mark.metadata.resource_version.parse().unwrap_or_default();
                 self.delivery.reach(revision, &self.writes.lock());
             }
-            WatchEvent::Error(status) => return Err(self.refused(&kube::Error::Api(status.clone()))),
+            WatchEvent::Error(status) => {
+                return Err(self.refused(&kube::Error::Api(status.clone())));
+            }
         }
         Ok(())
     }
 
-    /// If the server has forgotten the revision where the watch stopped, the next watch starts with a new list.
+    /// If the server has forgotten the revision where the watch stopped, the next watch starts with
+    /// a new list.
     fn refused(&mut self, error: &kube::Error) -> String {
         if let kube::Error::Api(status) = error
             && status.code == GONE
@@ -193,7 +215,11 @@ impl Stream {
 
     fn disconnected(&mut self, error: String) {
         if self.state == StreamState::Delivers {
-            self.gap = Some(self.delivery.pending_since(&self.writes.lock()).unwrap_or_else(Instant::now));
+            self.gap = Some(
+                self.delivery
+                    .pending_since(&self.writes.lock())
+                    .unwrap_or_else(Instant::now),
+            );
         }
         if self.state != StreamState::Cut {
             self.state = StreamState::Cut;
@@ -207,7 +233,9 @@ impl Stream {
         let late = {
             let writes = self.writes.lock();
             self.delivery.settle(&writes);
-            self.delivery.pending_since(&writes).filter(|since| since.elapsed() > stall)
+            self.delivery
+                .pending_since(&writes)
+                .filter(|since| since.elapsed() > stall)
         };
         match (self.state, late) {
             (StreamState::Delivers, Some(since)) => {
@@ -219,15 +247,26 @@ impl Stream {
                 self.record(None);
                 self.gap = None;
             }
-            _ if self.reported != (self.delivery.missed, self.delivery.repeated) => self.record(None),
+            _ if self.reported != (self.delivery.missed, self.delivery.repeated) => {
+                self.record(None)
+            }
             _ => {}
         }
     }
 
     fn record(&mut self, error: Option<String>) {
-        let Delivery { latest, delivered, missed, repeated, relisted, .. } = self.delivery;
+        let Delivery {
+            latest,
+            delivered,
+            missed,
+            repeated,
+            relisted,
+            ..
+        } = self.delivery;
         self.reported = (missed, repeated);
-        let gap = self.gap.map_or(0.0, |since| (since.elapsed().as_secs_f64() * 1e3).round() / 1e3);
+        let gap = self.gap.map_or(0.0, |since| {
+            (since.elapsed().as_secs_f64() * 1e3).round() / 1e3
+        });
         self.context.recorder.record(What::Stream {
             state: self.state,
             gap,
@@ -247,10 +286,19 @@ mod tests {
 
     fn writes(revisions: &[u64]) -> Vec<Write> {
         let at = Instant::now();
-        (1..).zip(revisions).map(|(seq, revision)| Write { seq, revision: *revision, at, kept: Some(true) }).collect()
+        (1..)
+            .zip(revisions)
+            .map(|(seq, revision)| Write {
+                seq,
+                revision: *revision,
+                at,
+                kept: Some(true),
+            })
+            .collect()
     }
 
-    /// A watch that began at revision 10. Each change comes with the number of writes acknowledged by then.
+    /// A watch that began at revision 10. Each change comes with the number of writes acknowledged
+    /// by then.
     fn delivered(revisions: &[u64], changes: &[(u64, usize)]) -> (Delivery, usize) {
         let writes = writes(revisions);
         let mut delivery = Delivery::default();
@@ -267,18 +315,57 @@ mod tests {
     fn every_acknowledged_write_must_be_delivered_once() {
         type Case<'a> = (&'a str, &'a [u64], &'a [(u64, usize)], (u64, u64, usize));
         let cases: [Case<'_>; 8] = [
-            ("all are delivered", &[11, 12, 13], &[(11, 1), (12, 2), (13, 3)], (0, 0, 0)),
-            ("delivered before they are acknowledged", &[11, 12, 13], &[(11, 0), (12, 1), (13, 2)], (0, 0, 0)),
-            ("writes before the list", &[9, 10, 11], &[(11, 3)], (0, 0, 0)),
-            ("changes by others", &[11, 14], &[(11, 1), (12, 1), (14, 2)], (0, 0, 0)),
-            ("one is missed", &[11, 12, 13], &[(11, 1), (13, 3)], (1, 0, 0)),
-            ("one is repeated", &[11, 12], &[(11, 1), (12, 2), (12, 2)], (0, 1, 0)),
-            ("an older one is repeated", &[11, 12], &[(11, 1), (12, 2), (11, 2)], (0, 1, 0)),
+            (
+                "all are delivered",
+                &[11, 12, 13],
+                &[(11, 1), (12, 2), (13, 3)],
+                (0, 0, 0),
+            ),
+            (
+                "delivered before they are acknowledged",
+                &[11, 12, 13],
+                &[(11, 0), (12, 1), (13, 2)],
+                (0, 0, 0),
+            ),
+            (
+                "writes before the list",
+                &[9, 10, 11],
+                &[(11, 3)],
+                (0, 0, 0),
+            ),
+            (
+                "changes by others",
+                &[11, 14],
+                &[(11, 1), (12, 1), (14, 2)],
+                (0, 0, 0),
+            ),
+            (
+                "one is missed",
+                &[11, 12, 13],
+                &[(11, 1), (13, 3)],
+                (1, 0, 0),
+            ),
+            (
+                "one is repeated",
+                &[11, 12],
+                &[(11, 1), (12, 2), (12, 2)],
+                (0, 1, 0),
+            ),
+            (
+                "an older one is repeated",
+                &[11, 12],
+                &[(11, 1), (12, 2), (11, 2)],
+                (0, 1, 0),
+            ),
             ("the last one is pending", &[11, 12], &[(11, 1)], (0, 0, 1)),
         ];
         for (name, revisions, changes, expected) in cases {
             let (delivery, pending) = delivered(revisions, changes);
-            assert_eq!((delivery.missed, delivery.repeated, pending), expected, "{name}");
+            assert_eq!(
+                (delivery.missed, delivery.repeated, pending),
+                expected,
+                "{name}"
+            );
         }
     }
 
@@ -289,13 +376,19 @@ mod tests {
         delivery.list(10, &[]);
         delivery.change(11, &writes);
         delivery.reach(20, &writes);
-        assert_eq!((delivery.missed, delivery.pending_since(&writes)), (1, None));
+        assert_eq!(
+            (delivery.missed, delivery.pending_since(&writes)),
+            (1, None)
+        );
     }
 
     #[test]
     fn delivered_revisions_are_forgotten() {
         let all: Vec<u64> = (11..2000).collect();
-        let changes: Vec<_> = all.iter().map(|revision| (*revision, (*revision - 10) as usize)).collect();
+        let changes: Vec<_> = all
+            .iter()
+            .map(|revision| (*revision, (*revision - 10) as usize))
+            .collect();
         let (delivery, _) = delivered(&all, &changes);
         assert!(delivery.early.len() <= 1, "{}", delivery.early.len());
     }

@@ -8,8 +8,14 @@ use crate::event::What;
 use crate::machine::Fleet;
 use crate::model::MachineName;
 
-/// Records whether a machine has the address, until cancelled: at first, after each refresh, whenever it changes, and now and then.
-pub(super) async fn watch(address: Ipv4Addr, machine: MachineName, fleet: Arc<Fleet>, context: Context) {
+/// Records whether a machine has the address, until cancelled: at first, after each refresh,
+/// whenever it changes, and now and then.
+pub(super) async fn watch(
+    address: Ipv4Addr,
+    machine: MachineName,
+    fleet: Arc<Fleet>,
+    context: Context,
+) {
     let reporter = context.clone();
     let (name, last) = (machine.to_string(), Arc::new(Mutex::new(None)));
     let report = move |line: &str| {
@@ -20,10 +26,26 @@ pub(super) async fn watch(address: Ipv4Addr, machine: MachineName, fleet: Arc<Fl
             _ => return,
         };
         let now = Some((held, *reporter.refresh.borrow(), reporter.period()));
-        if std::mem::replace(&mut *last.lock().unwrap_or_else(PoisonError::into_inner), now) != now {
-            reporter.recorder.record(What::VirtualAddress { machine: name.clone(), held });
+        if std::mem::replace(
+            &mut *last.lock().unwrap_or_else(PoisonError::into_inner),
+            now,
+        ) != now
+        {
+            reporter.recorder.record(What::VirtualAddress {
+                machine: name.clone(),
+                held,
+            });
         }
     };
     let script = include_str!("virtual-address.sh");
-    context.keep_running(script, &[&address.to_string()], &machine, &fleet, report, drop).await;
+    context
+        .keep_running(
+            script,
+            &[&address.to_string()],
+            &machine,
+            &fleet,
+            report,
+            drop,
+        )
+        .await;
 }

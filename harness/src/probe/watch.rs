@@ -27,18 +27,56 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// A watch that has delivered nothing for this long may be dead, so it starts again.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// Starts a watch for each kind of object. DaemonSets and pods are only watched in the `default` namespace, unless checks need all.
-pub(super) fn start(tasks: &mut JoinSet<()>, client: &Client, all_namespaces: bool, context: &Context) {
+/// Starts a watch for each kind of object. DaemonSets and pods are only watched in the `default`
+/// namespace, unless checks need all.
+pub(super) fn start(
+    tasks: &mut JoinSet<()>,
+    client: &Client,
+    all_namespaces: bool,
+    context: &Context,
+) {
     let leases = |namespace| Api::namespaced(client.clone(), namespace);
-    tasks.spawn(watch(NODES, Api::all(client.clone()), node, context.clone()));
-    tasks.spawn(watch(LEASES, leases("kube-node-lease"), lease, context.clone()));
-    tasks.spawn(watch(COMPONENT_LEASES, leases("kube-system"), component_lease, context.clone()));
-    tasks.spawn(watch(DAEMON_SETS, api(client, all_namespaces), daemon_set, context.clone()));
-    tasks.spawn(watch(PODS, api(client, all_namespaces), pod, context.clone()));
+    tasks.spawn(watch(
+        NODES,
+        Api::all(client.clone()),
+        node,
+        context.clone(),
+    ));
+    tasks.spawn(watch(
+        LEASES,
+        leases("kube-node-lease"),
+        lease,
+        context.clone(),
+    ));
+    tasks.spawn(watch(
+        COMPONENT_LEASES,
+        leases("kube-system"),
+        component_lease,
+        context.clone(),
+    ));
+    tasks.spawn(watch(
+        DAEMON_SETS,
+        api(client, all_namespaces),
+        daemon_set,
+        context.clone(),
+    ));
+    tasks.spawn(watch(
+        PODS,
+        api(client, all_namespaces),
+        pod,
+        context.clone(),
+    ));
 }
 
-fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(client: &Client, all_namespaces: bool) -> Api<K> {
-    if all_namespaces { Api::all(client.clone()) } else { Api::namespaced(client.clone(), "default") }
+fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
+    client: &Client,
+    all_namespaces: bool,
+) -> Api<K> {
+    if all_namespaces {
+        Api::all(client.clone())
+    } else {
+        Api::namespaced(client.clone(), "default")
+    }
 }
 
 /// Converts an object to an event. The second argument is true if the object was deleted.
@@ -51,15 +89,25 @@ struct Objects<K> {
     recorder: Recorder,
 }
 
-/// Watches until cancelled. Lists all objects again after each refresh and each disconnect, and reports now and then that it is up to date.
+/// Watches until cancelled. Lists all objects again after each refresh and each disconnect, and
+/// reports now and then that it is up to date.
 async fn watch<K>(of: &'static str, api: Api<K>, to_event: ToEvent<K>, mut context: Context)
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
 {
     let recorder = context.recorder.clone();
-    let connected =
-        |error: Option<String>| recorder.record(What::Watch { of: of.into(), connected: error.is_none(), error });
-    let mut objects = Objects { known: BTreeMap::new(), to_event, recorder: recorder.clone() };
+    let connected = |error: Option<String>| {
+        recorder.record(What::Watch {
+            of: of.into(),
+            connected: error.is_none(),
+            error,
+        })
+    };
+    let mut objects = Objects {
+        known: BTreeMap::new(),
+        to_event,
+        recorder: recorder.clone(),
+    };
     loop {
         let mut stream = watcher(api.clone(), watcher::Config::default()).boxed();
         let mut listed = BTreeSet::new();
@@ -90,7 +138,8 @@ where
                         () = context.cancel.cancelled() => return,
                         () = tokio::time::sleep(PAUSE) => {}
                     }
-                    // A resumed watch is silent until something changes. Only a new list shows that it works again.
+                    // A resumed watch is silent until something changes. Only a new list shows that
+                    // it works again.
                     break;
                 }
             }
@@ -114,14 +163,23 @@ impl<K: Resource<DynamicType = ()>> Objects<K> {
     }
 
     fn delete(&mut self, name: &str) {
-        if let Some(event) = self.known.remove(name).and_then(|(object, _)| (self.to_event)(&object, true)) {
+        if let Some(event) = self
+            .known
+            .remove(name)
+            .and_then(|(object, _)| (self.to_event)(&object, true))
+        {
             self.recorder.record(event);
         }
     }
 
     /// Deletes all objects that a new list does not have.
     fn retain(&mut self, listed: &BTreeSet<String>) {
-        let deleted: Vec<String> = self.known.keys().filter(|name| !listed.contains(*name)).cloned().collect();
+        let deleted: Vec<String> = self
+            .known
+            .keys()
+            .filter(|name| !listed.contains(*name))
+            .cloned()
+            .collect();
         deleted.iter().for_each(|name| self.delete(name));
     }
 }
@@ -145,8 +203,12 @@ pub(crate) fn machine(node: &str) -> String {
 }
 
 fn node(node: &Node, deleted: bool) -> Option<What> {
-    let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
-    let condition = conditions.and_then(|all| all.iter().find(|condition| condition.type_ == "Ready"));
+    let conditions = node
+        .status
+        .as_ref()
+        .and_then(|status| status.conditions.as_ref());
+    let condition =
+        conditions.and_then(|all| all.iter().find(|condition| condition.type_ == "Ready"));
     let (ready, reason) = match condition {
         _ if deleted => (Ready::Absent, String::new()),
         Some(condition) => {
@@ -165,21 +227,40 @@ fn node(node: &Node, deleted: bool) -> Option<What> {
         .filter_map(|label| label.strip_prefix("node-role.kubernetes.io/"))
         .map(str::to_owned)
         .collect();
-    Some(What::Node { node: machine(&node.name_any()), ready, reason, roles })
+    Some(What::Node {
+        node: machine(&node.name_any()),
+        ready,
+        reason,
+        roles,
+    })
 }
 
 fn lease(lease: &Lease, deleted: bool) -> Option<What> {
     let renewed = lease.spec.as_ref()?.renew_time.as_ref()?.0;
-    (!deleted).then(|| What::NodeLease { node: machine(&lease.name_any()), renewed })
+    (!deleted).then(|| What::NodeLease {
+        node: machine(&lease.name_any()),
+        renewed,
+    })
 }
 
 /// The holder of a lease is the name of its host, an underscore and a random id.
-/// Source: cmd/kube-scheduler/app/server.go and cmd/kube-controller-manager/app/controllermanager.go of Kubernetes.
+/// Source: cmd/kube-scheduler/app/server.go and
+/// cmd/kube-controller-manager/app/controllermanager.go of Kubernetes.
 fn component_lease(lease: &Lease, deleted: bool) -> Option<What> {
     // Each API server has a lease of its own, which elects no leader.
-    let spec = lease.spec.as_ref().filter(|_| !lease.labels().contains_key("apiserver.kubernetes.io/identity"))?;
-    let holder = spec.holder_identity.clone().filter(|holder| !deleted && !holder.is_empty());
-    let host = holder.as_deref().and_then(|holder| holder.rsplit_once('_')).map(|(host, _)| host);
+    let spec = lease.spec.as_ref().filter(|_| {
+        !lease
+            .labels()
+            .contains_key("apiserver.kubernetes.io/identity")
+    })?;
+    let holder = spec
+        .holder_identity
+        .clone()
+        .filter(|holder| !deleted && !holder.is_empty());
+    let host = holder
+        .as_deref()
+        .and_then(|holder| holder.rsplit_once('_'))
+        .map(|(host, _)| host);
     Some(What::ComponentLease {
         component: lease.name_any(),
         machine: host.map(machine),
@@ -193,41 +274,66 @@ fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<What> {
     let status = daemon_set.status.as_ref();
     let desired = status.map_or(0, |status| status.desired_number_scheduled);
     let ready = status.map_or(0, |status| status.number_ready);
-    Some(What::DaemonSet { name: qualified(daemon_set, &daemon_set.name_any()), exists: !deleted, desired, ready })
+    Some(What::DaemonSet {
+        name: qualified(daemon_set, &daemon_set.name_any()),
+        exists: !deleted,
+        desired,
+        ready,
+    })
 }
 
 /// The workload that a pod belongs to: its kind, unless it is a DaemonSet, and its name.
 pub(crate) fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
-    pod.owner_references().iter().find_map(|owner| match owner.kind.as_str() {
-        "DaemonSet" => Some((None, qualified(pod, &owner.name))),
-        "StatefulSet" => Some((Some(Replicated::StatefulSet), qualified(pod, &owner.name))),
-        // The name of the Deployment, and the hash of its pod template.
-        "ReplicaSet" => {
-            let hash = pod.labels().get("pod-template-hash")?;
-            let name = owner.name.strip_suffix(hash.as_str())?.strip_suffix('-')?;
-            Some((Some(Replicated::Deployment), qualified(pod, name)))
-        }
-        _ => None,
-    })
+    pod.owner_references()
+        .iter()
+        .find_map(|owner| match owner.kind.as_str() {
+            "DaemonSet" => Some((None, qualified(pod, &owner.name))),
+            "StatefulSet" => Some((Some(Replicated::StatefulSet), qualified(pod, &owner.name))),
+            // The name of the Deployment, and the hash of its pod template.
+            "ReplicaSet" => {
+                let hash = pod.labels().get("pod-template-hash")?;
+                let name = owner.name.strip_suffix(hash.as_str())?.strip_suffix('-')?;
+                Some((Some(Replicated::Deployment), qualified(pod, name)))
+            }
+            _ => None,
+        })
 }
 
 fn pod(pod: &Pod, deleted: bool) -> Option<What> {
     let (kind, name) = workload(pod)?;
     let owner = kind.map_or_else(|| name.clone(), |kind| kind.owner(&name));
     let status = pod.status.as_ref();
-    let phase = if deleted { Some("absent".to_owned()) } else { status.and_then(|status| status.phase.clone()) };
+    let phase = if deleted {
+        Some("absent".to_owned())
+    } else {
+        status.and_then(|status| status.phase.clone())
+    };
     let conditions = status.and_then(|status| status.conditions.as_ref());
-    let ready = conditions
-        .is_some_and(|all| all.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True"));
+    let ready = conditions.is_some_and(|all| {
+        all.iter()
+            .any(|condition| condition.type_ == "Ready" && condition.status == "True")
+    });
     let containers = status.and_then(|status| status.container_statuses.as_ref());
-    let started = containers
-        .into_iter()
-        .flatten()
-        .filter_map(|container| Some(container.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0));
+    let started = containers.into_iter().flatten().filter_map(|container| {
+        Some(
+            container
+                .state
+                .as_ref()?
+                .running
+                .as_ref()?
+                .started_at
+                .as_ref()?
+                .0,
+        )
+    });
     Some(What::Pod(event::Pod {
         owner,
         pod: key(pod),
-        node: pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).map(machine),
+        node: pod
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.node_name.as_deref())
+            .map(machine),
         phase: phase.unwrap_or_else(|| "Unknown".to_owned()),
         ready,
         terminating: pod.metadata.deletion_timestamp.is_some(),
@@ -268,7 +374,10 @@ mod tests {
             let mut watches = Vec::new();
             let mut refused = false;
             for mut stream in listener.incoming().flatten() {
-                let lines = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+                let lines = BufReader::new(&stream)
+                    .lines()
+                    .map_while(Result::ok)
+                    .take_while(|line| !line.is_empty());
                 let head: Vec<String> = lines.collect();
                 let is_watch = head.first().is_some_and(|line| line.contains("watch=true"));
                 let (status, body) = match (is_watch, refused) {
@@ -276,9 +385,10 @@ mod tests {
                         watches.push(stream);
                         continue;
                     }
-                    (true, false) => {
-                        ("403 Forbidden", r#"{"status":"Failure","message":"not now","reason":"Forbidden","code":403}"#)
-                    }
+                    (true, false) => (
+                        "403 Forbidden",
+                        r#"{"status":"Failure","message":"not now","reason":"Forbidden","code":403}"#,
+                    ),
                     (false, _) => (
                         "200 OK",
                         r#"{"kind":"NodeList","apiVersion":"v1","metadata":{"resourceVersion":"1"},"items":[]}"#,
@@ -300,13 +410,23 @@ mod tests {
         let (_sender, refresh) = tokio::sync::watch::channel(0);
         let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
         let mut events = recorder.follow();
-        let context = Context { recorder, refresh, cancel: cancel.clone() };
+        let context = Context {
+            recorder,
+            refresh,
+            cancel: cancel.clone(),
+        };
         let watching = tokio::spawn(watch(NODES, Api::all(refuses_once()), node, context));
         let mut reported = Vec::new();
         while reported.len() < 3 {
             let event = tokio::time::timeout(Duration::from_secs(30), events.recv()).await;
-            let event = event.unwrap_or_else(|_| panic!("nothing after {reported:?}")).unwrap();
-            reported.extend(if let What::Watch { connected, .. } = event.what { Some(connected) } else { None });
+            let event = event
+                .unwrap_or_else(|_| panic!("nothing after {reported:?}"))
+                .unwrap();
+            reported.extend(if let What::Watch { connected, .. } = event.what {
+                Some(connected)
+            } else {
+                None
+            });
         }
         assert_eq!(reported, [true, false, true]);
         cancel.cancel();
@@ -318,7 +438,10 @@ mod tests {
         let name_in = |namespace: &str| {
             let owner = serde_json::json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1" });
             let metadata = serde_json::json!({ "name": "db-0", "namespace": namespace, "ownerReferences": [owner] });
-            match pod(&serde_json::from_value(serde_json::json!({ "metadata": metadata })).unwrap(), false) {
+            match pod(
+                &serde_json::from_value(serde_json::json!({ "metadata": metadata })).unwrap(),
+                false,
+            ) {
                 Some(What::Pod(event::Pod { pod, .. })) => pod,
                 other => panic!("{other:?}"),
             }
@@ -328,9 +451,18 @@ mod tests {
 
     #[test]
     fn pods_belong_to_workloads() {
-        assert_eq!(owner_of("DaemonSet", "sh-cgi", None).as_deref(), Some("sh-cgi"));
-        assert_eq!(owner_of("ReplicaSet", "web-1-5d8f", Some("5d8f")).as_deref(), Some("deployment/web-1"));
-        assert_eq!(owner_of("StatefulSet", "db", None).as_deref(), Some("statefulset/db"));
+        assert_eq!(
+            owner_of("DaemonSet", "sh-cgi", None).as_deref(),
+            Some("sh-cgi")
+        );
+        assert_eq!(
+            owner_of("ReplicaSet", "web-1-5d8f", Some("5d8f")).as_deref(),
+            Some("deployment/web-1")
+        );
+        assert_eq!(
+            owner_of("StatefulSet", "db", None).as_deref(),
+            Some("statefulset/db")
+        );
         assert_eq!(machine("master1.example.com"), "master1");
         // A ReplicaSet without a Deployment.
         assert_eq!(owner_of("ReplicaSet", "web", None), None);

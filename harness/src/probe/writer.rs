@@ -1,7 +1,7 @@
 //! Writes objects through the balancer, one after the other, and remembers the acknowledged writes.
 //!
-//! An acknowledged write must never be lost, which [`super::audit`] checks. A write without an acknowledgement may or may not
-//! have happened, so it proves nothing.
+//! An acknowledged write must never be lost, which [`super::audit`] checks. A write without an
+//! acknowledgement may or may not have happened, so it proves nothing.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -35,8 +35,8 @@ pub(super) struct Write {
     pub(super) revision: u64,
     /// When it was acknowledged.
     pub(super) at: Instant,
-    /// Whether it must still exist. `None` if it was under way while a snapshot of etcd was saved, or acknowledged while one was
-    /// restored.
+    /// Whether it must still exist. `None` if it was under way while a snapshot of etcd was saved,
+    /// or acknowledged while one was restored.
     pub(super) kept: Option<bool>,
 }
 
@@ -51,11 +51,22 @@ impl Writes {
 
     /// See [`super::Observers::restored`].
     pub(super) fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
-        // The first write that was acknowledged after the snapshot was saved may have been sent before.
+        // The first write that was acknowledged after the snapshot was saved may have been sent
+        // before.
         let dropped = saved.1 + 1..restored.0;
         let mut is_provable = false;
-        for (index, write) in self.lock().iter_mut().enumerate().take(restored.1).skip(saved.0) {
-            write.kept = if dropped.contains(&index) { Some(false) } else { None };
+        for (index, write) in self
+            .lock()
+            .iter_mut()
+            .enumerate()
+            .take(restored.1)
+            .skip(saved.0)
+        {
+            write.kept = if dropped.contains(&index) {
+                Some(false)
+            } else {
+                None
+            };
             // Later writes to the register hide earlier ones.
             is_provable |= write.kept == Some(false) && object(write.seq) != REGISTER;
         }
@@ -65,7 +76,11 @@ impl Writes {
 
 /// The name of the object that a write creates or changes.
 pub(super) fn object(seq: u64) -> String {
-    if seq.is_multiple_of(2) { REGISTER.to_owned() } else { format!("w-{seq}") }
+    if seq.is_multiple_of(2) {
+        REGISTER.to_owned()
+    } else {
+        format!("w-{seq}")
+    }
 }
 
 pub(super) struct Writer {
@@ -78,7 +93,12 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new(client: Client, writes: Writes, context: Context) -> Self {
-        Self { client, writes, context, register: None }
+        Self {
+            client,
+            writes,
+            context,
+            register: None,
+        }
     }
 
     /// Writes until stopped. Each write waits for the one before it, so their order is known.
@@ -110,7 +130,12 @@ impl Writer {
         let latency_ms = (started.elapsed().as_secs_f64() * 1e4).round() / 10.0;
         let (revision, error) = match result {
             Ok(revision) => {
-                self.writes.lock().push(Write { seq, revision, at: Instant::now(), kept: Some(true) });
+                self.writes.lock().push(Write {
+                    seq,
+                    revision,
+                    at: Instant::now(),
+                    kept: Some(true),
+                });
                 (Some(revision), None)
             }
             Err(error) if error.cause == Cause::Host => return self.unsent(error),
@@ -131,7 +156,10 @@ impl Writer {
     }
 
     fn unsent(&self, error: NoAnswer) {
-        self.context.recorder.record(What::Unsent { client: names::WRITES.to_owned(), doubt: error.doubt() });
+        self.context.recorder.record(What::Unsent {
+            client: names::WRITES.to_owned(),
+            doubt: error.doubt(),
+        });
     }
 
     /// Sends a write, and returns its revision.
@@ -139,18 +167,23 @@ impl Writer {
         let objects = self.objects();
         let name = object(seq);
         let mut new = ConfigMap {
-            metadata: ObjectMeta { name: Some(name.clone()), ..ObjectMeta::default() },
+            metadata: ObjectMeta {
+                name: Some(name.clone()),
+                ..ObjectMeta::default()
+            },
             data: Some(BTreeMap::from([(KEY.to_owned(), seq.to_string())])),
             ..ConfigMap::default()
         };
         let written = if name == REGISTER {
-            // The API server refuses the write if the revision is outdated. So a write that we gave up on cannot overwrite a
-            // later one.
+            // The API server refuses the write if the revision is outdated. So a write that we gave
+            // up on cannot overwrite a later one.
             new.metadata.resource_version = match self.register.take() {
                 known @ Some(_) => known,
                 None => objects.get(REGISTER).await?.resource_version(),
             };
-            let written = objects.replace(REGISTER, &PostParams::default(), &new).await?;
+            let written = objects
+                .replace(REGISTER, &PostParams::default(), &new)
+                .await?;
             self.register = written.resource_version();
             written
         } else {
@@ -161,11 +194,28 @@ impl Writer {
 
     /// Creates the namespace and the register, unless they exist.
     async fn prepare(&self) -> Result<(), kube::Error> {
-        let metadata = |name: &str| ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() };
-        let namespace = Namespace { metadata: metadata(NAMESPACE), ..Namespace::default() };
-        created(Api::<Namespace>::all(self.client.clone()).create(&PostParams::default(), &namespace).await)?;
-        let register = ConfigMap { metadata: metadata(REGISTER), ..ConfigMap::default() };
-        created(self.objects().create(&PostParams::default(), &register).await)
+        let metadata = |name: &str| ObjectMeta {
+            name: Some(name.to_owned()),
+            ..ObjectMeta::default()
+        };
+        let namespace = Namespace {
+            metadata: metadata(NAMESPACE),
+            ..Namespace::default()
+        };
+        created(
+            Api::<Namespace>::all(self.client.clone())
+                .create(&PostParams::default(), &namespace)
+                .await,
+        )?;
+        let register = ConfigMap {
+            metadata: metadata(REGISTER),
+            ..ConfigMap::default()
+        };
+        created(
+            self.objects()
+                .create(&PostParams::default(), &register)
+                .await,
+        )
     }
 
     fn objects(&self) -> Api<ConfigMap> {
@@ -173,7 +223,8 @@ impl Writer {
     }
 }
 
-/// The result of creating an object that may exist already, e.g. because the answer to an earlier attempt was lost.
+/// The result of creating an object that may exist already, e.g. because the answer to an earlier
+/// attempt was lost.
 pub(super) fn created<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
     match result {
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),

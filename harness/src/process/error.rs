@@ -76,6 +76,8 @@ impl ProcessError {
 fn tail_of(tail: &[String], log: &Option<PathBuf>) -> String {
     let colon = if tail.is_empty() { "" } else { ":" };
     let lines: String = tail.iter().map(|line| format!("\n    {line}")).collect();
-    let log = log.as_ref().map(|log| format!("\n    (full output: {})", log.display()));
+    let log = log
+        .as_ref()
+        .map(|log| format!("\n    (full output: {})", log.display()));
     format!("{colon}{lines}{}", log.unwrap_or_default())
 }

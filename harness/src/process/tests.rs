@@ -15,7 +15,10 @@ fn ends(pid: &str) -> bool {
     let asked = Instant::now();
     while asked.elapsed() < GRACE {
         let status = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        if status.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X'])) {
+        if status
+            .rsplit_once(") ")
+            .is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']))
+        {
             return true;
         }
         std::thread::sleep(POLL);
@@ -26,7 +29,10 @@ fn ends(pid: &str) -> bool {
 #[test]
 fn a_successful_program_returns_its_output() {
     let output = run(&sh("echo out; echo err >&2")).unwrap();
-    assert_eq!((output.stdout.as_str(), output.stderr.as_str()), ("out\n", "err\n"));
+    assert_eq!(
+        (output.stdout.as_str(), output.stderr.as_str()),
+        ("out\n", "err\n")
+    );
     assert_eq!(run(&Command::new("cat").stdin("in")).unwrap().stdout, "in");
 }
 
@@ -34,7 +40,9 @@ fn a_successful_program_returns_its_output() {
 fn arguments_folder_and_environment_reach_the_program_unchanged() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path().canonicalize().unwrap();
-    let command = sh(r#"printf '%s|%s|%s' "$1" "$NAME" "$PWD""#).args(["sh", "a 'b' $c"]).env("NAME", "x y");
+    let command = sh(r#"printf '%s|%s|%s' "$1" "$NAME" "$PWD""#)
+        .args(["sh", "a 'b' $c"])
+        .env("NAME", "x y");
     let output = run(&command.dir(&folder)).unwrap();
     assert_eq!(output.stdout, format!("a 'b' $c|x y|{}", folder.display()));
 }
@@ -44,7 +52,9 @@ fn a_missing_program_is_reported_as_missing() {
     for name in ["no-such-program", "/no/such/program"] {
         let error = run(&Command::new(name)).unwrap_err();
         let expected = |source: &std::io::Error| source.kind() == std::io::ErrorKind::NotFound;
-        assert!(matches!(&error, ProcessError::Start { program, source } if program == name && expected(source)));
+        assert!(
+            matches!(&error, ProcessError::Start { program, source } if program == name && expected(source))
+        );
     }
 }
 
@@ -52,25 +62,45 @@ fn a_missing_program_is_reported_as_missing() {
 fn a_failure_shows_the_status_the_last_lines_and_the_log() {
     let folder = tempfile::tempdir().unwrap();
     let log = folder.path().join("deep/down.log");
-    let error = run(&sh("seq 30; echo; echo reason >&2; exit 7").log(&log).label("counting")).unwrap_err();
-    let ProcessError::Status { status, tail, .. } = &error else { panic!("{error:?}") };
+    let error = run(&sh("seq 30; echo; echo reason >&2; exit 7")
+        .log(&log)
+        .label("counting"))
+    .unwrap_err();
+    let ProcessError::Status { status, tail, .. } = &error else {
+        panic!("{error:?}")
+    };
     assert_eq!(status.code(), Some(7));
-    assert_eq!((tail.len(), tail[0].as_str(), tail[TAIL - 1].as_str()), (TAIL, "20", "reason"));
+    assert_eq!(
+        (tail.len(), tail[0].as_str(), tail[TAIL - 1].as_str()),
+        (TAIL, "20", "reason")
+    );
     let text = error.to_string();
-    assert!(text.starts_with("`counting` failed (exit status: 7):\n    20\n"), "{text}");
-    assert!(text.ends_with(&format!("(full output: {})", log.display())), "{text}");
+    assert!(
+        text.starts_with("`counting` failed (exit status: 7):\n    20\n"),
+        "{text}"
+    );
+    assert!(
+        text.ends_with(&format!("(full output: {})", log.display())),
+        "{text}"
+    );
     assert_eq!(std::fs::read_to_string(log).unwrap().lines().count(), 32);
 }
 
 #[test]
 fn a_signal_is_reported() {
-    assert!(run(&sh("kill -KILL $$")).unwrap_err().to_string().contains("signal: 9"));
+    assert!(
+        run(&sh("kill -KILL $$"))
+            .unwrap_err()
+            .to_string()
+            .contains("signal: 9")
+    );
 }
 
 #[test]
 fn a_deadline_stops_a_program() {
     let started = Instant::now();
-    let error = run(&sh("echo begun; exec sleep 1000").deadline(Duration::from_millis(500))).unwrap_err();
+    let error =
+        run(&sh("echo begun; exec sleep 1000").deadline(Duration::from_millis(500))).unwrap_err();
     assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
     assert!(started.elapsed() < GRACE, "SIGTERM is enough");
 }
@@ -79,7 +109,8 @@ fn a_deadline_stops_a_program() {
 fn a_program_that_ignores_sigterm_is_killed() {
     let cancel = CancellationToken::new();
     let stop = cancel.clone();
-    let command = sh("trap '' TERM; echo begun; while :; do sleep 0.1; done").on_line(move |_| stop.cancel());
+    let command =
+        sh("trap '' TERM; echo begun; while :; do sleep 0.1; done").on_line(move |_| stop.cancel());
     let started = Instant::now();
     assert!(command.run(&cancel).unwrap_err().is_cancelled());
     assert!(started.elapsed() >= GRACE);
@@ -103,10 +134,15 @@ fn cancelling_stops_grandchildren_too() {
 #[tokio::test]
 async fn a_program_ends_when_nobody_waits_for_it_any_more() {
     let (send, pid) = std::sync::mpsc::channel();
-    let command = sh("echo $$; exec sleep 1000").on_line(move |line| send.send(line.to_owned()).unwrap());
+    let command =
+        sh("echo $$; exec sleep 1000").on_line(move |line| send.send(line.to_owned()).unwrap());
     let cancel = CancellationToken::new();
     let run = command.run_async(&cancel);
-    assert!(tokio::time::timeout(Duration::from_secs(2), run).await.is_err());
+    assert!(
+        tokio::time::timeout(Duration::from_secs(2), run)
+            .await
+            .is_err()
+    );
     assert!(ends(&pid.recv().unwrap()));
 }
 
@@ -115,7 +151,12 @@ fn a_program_that_starts_after_cancellation_is_stopped_at_once() {
     let cancel = CancellationToken::new();
     cancel.cancel();
     let started = Instant::now();
-    assert!(sh("exec sleep 1000").run(&cancel).unwrap_err().is_cancelled());
+    assert!(
+        sh("exec sleep 1000")
+            .run(&cancel)
+            .unwrap_err()
+            .is_cancelled()
+    );
     assert!(started.elapsed() < GRACE);
 }
 
@@ -123,7 +164,11 @@ fn a_program_that_starts_after_cancellation_is_stopped_at_once() {
 fn a_deadline_stops_background_processes_that_hold_the_output_open() {
     for streamed in [true, false] {
         let command = sh("sleep 1000 & echo $!").deadline(Duration::from_secs(5));
-        let command = if streamed { command.on_line(|_| {}) } else { command };
+        let command = if streamed {
+            command.on_line(|_| {})
+        } else {
+            command
+        };
         let error = run(&command).unwrap_err();
         assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
         assert!(ends(&error.tail()[0]), "streamed: {streamed}");
@@ -134,12 +179,20 @@ fn a_deadline_stops_background_processes_that_hold_the_output_open() {
 fn a_deadline_does_not_wait_for_a_daemon_that_holds_the_output_open() {
     for streamed in [true, false] {
         let command = sh("setsid sleep 20 & echo begun").deadline(Duration::from_secs(1));
-        let command = if streamed { command.on_line(|_| {}) } else { command };
+        let command = if streamed {
+            command.on_line(|_| {})
+        } else {
+            command
+        };
         let started = Instant::now();
         let error = run(&command).unwrap_err();
         assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
         assert_eq!(error.tail(), ["begun"]);
-        assert!(started.elapsed() < Duration::from_secs(10), "streamed: {streamed}, {:?}", started.elapsed());
+        assert!(
+            started.elapsed() < Duration::from_secs(10),
+            "streamed: {streamed}, {:?}",
+            started.elapsed()
+        );
     }
 }
 
@@ -151,16 +204,27 @@ fn a_process_id_is_not_reused_while_signals_may_be_sent_to_it() {
     let running = std::thread::spawn(move || run(&command));
     let pid = pid.recv().unwrap();
     assert!(ends(&pid));
-    assert!(Path::new("/proc").join(&pid).exists(), "{pid} was reaped too early");
-    assert!(matches!(running.join().unwrap(), Err(ProcessError::Deadline { .. })));
-    assert!(!Path::new("/proc").join(&pid).exists(), "{pid} was never reaped");
+    assert!(
+        Path::new("/proc").join(&pid).exists(),
+        "{pid} was reaped too early"
+    );
+    assert!(matches!(
+        running.join().unwrap(),
+        Err(ProcessError::Deadline { .. })
+    ));
+    assert!(
+        !Path::new("/proc").join(&pid).exists(),
+        "{pid} was never reaped"
+    );
 }
 
 #[test]
 fn leftovers_are_killed() {
     let left = Arc::new(Mutex::new(String::new()));
     let pid = Arc::clone(&left);
-    let command = sh("sleep 1000 & echo $!").deadline(Duration::from_secs(60)).kill_leftovers();
+    let command = sh("sleep 1000 & echo $!")
+        .deadline(Duration::from_secs(60))
+        .kill_leftovers();
     run(&command.on_line(move |line| line.clone_into(&mut pid.lock().unwrap()))).unwrap();
     assert!(ends(&left.lock().unwrap()));
 }
@@ -170,7 +234,11 @@ fn a_program_does_not_wait_for_a_daemon_that_it_leaves_behind() {
     let started = Instant::now();
     let output = run(&sh("setsid sleep 20 & echo done").kill_leftovers()).unwrap();
     assert_eq!(output.stdout, "done\n");
-    assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
+    assert!(
+        started.elapsed() < Duration::from_secs(10),
+        "{:?}",
+        started.elapsed()
+    );
 }
 
 #[test]
@@ -186,5 +254,12 @@ fn errors_of_vagrant_leave_out_the_standard_output_of_the_failed_tool() {
     let script = "echo; echo 'Command: [\"docker\"]'; echo 'Stderr: no such network'; echo 'see the log'; \
                   echo 'Stdout: ['; for line in $(seq 40); do echo \"$line\"; done; exit 1";
     let error = run(&sh(script)).unwrap_err();
-    assert_eq!(error.tail(), ["Command: [\"docker\"]", "Stderr: no such network", "see the log"]);
+    assert_eq!(
+        error.tail(),
+        [
+            "Command: [\"docker\"]",
+            "Stderr: no such network",
+            "see the log"
+        ]
+    );
 }

@@ -1,4 +1,5 @@
-//! Runs the steps of provisioning with a time limit, records them, and keeps their scripts and files as evidence.
+//! Runs the steps of provisioning with a time limit, records them, and keeps their scripts and
+//! files as evidence.
 
 use std::fs::File;
 use std::io::Write;
@@ -57,7 +58,10 @@ impl Secrets {
     pub(crate) fn random() -> Self {
         const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";
         let token = format!("{}.{}", random(LETTERS, 6), random(LETTERS, 16));
-        Self { token, certificate_key: random(b"0123456789abcdef", 64) }
+        Self {
+            token,
+            certificate_key: random(b"0123456789abcdef", 64),
+        }
     }
 }
 
@@ -67,13 +71,24 @@ pub(super) type Result<T = ()> = std::result::Result<T, Error>;
 impl Provisioner {
     /// The master that initializes the cluster.
     pub(super) fn first_master(&self) -> &Machine {
-        self.topology.masters().next().expect("a valid topology has a master")
+        self.topology
+            .masters()
+            .next()
+            .expect("a valid topology has a master")
     }
 
     /// The address of the API for clients.
     pub(super) fn api_address(&self) -> SocketAddrV4 {
-        let balancer = self.topology.balancers().next().expect("a valid topology has a balancer");
-        let port = if self.recipe.load_balancer.kube_vip.is_some() { API_PORT } else { self.haproxy.port };
+        let balancer = self
+            .topology
+            .balancers()
+            .next()
+            .expect("a valid topology has a balancer");
+        let port = if self.recipe.load_balancer.kube_vip.is_some() {
+            API_PORT
+        } else {
+            self.haproxy.port
+        };
         SocketAddrV4::new(self.topology.virtual_address().unwrap_or(balancer.ip), port)
     }
 
@@ -92,7 +107,12 @@ impl Provisioner {
     ) -> Result<T> {
         let machine = machine.map(|machine| machine.name.to_string());
         let deadline = self.fleet.timeout(deadline);
-        let span = Arc::new(self.recorder.span_about(Phase::BringUp, title.to_owned(), machine.clone(), None));
+        let span = Arc::new(self.recorder.span_about(
+            Phase::BringUp,
+            title.to_owned(),
+            machine.clone(),
+            None,
+        ));
         let bounded = tokio::time::timeout(deadline, work(Arc::clone(&span)));
         let ended = match self.cancel.run_until_cancelled(bounded).await {
             Some(ended) => ended.unwrap_or_else(|_| Err(span.overdue(deadline).into())),
@@ -104,50 +124,106 @@ impl Provisioner {
             Err(_) => Verdict::Broken,
         };
         span.end(verdict, ended.as_ref().err().map(ToString::to_string));
-        let place = machine.map(|machine| format!(" on {machine}")).unwrap_or_default();
+        let place = machine
+            .map(|machine| format!(" on {machine}"))
+            .unwrap_or_default();
         ended.map_err(|error| format!("cannot {title}{place}: {error}").into())
     }
 
-    /// Runs a script on a machine, and returns its output, which also goes to `logs/MACHINE/NAME.log` in the run's folder.
-    pub(super) async fn script(&self, machine: &Machine, name: &str, script: &str, args: &[&str]) -> Result<String> {
+    /// Runs a script on a machine, and returns its output, which also goes to
+    /// `logs/MACHINE/NAME.log` in the run's folder.
+    pub(super) async fn script(
+        &self,
+        machine: &Machine,
+        name: &str,
+        script: &str,
+        args: &[&str],
+    ) -> Result<String> {
         self.keep(machine, &format!("{name}.sh"), script)?;
-        self.logged(machine, name, self.fleet.ssh(&machine.name)?.script(script, args)).await
+        self.logged(
+            machine,
+            name,
+            self.fleet.ssh(&machine.name)?.script(script, args),
+        )
+        .await
     }
 
     /// Reads a file on a machine.
     pub(super) async fn read(&self, machine: &Machine, path: &str) -> Result<String> {
         let read = self.fleet.ssh(&machine.name)?.command(["cat", path]);
-        Ok(read.label(format!("reading {path} on {}", machine.name)).output().await?.stdout)
+        Ok(read
+            .label(format!("reading {path} on {}", machine.name))
+            .output()
+            .await?
+            .stdout)
     }
 
     /// Writes a file on a machine, and keeps a copy as evidence.
-    pub(super) async fn upload(&self, machine: &Machine, path: &str, mode: &str, content: &str) -> Result {
+    pub(super) async fn upload(
+        &self,
+        machine: &Machine,
+        path: &str,
+        mode: &str,
+        content: &str,
+    ) -> Result {
         let name = path.rsplit('/').next().unwrap_or(path);
         self.keep(machine, name, content)?;
         self.write(machine, path, mode, content).await
     }
 
     /// Writes a file on a machine without keeping a copy as evidence, for example a key.
-    pub(super) async fn write(&self, machine: &Machine, path: &str, mode: &str, content: &str) -> Result {
-        let install = self.fleet.ssh(&machine.name)?.command(["install", "-D", "-m", mode, "/dev/stdin", path]);
-        install.stdin(content).label(format!("writing {path} on {}", machine.name)).output().await?;
+    pub(super) async fn write(
+        &self,
+        machine: &Machine,
+        path: &str,
+        mode: &str,
+        content: &str,
+    ) -> Result {
+        let install = self.fleet.ssh(&machine.name)?.command([
+            "install",
+            "-D",
+            "-m",
+            mode,
+            "/dev/stdin",
+            path,
+        ]);
+        install
+            .stdin(content)
+            .label(format!("writing {path} on {}", machine.name))
+            .output()
+            .await?;
         Ok(())
     }
 
     /// Runs a command of a step, whose deadline also ends the command.
-    pub(super) async fn logged(&self, machine: &Machine, name: &str, command: Command) -> Result<String> {
+    pub(super) async fn logged(
+        &self,
+        machine: &Machine,
+        name: &str,
+        command: Command,
+    ) -> Result<String> {
         let log = format!("logs/{}/{name}.log", machine.name);
-        self.recorder.log_file(&log, FileRole::Log, Some(machine.name.as_str()));
-        let command = command.label(format!("{name}.sh on {}", machine.name)).deadline(Duration::MAX);
+        self.recorder
+            .log_file(&log, FileRole::Log, Some(machine.name.as_str()));
+        let command = command
+            .label(format!("{name}.sh on {}", machine.name))
+            .deadline(Duration::MAX);
         Ok(command.log(self.folder.join(log)).output().await?.stdout)
     }
 
-    /// Keeps a copy of a file without the secrets: people share evidence, perhaps while the cluster is still running.
+    /// Keeps a copy of a file without the secrets: people share evidence, perhaps while the cluster
+    /// is still running.
     fn keep(&self, machine: &Machine, name: &str, content: &str) -> Result {
         let relative = format!("rendered/{}/{name}", machine.name);
-        let Secrets { token, certificate_key } = &self.secrets;
-        let content = content.replace(token, "(secret)").replace(certificate_key, "(secret)");
-        self.recorder.config_file(&relative, Some(machine.name.as_str()), &content);
+        let Secrets {
+            token,
+            certificate_key,
+        } = &self.secrets;
+        let content = content
+            .replace(token, "(secret)")
+            .replace(certificate_key, "(secret)");
+        self.recorder
+            .config_file(&relative, Some(machine.name.as_str()), &content);
         save(&self.folder.join(relative), &content)
     }
 }
@@ -156,16 +232,31 @@ impl Provisioner {
 pub(super) fn save(path: &Path, content: &str) -> Result {
     let write = || {
         std::fs::create_dir_all(path.parent().unwrap_or(path))?;
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+        let mut file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(path)?;
         file.write_all(content.as_bytes())
     };
-    write().map_err(|error| format!("cannot write {}: {}", path.display(), paths::explain(&error)).into())
+    write().map_err(|error| {
+        format!(
+            "cannot write {}: {}",
+            path.display(),
+            paths::explain(&error)
+        )
+        .into()
+    })
 }
 
 fn random(alphabet: &[u8], length: usize) -> String {
     use rand::seq::IndexedRandom;
     let mut generator = rand::rng();
-    (0..length).filter_map(|_| alphabet.choose(&mut generator)).map(|byte| char::from(*byte)).collect()
+    (0..length)
+        .filter_map(|_| alphabet.choose(&mut generator))
+        .map(|byte| char::from(*byte))
+        .collect()
 }
 
 #[cfg(test)]
@@ -182,10 +273,16 @@ mod tests {
         let machine = provisioner.topology.masters().next().unwrap();
         let config = kubeadm::init(&provisioner, machine, "systemd").unwrap();
         provisioner.keep(machine, "kubeadm.yaml", &config).unwrap();
-        let kept = std::fs::read_to_string(folder.path().join("rendered/master1/kubeadm.yaml")).unwrap();
-        assert!(kept.contains("token: (secret)\n") && kept.contains("certificateKey: (secret)\n"), "{kept}");
+        let kept =
+            std::fs::read_to_string(folder.path().join("rendered/master1/kubeadm.yaml")).unwrap();
+        assert!(
+            kept.contains("token: (secret)\n") && kept.contains("certificateKey: (secret)\n"),
+            "{kept}"
+        );
         assert_eq!(kept.lines().count(), config.lines().count());
-        let What::File { text, .. } = recorded.try_recv().unwrap().what else { panic!("no file") };
+        let What::File { text, .. } = recorded.try_recv().unwrap().what else {
+            panic!("no file")
+        };
         assert_eq!(text, Some(kept));
     }
 }

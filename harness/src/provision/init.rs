@@ -12,24 +12,40 @@ use crate::model::Machine;
 const DEADLINE: Duration = Duration::from_secs(300);
 const PKI: &str = "/etc/kubernetes/pki/etcd";
 
-/// Initializes the cluster and fetches its credentials. Returns the hash of its certificate authority, which joining nodes check.
+/// Initializes the cluster and fetches its credentials. Returns the hash of its certificate
+/// authority, which joining nodes check.
 pub(super) async fn init(provisioner: &Provisioner, driver: &str) -> Result<String> {
     let machine = provisioner.first_master();
     let work = |_| async {
         let config = kubeadm::init(provisioner, machine, driver)?;
-        provisioner.upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config).await?;
+        provisioner
+            .upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config)
+            .await?;
         let args = [&kubeadm::ignored(provisioner), kubeadm::SKIPPED];
-        provisioner.script(machine, "init", include_str!("init.sh"), &args).await?;
-        provisioner.script(machine, "credentials", include_str!("credentials.sh"), &[]).await?;
-        let kubeconfig = provisioner.read(machine, "/etc/kubernetes/quorate.conf").await?;
-        save(&provisioner.access.kubeconfig(), &only_certificates(&kubeconfig)?)?;
+        provisioner
+            .script(machine, "init", include_str!("init.sh"), &args)
+            .await?;
+        provisioner
+            .script(machine, "credentials", include_str!("credentials.sh"), &[])
+            .await?;
+        let kubeconfig = provisioner
+            .read(machine, "/etc/kubernetes/quorate.conf")
+            .await?;
+        save(
+            &provisioner.access.kubeconfig(),
+            &only_certificates(&kubeconfig)?,
+        )?;
         if !provisioner.topology.external_etcd() {
             fetch_etcd_credentials(provisioner, machine).await?;
         }
-        let hash = provisioner.script(machine, "ca-hash", include_str!("ca-hash.sh"), &[]).await?;
+        let hash = provisioner
+            .script(machine, "ca-hash", include_str!("ca-hash.sh"), &[])
+            .await?;
         Ok(hash.trim().to_owned())
     };
-    let ca_hash = provisioner.step("initialize the cluster", Some(machine), DEADLINE, work).await?;
+    let ca_hash = provisioner
+        .step("initialize the cluster", Some(machine), DEADLINE, work)
+        .await?;
     let path = provisioner.access.kubeconfig().display().to_string();
     provisioner.recorder.record(What::Kubeconfig { path });
     Ok(ca_hash)
@@ -37,10 +53,18 @@ pub(super) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
 
 /// Fetches the client credentials of etcd from a machine with a member.
 pub(super) async fn fetch_etcd_credentials(provisioner: &Provisioner, machine: &Machine) -> Result {
-    for (remote, local) in
-        [("ca.crt", "ca.crt"), ("healthcheck-client.crt", "client.crt"), ("healthcheck-client.key", "client.key")]
-    {
-        fetch(provisioner, machine, &format!("{PKI}/{remote}"), &provisioner.access.etcd(local)).await?;
+    for (remote, local) in [
+        ("ca.crt", "ca.crt"),
+        ("healthcheck-client.crt", "client.crt"),
+        ("healthcheck-client.key", "client.key"),
+    ] {
+        fetch(
+            provisioner,
+            machine,
+            &format!("{PKI}/{remote}"),
+            &provisioner.access.etcd(local),
+        )
+        .await?;
     }
     Ok(())
 }

@@ -1,8 +1,9 @@
 //! Joins all other nodes with `kubeadm join`.
 //!
-//! When the second etcd member is added, etcd has no quorum until that member has started, and nothing can be written. The
-//! balancer closes requests that wait for more than five seconds, and kubeadm does not retry all of them. So all phases that do
-//! not change etcd run first, on all machines in parallel. Then the members are added one by one.
+//! When the second etcd member is added, etcd has no quorum until that member has started, and
+//! nothing can be written. The balancer closes requests that wait for more than five seconds, and
+//! kubeadm does not retry all of them. So all phases that do not change etcd run first, on all
+//! machines in parallel. Then the members are added one by one.
 
 use std::time::Duration;
 
@@ -18,41 +19,76 @@ const RESTART: Duration = Duration::from_secs(60);
 /// Joins all nodes but the first.
 pub(super) async fn join(provisioner: &Provisioner, ca_hash: &str) -> Result {
     let first = provisioner.first_master();
-    let others = provisioner.topology.nodes().filter(|machine| machine.name != first.name);
+    let others = provisioner
+        .topology
+        .nodes()
+        .filter(|machine| machine.name != first.name);
     try_join_all(others.map(|machine| prepare(provisioner, machine, ca_hash))).await?;
     let external_etcd = provisioner.topology.external_etcd();
-    let title = if external_etcd { "start the control plane" } else { "add the etcd member" };
+    let title = if external_etcd {
+        "start the control plane"
+    } else {
+        "add the etcd member"
+    };
     let others: Vec<&Machine> = provisioner.topology.masters().skip(1).collect();
     for machine in &others {
         let work = |_| run(provisioner, machine, "enter");
-        provisioner.step(title, Some(machine), DEADLINE, work).await?;
+        provisioner
+            .step(title, Some(machine), DEADLINE, work)
+            .await?;
     }
-    if others.is_empty() || external_etcd { Ok(()) } else { restart_controller_manager(provisioner).await }
+    if others.is_empty() || external_etcd {
+        Ok(())
+    } else {
+        restart_controller_manager(provisioner).await
+    }
 }
 
 /// Runs all phases that do not change etcd. For a node without a control plane, these are all.
 async fn prepare(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) -> Result {
     let work = |_| async {
         let config = kubeadm::join(provisioner, machine, ca_hash)?;
-        provisioner.upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config).await?;
-        let part = if machine.role == Role::Master { "prepare" } else { "node" };
+        provisioner
+            .upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config)
+            .await?;
+        let part = if machine.role == Role::Master {
+            "prepare"
+        } else {
+            "node"
+        };
         run(provisioner, machine, part).await
     };
-    provisioner.step("join the cluster", Some(machine), DEADLINE, work).await
+    provisioner
+        .step("join the cluster", Some(machine), DEADLINE, work)
+        .await
 }
 
 async fn run(provisioner: &Provisioner, machine: &Machine, part: &str) -> Result {
     let args = [part, &kubeadm::ignored(provisioner)];
-    provisioner.script(machine, &format!("join-{part}"), include_str!("join.sh"), &args).await.map(drop)
+    provisioner
+        .script(
+            machine,
+            &format!("join-{part}"),
+            include_str!("join.sh"),
+            &args,
+        )
+        .await
+        .map(drop)
 }
 
-/// Makes another controller manager take over from the first one. The first one no longer notices new Services, because the API
-/// server ended its watches when the second etcd member was added: docs/explanation/findings.md has the details.
+/// Makes another controller manager take over from the first one. The first one no longer notices
+/// new Services, because the API server ended its watches when the second etcd member was added:
+/// docs/explanation/findings.md has the details.
 async fn restart_controller_manager(provisioner: &Provisioner) -> Result {
     let first = provisioner.first_master();
     let work = |_| async {
         let script = include_str!("restart-controller-manager.sh");
-        provisioner.script(first, "restart-controller-manager", script, &[]).await
+        provisioner
+            .script(first, "restart-controller-manager", script, &[])
+            .await
     };
-    provisioner.step("restart the controller manager", Some(first), RESTART, work).await.map(drop)
+    provisioner
+        .step("restart the controller manager", Some(first), RESTART, work)
+        .await
+        .map(drop)
 }

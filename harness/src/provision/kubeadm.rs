@@ -10,50 +10,84 @@ use crate::template::render;
 
 /// The preflight errors to ignore.
 pub(super) fn ignored(provisioner: &Provisioner) -> String {
-    // Images are already on the machines, and there is no registry. New releases reject external members that cannot be upgraded to
-    // etcd 3.6 yet, such as Debian's, but work with them.
+    // Images are already on the machines, and there is no registry. New releases reject external
+    // members that cannot be upgraded to etcd 3.6 yet, such as Debian's, but work with them.
     let mut ignored = vec!["ExternalEtcdVersion", "ImagePull", "NumCPU"];
-    // These are about the host's kernel. Containers cannot read its configuration, and it may have cgroup v1, swap, or no br_netfilter.
+    // These are about the host's kernel. Containers cannot read its configuration, and it may have
+    // cgroup v1, swap, or no br_netfilter.
     if provisioner.fleet.in_containers() {
-        ignored.extend(["SystemVerification", "Swap", "FileContent--proc-sys-net-bridge-bridge-nf-call-iptables"]);
+        ignored.extend([
+            "SystemVerification",
+            "Swap",
+            "FileContent--proc-sys-net-bridge-bridge-nf-call-iptables",
+        ]);
     }
     ignored.join(",")
 }
 
-/// The phase to skip: the DNS starts after all nodes have joined, so that its pods are on different nodes.
+/// The phase to skip: the DNS starts after all nodes have joined, so that its pods are on different
+/// nodes.
 pub(super) const SKIPPED: &str = "addon/coredns";
 
 /// The socket of containerd as kubeadm and kubelet expect it.
 fn cri_socket(provisioner: &Provisioner) -> String {
-    format!("{}/run/containerd/containerd.sock", provisioner.release().socket_scheme)
+    format!(
+        "{}/run/containerd/containerd.sock",
+        provisioner.release().socket_scheme
+    )
 }
 
 /// The configuration of `kubeadm init`.
-pub(super) fn init(provisioner: &Provisioner, machine: &Machine, driver: &str) -> Result<String, minijinja::Error> {
+pub(super) fn init(
+    provisioner: &Provisioner,
+    machine: &Machine,
+    driver: &str,
+) -> Result<String, minijinja::Error> {
     let own = context! {
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
         etcd => provisioner.topology.of_role(Role::Etcd).map(|etcd| format!("https://{}:2379", etcd.ip)).collect::<Vec<_>>(),
         ..kubelet(provisioner, driver)
     };
-    render(include_str!("kubeadm-init.yaml"), context! { ..own, ..common(provisioner, machine) })
+    render(
+        include_str!("kubeadm-init.yaml"),
+        context! { ..own, ..common(provisioner, machine) },
+    )
 }
 
 /// The configuration of the `kubeadm init` phases that create an etcd member on its own machine.
-pub(super) fn etcd(provisioner: &Provisioner, machine: &Machine) -> Result<String, minijinja::Error> {
-    let members = provisioner.topology.members().map(|member| format!("{}=https://{}:2380", member.name, member.ip));
+pub(super) fn etcd(
+    provisioner: &Provisioner,
+    machine: &Machine,
+) -> Result<String, minijinja::Error> {
+    let members = provisioner
+        .topology
+        .members()
+        .map(|member| format!("{}=https://{}:2380", member.name, member.ip));
     let own = context! { initial_cluster => members.collect::<Vec<_>>().join(",") };
-    render(include_str!("kubeadm-etcd.yaml"), context! { ..own, ..common(provisioner, machine) })
+    render(
+        include_str!("kubeadm-etcd.yaml"),
+        context! { ..own, ..common(provisioner, machine) },
+    )
 }
 
 /// The configuration of that member's kubelet.
-pub(super) fn etcd_kubelet(provisioner: &Provisioner, driver: &str) -> Result<String, minijinja::Error> {
-    render(include_str!("etcd-kubelet.yaml"), kubelet(provisioner, driver))
+pub(super) fn etcd_kubelet(
+    provisioner: &Provisioner,
+    driver: &str,
+) -> Result<String, minijinja::Error> {
+    render(
+        include_str!("etcd-kubelet.yaml"),
+        kubelet(provisioner, driver),
+    )
 }
 
 /// The runtime flags of a kubelet that kubeadm does not configure.
 pub(super) fn runtime_flags(provisioner: &Provisioner) -> String {
     let flags = provisioner.release().runtime_flags;
-    format!("{flags}--container-runtime-endpoint={}", cri_socket(provisioner))
+    format!(
+        "{flags}--container-runtime-endpoint={}",
+        cri_socket(provisioner)
+    )
 }
 
 /// How long kubeadm waits for a control plane by default.
@@ -75,9 +109,16 @@ fn kubelet(provisioner: &Provisioner, driver: &str) -> Value {
 }
 
 /// The configuration of `kubeadm join`.
-pub(super) fn join(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) -> Result<String, minijinja::Error> {
+pub(super) fn join(
+    provisioner: &Provisioner,
+    machine: &Machine,
+    ca_hash: &str,
+) -> Result<String, minijinja::Error> {
     let own = context! { ca_hash, control_plane => machine.role == Role::Master };
-    render(include_str!("kubeadm-join.yaml"), context! { ..own, ..common(provisioner, machine) })
+    render(
+        include_str!("kubeadm-join.yaml"),
+        context! { ..own, ..common(provisioner, machine) },
+    )
 }
 
 fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
@@ -102,13 +143,19 @@ mod tests {
 
     #[test]
     fn cgroup_v1_is_tolerated_where_the_machine_has_it() {
-        for (version, driver, tolerated) in
-            [("1.30.9", "cgroupfs", false), ("1.31.0", "cgroupfs", true), ("1.36.2", "systemd", false)]
-        {
+        for (version, driver, tolerated) in [
+            ("1.30.9", "cgroupfs", false),
+            ("1.31.0", "cgroupfs", true),
+            ("1.36.2", "systemd", false),
+        ] {
             let provisioner = super::super::testing::provisioner("stacked-3", version);
             let master = provisioner.topology.masters().next().unwrap();
             let config = init(&provisioner, master, driver).unwrap();
-            assert_eq!(config.contains("failCgroupV1: false"), tolerated, "{version} {driver}");
+            assert_eq!(
+                config.contains("failCgroupV1: false"),
+                tolerated,
+                "{version} {driver}"
+            );
         }
     }
 
@@ -132,7 +179,10 @@ mod tests {
     fn kubeadm_waits_longer_on_a_slow_host() {
         for (version, api) in [("1.20.2", "v1beta2"), ("1.31.0", "v1beta4")] {
             let values = context! { api, version, timeout => timeout(DEFAULT_TIMEOUT * 8), node => "master1", control_plane => true };
-            let files = [include_str!("kubeadm-init.yaml"), include_str!("kubeadm-join.yaml")];
+            let files = [
+                include_str!("kubeadm-init.yaml"),
+                include_str!("kubeadm-join.yaml"),
+            ];
             let mut environment = minijinja::Environment::new();
             environment.set_undefined_behavior(minijinja::UndefinedBehavior::Lenient);
             let rendered = files.map(|file| environment.render_str(file, values.clone()).unwrap());
@@ -146,9 +196,15 @@ mod tests {
         for version in ["1.20.2", "1.30.0", "1.36.2"] {
             let provisioner = super::super::testing::provisioner("stacked-3", version);
             let masters: Vec<_> = provisioner.topology.masters().collect();
-            insta::assert_snapshot!(format!("init-{version}"), init(&provisioner, masters[0], "cgroupfs").unwrap());
+            insta::assert_snapshot!(
+                format!("init-{version}"),
+                init(&provisioner, masters[0], "cgroupfs").unwrap()
+            );
             let hash = "sha256:0123456789abcdef";
-            insta::assert_snapshot!(format!("join-{version}"), join(&provisioner, masters[1], hash).unwrap());
+            insta::assert_snapshot!(
+                format!("join-{version}"),
+                join(&provisioner, masters[1], hash).unwrap()
+            );
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Forms a cluster out of running machines. [`Provisioner::run`] is the list of steps. Each has a module with its scripts and
-//! templates, and can be repeated.
+//! Forms a cluster out of running machines. [`Provisioner::run`] is the list of steps. Each has a
+//! module with its scripts and templates, and can be repeated.
 
 mod balancer;
 mod calico;
@@ -26,11 +26,21 @@ impl Provisioner {
     /// Forms the cluster.
     pub(crate) async fn run(&self) -> Result {
         software::install(self).await?;
-        let (driver, ..) = try_join3(node::prepare(self), balancer::start(self), etcd_disk::create(self)).await?;
+        let (driver, ..) = try_join3(
+            node::prepare(self),
+            balancer::start(self),
+            etcd_disk::create(self),
+        )
+        .await?;
         etcd::start(self, &driver).await?;
         let ca_hash = init::init(self, &driver).await?;
         try_join(network::connect(self), join::join(self, &ca_hash)).await?;
-        try_join3(balancer::extend(self), dns::start(self), workload::apply(self)).await?;
+        try_join3(
+            balancer::extend(self),
+            dns::start(self),
+            workload::apply(self),
+        )
+        .await?;
         software::stage(self).await
     }
 }

@@ -28,7 +28,9 @@ pub(super) async fn connect(provisioner: &Provisioner) -> Result {
         return calico::install(provisioner, calico).await;
     }
     let work = |span| connect_all(provisioner, span);
-    provisioner.step("connect the pods", None, DEADLINE, work).await
+    provisioner
+        .step("connect the pods", None, DEADLINE, work)
+        .await
 }
 
 /// Connects each node as soon as it has joined.
@@ -40,9 +42,15 @@ async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
     while subnets.len() < nodes.len() {
         match events.next().await {
             Some(Ok(watcher::Event::Apply(node) | watcher::Event::InitApply(node))) => {
-                let Some(subnet) = node.spec.as_ref().and_then(|spec| spec.pod_cidr.clone()) else { continue };
+                let Some(subnet) = node.spec.as_ref().and_then(|spec| spec.pod_cidr.clone()) else {
+                    continue;
+                };
                 if subnets.insert(node.name_any(), subnet.clone()).as_ref() != Some(&subnet) {
-                    span.progress(format!("{} of {} nodes have a pod subnet", subnets.len(), nodes.len()));
+                    span.progress(format!(
+                        "{} of {} nodes have a pod subnet",
+                        subnets.len(),
+                        nodes.len()
+                    ));
                     configure(provisioner, &nodes, &subnets).await?;
                 }
             }
@@ -58,18 +66,47 @@ async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
 }
 
 /// Configures the bridge and the routes of every machine whose subnet is known.
-async fn configure(provisioner: &Provisioner, nodes: &[&Machine], subnets: &BTreeMap<String, String>) -> Result {
-    let known: Vec<(&Machine, &String)> =
-        nodes.iter().filter_map(|machine| Some((*machine, subnets.get(machine.name.as_str())?))).collect();
+async fn configure(
+    provisioner: &Provisioner,
+    nodes: &[&Machine],
+    subnets: &BTreeMap<String, String>,
+) -> Result {
+    let known: Vec<(&Machine, &String)> = nodes
+        .iter()
+        .filter_map(|machine| Some((*machine, subnets.get(machine.name.as_str())?)))
+        .collect();
     let configured = known.iter().map(|(machine, subnet)| async {
         let others = known.iter().filter(|(other, _)| other.name != machine.name);
-        let routes: Vec<Value> =
-            others.map(|(other, subnet)| context! { to => subnet.as_str(), via => other.ip.to_string() }).collect();
-        let unit = render(include_str!("pod-routes.service"), context! { routes, own => subnet.as_str() })?;
-        let bridge = render(include_str!("bridge.conflist"), context! { pod_cidr => subnet.as_str() })?;
-        provisioner.upload(machine, "/etc/systemd/system/pod-routes.service", "644", &unit).await?;
-        provisioner.script(machine, "network", include_str!("network.sh"), &[]).await?;
-        provisioner.upload(machine, "/etc/cni/net.d/10-quorate.conflist", "644", &bridge).await
+        let routes: Vec<Value> = others
+            .map(|(other, subnet)| context! { to => subnet.as_str(), via => other.ip.to_string() })
+            .collect();
+        let unit = render(
+            include_str!("pod-routes.service"),
+            context! { routes, own => subnet.as_str() },
+        )?;
+        let bridge = render(
+            include_str!("bridge.conflist"),
+            context! { pod_cidr => subnet.as_str() },
+        )?;
+        provisioner
+            .upload(
+                machine,
+                "/etc/systemd/system/pod-routes.service",
+                "644",
+                &unit,
+            )
+            .await?;
+        provisioner
+            .script(machine, "network", include_str!("network.sh"), &[])
+            .await?;
+        provisioner
+            .upload(
+                machine,
+                "/etc/cni/net.d/10-quorate.conflist",
+                "644",
+                &bridge,
+            )
+            .await
     });
     futures::future::try_join_all(configured).await.map(drop)
 }

@@ -1,5 +1,5 @@
-//! Prepares every machine with a kubelet for kubeadm: legacy iptables, no swap, a container runtime, the right node address, and no
-//! route out of the cluster for pod traffic.
+//! Prepares every machine with a kubelet for kubeadm: legacy iptables, no swap, a container
+//! runtime, the right node address, and no route out of the cluster for pod traffic.
 
 use std::time::Duration;
 
@@ -13,9 +13,13 @@ use crate::template::render;
 
 const DEADLINE: Duration = Duration::from_secs(90);
 
-/// Prepares all nodes and etcd machines. Returns the cgroup driver, which is the same on all machines.
+/// Prepares all nodes and etcd machines. Returns the cgroup driver, which is the same on all
+/// machines.
 pub(super) async fn prepare(provisioner: &Provisioner) -> Result<String> {
-    let machines = provisioner.topology.nodes().chain(provisioner.topology.of_role(Role::Etcd));
+    let machines = provisioner
+        .topology
+        .nodes()
+        .chain(provisioner.topology.of_role(Role::Etcd));
     let drivers = try_join_all(machines.map(|machine| prepare_one(provisioner, machine))).await?;
     Ok(drivers.into_iter().next().unwrap_or_default())
 }
@@ -24,10 +28,26 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
     let work = |_| async {
         let pod_subnet = provisioner.recipe.kubernetes.pod_subnet.to_string();
         let unit = render(include_str!("pod-traffic.service"), context! { pod_subnet })?;
-        provisioner.upload(machine, "/etc/systemd/system/pod-traffic.service", "644", &unit).await?;
+        provisioner
+            .upload(
+                machine,
+                "/etc/systemd/system/pod-traffic.service",
+                "644",
+                &unit,
+            )
+            .await?;
         let (address, slowness) = (machine.ip.to_string(), slowness().to_string());
-        let output = provisioner.script(machine, "node", include_str!("node.sh"), &[&address, &slowness]).await?;
+        let output = provisioner
+            .script(
+                machine,
+                "node",
+                include_str!("node.sh"),
+                &[&address, &slowness],
+            )
+            .await?;
         Ok(output.lines().last().unwrap_or_default().to_owned())
     };
-    provisioner.step("prepare the machine", Some(machine), DEADLINE, work).await
+    provisioner
+        .step("prepare the machine", Some(machine), DEADLINE, work)
+        .await
 }

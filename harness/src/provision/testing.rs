@@ -19,7 +19,8 @@ use crate::scenario::{LoadOptions, load_topology};
 
 /// A shipped topology.
 pub(super) fn topology(name: &str) -> Topology {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../scenarios/topologies/{name}.yaml"));
+    let file =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../scenarios/topologies/{name}.yaml"));
     load_topology(Some(&file), &LoadOptions::default()).expect("the shipped topology is valid")
 }
 
@@ -34,7 +35,13 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         vm_box: VmBox::default(),
     };
     let docker = providers::by_name("docker").expect("docker is a provider");
-    let fleet = Fleet::built(docker, site, &topology, "/the-sockets".into(), recorder.clone());
+    let fleet = Fleet::built(
+        docker,
+        site,
+        &topology,
+        "/the-sockets".into(),
+        recorder.clone(),
+    );
     let programs = |version: &str| Programs {
         version: version.parse().expect("the test names a version"),
         source: "a test".into(),
@@ -42,7 +49,10 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         sha256: BTreeMap::new(),
     };
     let software = Software {
-        kubernetes: Kubernetes { programs: programs(version), images: Vec::new() },
+        kubernetes: Kubernetes {
+            programs: programs(version),
+            images: Vec::new(),
+        },
         etcd: programs("3.5.16"),
         containerd: programs("1.7.24"),
         coredns: Some(programs("1.8.4")),
@@ -50,16 +60,26 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     };
     let recipe = topology.recipe().expect("Quorate builds it").clone();
     Provisioner {
-        haproxy: Haproxy::of(&topology, &recipe.load_balancer).expect("the built-in configuration is valid"),
+        haproxy: Haproxy::of(&topology, &recipe.load_balancer)
+            .expect("the built-in configuration is valid"),
         recipe,
         topology,
         fleet: Arc::new(fleet),
-        image: NodeImage { reference: String::new(), vm_box: None, bundle: None, software, next: None },
+        image: NodeImage {
+            reference: String::new(),
+            vm_box: None,
+            bundle: None,
+            software,
+            next: None,
+        },
         access: Access::new("/the-run/credentials".into(), API_PORT),
         recorder,
         etcd_disk: false,
         cancel: CancellationToken::new(),
         folder: "/the-run".into(),
-        secrets: Secrets { token: "abcdef.0123456789abcdef".into(), certificate_key: "0123456789abcdef".repeat(4) },
+        secrets: Secrets {
+            token: "abcdef.0123456789abcdef".into(),
+            certificate_key: "0123456789abcdef".repeat(4),
+        },
     }
 }

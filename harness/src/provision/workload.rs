@@ -17,7 +17,12 @@ pub(super) async fn apply(provisioner: &Provisioner) -> Result {
     };
     let work = |_| async {
         provisioner.upload(first, MANIFEST, "644", manifest).await?;
-        provisioner.script(first, "workload", include_str!("workload.sh"), &[MANIFEST]).await
+        provisioner
+            .script(first, "workload", include_str!("workload.sh"), &[MANIFEST])
+            .await
     };
-    provisioner.step("apply the workload", Some(first), DEADLINE, work).await.map(drop)
+    provisioner
+        .step("apply the workload", Some(first), DEADLINE, work)
+        .await
+        .map(drop)
 }

@@ -1,4 +1,5 @@
-//! The likely cause of a failure. A cause is named only if the events support it: a wrong one sends the reader the wrong way.
+//! The likely cause of a failure. A cause is named only if the events support it: a wrong one sends
+//! the reader the wrong way.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,8 @@ const CRASHES: usize = 2;
 const SLACK: f64 = 2.0;
 /// How many seconds clients may take to notice a fault.
 const ONSET: f64 = 5.0;
-/// For how many seconds a fault explains that a service does not run, if nobody knows when the service was started.
+/// For how many seconds a fault explains that a service does not run, if nobody knows when the
+/// service was started.
 const AFTERMATH: f64 = 30.0;
 
 /// What is known about a failure. Times are seconds since the start of the run.
@@ -59,12 +61,15 @@ impl Crashed<'_> {
 
     /// Whether the container ran when the fault hit its machine.
     fn was_hit_by(&self, fault: &Fault) -> bool {
-        fault.machine == self.crash.machine && (self.started..=self.ended + SLACK).contains(&fault.begun)
+        fault.machine == self.crash.machine
+            && (self.started..=self.ended + SLACK).contains(&fault.begun)
     }
 
-    /// Whether the fault may be why the container crashed. Only etcd and kubelet keep running whatever happens to other machines.
+    /// Whether the fault may be why the container crashed. Only etcd and kubelet keep running
+    /// whatever happens to other machines.
     fn is_explained_by(&self, fault: &Fault) -> bool {
-        self.ran_during(fault) && (fault.machine == self.crash.machine || !self.needs_no_other_machine())
+        self.ran_during(fault)
+            && (fault.machine == self.crash.machine || !self.needs_no_other_machine())
     }
 
     fn needs_no_other_machine(&self) -> bool {
@@ -75,44 +80,83 @@ impl Crashed<'_> {
 impl<'a> Symptom<'a> {
     /// The likely cause, if the events support one.
     pub(super) fn cause(&self) -> Option<Cause<'a>> {
-        let crash = || self.crashes().into_iter().find(|crashed| self.is_caused_by(crashed)).map(Cause::Crash);
+        let crash = || {
+            self.crashes()
+                .into_iter()
+                .find(|crashed| self.is_caused_by(crashed))
+                .map(Cause::Crash)
+        };
         match self.summary.verdict {
             Verdict::Broken => crash(),
             // A service crashes while one that it needs is restarted, so restarts come first.
             Verdict::Failed => match self.restarts() {
                 Some(restarts) => Some(Cause::Steps(self.active_faults().unwrap_or(restarts))),
-                None => crash().or_else(|| self.active_faults().or_else(|| self.ended_fault()).map(Cause::Steps)),
+                None => crash().or_else(|| {
+                    self.active_faults()
+                        .or_else(|| self.ended_fault())
+                        .map(Cause::Steps)
+                }),
             },
             Verdict::Passed | Verdict::Interrupted => None,
         }
     }
 
-    /// The containers that kept crashing while the cluster failed, except for the cause and for other copies of it.
+    /// The containers that kept crashing while the cluster failed, except for the cause and for
+    /// other copies of it.
     pub(super) fn other_crashes(&self, cause: Option<&Crash>) -> Vec<String> {
         if self.summary.verdict != Verdict::Failed {
             return Vec::new();
         }
         let mut shown: BTreeSet<&str> = cause.iter().map(|crash| crash.name.as_str()).collect();
-        let crashes = self.crashes().into_iter().filter(|crashed| shown.insert(&crashed.crash.name));
-        crashes.take(CRASHES).map(|crashed| crashed.crash.to_string()).collect()
+        let crashes = self
+            .crashes()
+            .into_iter()
+            .filter(|crashed| shown.insert(&crashed.crash.name));
+        crashes
+            .take(CRASHES)
+            .map(|crashed| crashed.crash.to_string())
+            .collect()
     }
 
-    /// Whether the failure names an object. The names of pods begin with the name of their workload.
+    /// Whether the failure names an object. The names of pods begin with the name of their
+    /// workload.
     pub(super) fn names(&self, object: &str) -> bool {
-        let mut words = self.text.split(|c: char| !c.is_alphanumeric() && !"-.".contains(c));
-        words.any(|word| object.strip_prefix(word).is_some_and(|rest| rest.is_empty() || rest.starts_with('-')))
+        let mut words = self
+            .text
+            .split(|c: char| !c.is_alphanumeric() && !"-.".contains(c));
+        words.any(|word| {
+            object
+                .strip_prefix(word)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+        })
     }
 
     /// What kept crashing at the time of the failure, the most suspicious first.
     fn crashes(&self) -> Vec<Crashed<'a>> {
         // Earlier crashes belong to a cluster that was replaced.
-        let found = self.events.iter().filter(|event| event.at >= self.at).filter_map(|event| {
-            let What::Crash(crash) = &event.what else { return None };
-            let in_run = |time: Timestamp| event.at - event.wall.duration_since(time).as_secs_f64();
-            let ended = in_run(crash.since);
-            Some(Crashed { crash, started: crash.started.map_or(ended - AFTERMATH, in_run), ended })
-        });
-        let first_step = self.summary.steps.first().and_then(|step| step.start).unwrap_or_default();
+        let found = self
+            .events
+            .iter()
+            .filter(|event| event.at >= self.at)
+            .filter_map(|event| {
+                let What::Crash(crash) = &event.what else {
+                    return None;
+                };
+                let in_run =
+                    |time: Timestamp| event.at - event.wall.duration_since(time).as_secs_f64();
+                let ended = in_run(crash.since);
+                Some(Crashed {
+                    crash,
+                    started: crash.started.map_or(ended - AFTERMATH, in_run),
+                    ended,
+                })
+            });
+        let first_step = self
+            .summary
+            .steps
+            .first()
+            .and_then(|step| step.start)
+            .unwrap_or_default();
         let keeps_crashing = |crashed: &Crashed<'_>| {
             // Before the first step, the gate has seen the control plane run.
             let has_recovered = crashed.crash.pod.is_none() && crashed.ended < first_step;
@@ -120,11 +164,18 @@ impl<'a> Symptom<'a> {
                 && crashed.crash.restarts != Some(0)
                 && !self.injected().any(|fault| crashed.was_hit_by(fault))
         };
-        let mut crashes: Vec<Crashed<'a>> = found.filter(|it| self.in_bring_up || keeps_crashing(it)).collect();
+        let mut crashes: Vec<Crashed<'a>> = found
+            .filter(|it| self.in_bring_up || keeps_crashing(it))
+            .collect();
         crashes.sort_by_key(|crashed| {
             let Crash { machine, pod, .. } = crashed.crash;
             let is_named = pod.as_deref().is_some_and(|pod| self.names(pod));
-            (pod.is_some(), !is_named, !crashed.needs_no_other_machine(), !self.machines.contains(machine.as_str()))
+            (
+                pod.is_some(),
+                !is_named,
+                !crashed.needs_no_other_machine(),
+                !self.machines.contains(machine.as_str()),
+            )
         });
         crashes
     }
@@ -134,24 +185,32 @@ impl<'a> Symptom<'a> {
         let is_related = match &crashed.crash.pod {
             Some(pod) => self.names(pod),
             None if self.summary.verdict == Verdict::Broken => self.in_bring_up,
-            None => self.machines.is_empty() || self.machines.contains(crashed.crash.machine.as_str()),
+            None => {
+                self.machines.is_empty() || self.machines.contains(crashed.crash.machine.as_str())
+            }
         };
         is_related && !self.injected().any(|fault| crashed.is_explained_by(fault))
     }
 
     /// The faults that were injected before the failure was noticed.
     fn injected(&self) -> impl DoubleEndedIterator<Item = &'a Fault> {
-        self.summary.faults.iter().filter(|fault| !fault.reverts && fault.begun <= self.at)
+        self.summary
+            .faults
+            .iter()
+            .filter(|fault| !fault.reverts && fault.begun <= self.at)
     }
 
     /// The faults that were injected before the failure began.
     fn suspects(&self) -> impl DoubleEndedIterator<Item = &'a Fault> {
-        self.injected().filter(|fault| self.begun.is_none_or(|begun| fault.begun <= begun + SLACK))
+        self.injected()
+            .filter(|fault| self.begun.is_none_or(|begun| fault.begun <= begun + SLACK))
     }
 
     /// The faults that were active when the failure was noticed.
     pub(super) fn active(&self) -> Vec<&'a Fault> {
-        self.suspects().filter(|fault| fault.over.is_none_or(|over| over > self.at)).collect()
+        self.suspects()
+            .filter(|fault| fault.over.is_none_or(|over| over > self.at))
+            .collect()
     }
 
     fn active_faults(&self) -> Option<String> {
@@ -161,17 +220,27 @@ impl<'a> Symptom<'a> {
         (!steps.is_empty()).then(|| steps.join("; ") + &self.quorum())
     }
 
-    /// The latest fault that has ended, if the trouble began with it, or else if the failure is about its machine.
+    /// The latest fault that has ended, if the trouble began with it, or else if the failure is
+    /// about its machine.
     fn ended_fault(&self) -> Option<String> {
         let onset = self.begun.or_else(|| self.api_down_since());
         let began_with = |fault: &&Fault| {
-            onset.is_some_and(|onset| (fault.begun - SLACK..=fault.over.unwrap_or(self.at) + ONSET).contains(&onset))
+            onset.is_some_and(|onset| {
+                (fault.begun - SLACK..=fault.over.unwrap_or(self.at) + ONSET).contains(&onset)
+            })
         };
         let is_about = |fault: &&Fault| {
-            self.begun.is_none() && self.machines.contains(fault.machine.as_str()) && !self.was_changed_after(fault)
+            self.begun.is_none()
+                && self.machines.contains(fault.machine.as_str())
+                && !self.was_changed_after(fault)
         };
-        let fault = self.suspects().rfind(began_with).or_else(|| self.suspects().rfind(is_about))?;
-        let step = self.suspects().filter(|other| other.step == fault.step && (began_with(other) || is_about(other)));
+        let fault = self
+            .suspects()
+            .rfind(began_with)
+            .or_else(|| self.suspects().rfind(is_about))?;
+        let step = self
+            .suspects()
+            .filter(|other| other.step == fault.step && (began_with(other) || is_about(other)));
         Some(self.describe(&step.collect::<Vec<_>>()))
     }
 
@@ -182,42 +251,76 @@ impl<'a> Symptom<'a> {
             What::ApiSample { ok, latency_ms, .. } => Some((ok, event.at - latency_ms / 1e3)),
             _ => None,
         });
-        samples.rev().take_while(|(ok, _)| !ok).map(|(_, sent)| sent).reduce(f64::min)
+        samples
+            .rev()
+            .take_while(|(ok, _)| !ok)
+            .map(|(_, sent)| sent)
+            .reduce(f64::min)
     }
 
-    /// Whether a procedure may have changed the machine of a fault later. It is then just as suspicious as the fault.
+    /// Whether a procedure may have changed the machine of a fault later. It is then just as
+    /// suspicious as the fault.
     fn was_changed_after(&self, fault: &Fault) -> bool {
-        let mut later = self.events.iter().filter(|event| (fault.begun..=self.at).contains(&event.at));
+        let mut later = self
+            .events
+            .iter()
+            .filter(|event| (fault.begun..=self.at).contains(&event.at));
         later.any(|event| matches!(&event.what, What::Procedure { machines } if machines.contains(&fault.machine)))
     }
 
     /// The restarts that were under way when an invariant was violated.
     fn restarts(&self) -> Option<String> {
-        self.summary.steps.iter().filter(|_| self.violated).find_map(|step| {
-            let under_way = step.restarts.iter().filter(|restart| (restart.start..restart.end).contains(&self.at));
-            let names = under_way.map(ToString::to_string).collect::<Vec<_>>().join(" and ");
-            (!names.is_empty()).then(|| format!("restart of {names} (step {}){}", step.step + 1, self.quorum()))
-        })
+        self.summary
+            .steps
+            .iter()
+            .filter(|_| self.violated)
+            .find_map(|step| {
+                let under_way = step
+                    .restarts
+                    .iter()
+                    .filter(|restart| (restart.start..restart.end).contains(&self.at));
+                let names = under_way
+                    .map(ToString::to_string)
+                    .collect::<Vec<_>>()
+                    .join(" and ");
+                (!names.is_empty()).then(|| {
+                    format!(
+                        "restart of {names} (step {}){}",
+                        step.step + 1,
+                        self.quorum()
+                    )
+                })
+            })
     }
 
     /// The faults of one step, as they were at the time of the failure.
     fn describe(&self, faults: &[&Fault]) -> String {
         let fault = faults[0];
         // The title of a step names all its machines.
-        let step = self.summary.steps.iter().find(|step| fault.step == Some(step.step) && faults.len() > 1);
+        let step = self
+            .summary
+            .steps
+            .iter()
+            .find(|step| fault.step == Some(step.step) && faults.len() > 1);
         let title = step.map_or(&fault.title, |step| &step.title);
         let (state, since) = match fault.over {
             Some(over) if over <= self.at => ("ended at", over),
             _ => ("active since", fault.begun),
         };
-        format!("{title} (step {}, {state} {since:.1} s)", fault.step.unwrap_or_default() + 1)
+        format!(
+            "{title} (step {}, {state} {since:.1} s)",
+            fault.step.unwrap_or_default() + 1
+        )
     }
 
     /// Says if too few etcd members answered for a quorum.
     fn quorum(&self) -> String {
         let members = History::of(self.events.iter().filter(|event| event.at <= self.at)).etcd;
         let all = members.len();
-        let answer = members.values().filter(|member| member.member.is_some()).count();
+        let answer = members
+            .values()
+            .filter(|member| member.member.is_some())
+            .count();
         let needed = all / 2 + 1;
         if all == 0 || answer >= needed {
             String::new()
@@ -236,7 +339,9 @@ pub(super) fn machines_in<'a>(message: &str, events: &'a [Event]) -> BTreeSet<&'
         | What::Crash(Crash { machine, .. }) => Some(machine.as_str()),
         _ => None,
     });
-    let words: BTreeSet<&str> = message.split(|c: char| !c.is_alphanumeric() && c != '-').collect();
+    let words: BTreeSet<&str> = message
+        .split(|c: char| !c.is_alphanumeric() && c != '-')
+        .collect();
     all.filter(|machine| words.contains(machine)).collect()
 }
 

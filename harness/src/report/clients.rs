@@ -5,36 +5,73 @@ use super::requests::{NOTABLE, Requests, Spell};
 use super::words::time;
 use crate::model::App;
 
-/// Writes and the reused connection suffer with the API. They get their own line if their outage is this many seconds longer.
+/// Writes and the reused connection suffer with the API. They get their own line if their outage is
+/// this many seconds longer.
 const LONGER: f64 = 2.0;
 /// Fewer failures than this are no share.
 const FEW: usize = 4;
 
 /// What the clients of the API and of each application felt.
 pub(super) fn felt(summary: &Summary) -> Vec<String> {
-    let Some(api) = &summary.api else { return Vec::new() };
+    let Some(api) = &summary.api else {
+        return Vec::new();
+    };
     let mut lines = vec![sentence("the API", api)];
     let is_worse = |outage: f64| outage > api.longest_outage + LONGER;
-    let writes = summary.observed.writes.iter().filter(|writes| is_worse(writes.longest_gap));
-    lines.extend(writes.map(|it| format!("no write to the API was acknowledged for {}", time(it.longest_gap))));
+    let writes = summary
+        .observed
+        .writes
+        .iter()
+        .filter(|writes| is_worse(writes.longest_gap));
+    lines.extend(writes.map(|it| {
+        format!(
+            "no write to the API was acknowledged for {}",
+            time(it.longest_gap)
+        )
+    }));
     let reused = App::ReusedConnection.to_string();
-    let apps = summary.apps.iter().filter(|app| app.name != reused || is_worse(app.requests.longest_outage));
+    let apps = summary
+        .apps
+        .iter()
+        .filter(|app| app.name != reused || is_worse(app.requests.longest_outage));
     lines.extend(apps.map(|app| sentence(&app.name, &app.requests)));
     lines
 }
 
 /// The longest outage and the worst spell of errors.
 fn sentence(name: &str, requests: &Requests) -> String {
-    let Requests { samples, failed, longest_outage, outages, spells, .. } = requests;
+    let Requests {
+        samples,
+        failed,
+        longest_outage,
+        outages,
+        spells,
+        ..
+    } = requests;
     let outage = (*longest_outage >= NOTABLE).then(|| {
-        let count = outages.iter().filter(|outage| outage.seconds() >= NOTABLE).count();
-        format!("{name} answered no request for {}{}", time(*longest_outage), worst_of("longest", count))
+        let count = outages
+            .iter()
+            .filter(|outage| outage.seconds() >= NOTABLE)
+            .count();
+        format!(
+            "{name} answered no request for {}{}",
+            time(*longest_outage),
+            worst_of("longest", count)
+        )
     });
     let spells: Vec<&Spell> = spells.iter().filter(|spell| spell.failed >= FEW).collect();
     let spell = spells.iter().max_by_key(|spell| spell.failed).map(|spell| {
-        let to = if outage.is_some() { String::new() } else { format!(" to {name}") };
+        let to = if outage.is_some() {
+            String::new()
+        } else {
+            format!(" to {name}")
+        };
         let seconds = spell.seconds().max(1.0);
-        format!("{} of the requests{to} failed for {seconds:.0} s{}", share(spell), worst_of("worst", spells.len()))
+        format!(
+            "{} of the requests{to} failed for {seconds:.0} s{}",
+            share(spell),
+            worst_of("worst", spells.len())
+        )
     });
     match (outage, spell) {
         (Some(outage), Some(spell)) => format!("{outage}, and {spell}"),
@@ -45,7 +82,11 @@ fn sentence(name: &str, requests: &Requests) -> String {
 }
 
 fn worst_of(worst: &str, count: usize) -> String {
-    if count > 1 { format!(" (the {worst} of {count} times)") } else { String::new() }
+    if count > 1 {
+        format!(" (the {worst} of {count} times)")
+    } else {
+        String::new()
+    }
 }
 
 /// The share of failed requests, as a person says it.
@@ -60,7 +101,11 @@ fn share(spell: &Spell) -> String {
     ];
     // A spell begins and ends with a failure, so only one of the two counts.
     let percent = 100.0 * (spell.failed - 1) as f64 / (spell.samples - 1) as f64;
-    let nearest = WORDS.iter().min_by(|one, other| (one.0 - percent).abs().total_cmp(&(other.0 - percent).abs()));
+    let nearest = WORDS.iter().min_by(|one, other| {
+        (one.0 - percent)
+            .abs()
+            .total_cmp(&(other.0 - percent).abs())
+    });
     match nearest.filter(|(value, _)| (value - percent).abs() <= 0.15 * value) {
         Some((_, words)) => (*words).to_owned(),
         None => format!("{percent:.0} %"),
@@ -79,7 +124,10 @@ mod tests {
         for (index, request) in (0..).zip(requests.chars()) {
             log.sample(1.0 + f64::from(index) / 4.0, request == '.', 1.0);
         }
-        sentence("the API", &Requests::among(&History::of(&log.finish()).requests, 0.0, 100.0).unwrap())
+        sentence(
+            "the API",
+            &Requests::among(&History::of(&log.finish()).requests, 0.0, 100.0).unwrap(),
+        )
     }
 
     #[test]
@@ -88,11 +136,26 @@ mod tests {
         for (requests, expected) in [
             ("....".to_owned(), "the API answered all 4 requests"),
             (".x..x.".to_owned(), "2 of 6 requests to the API failed"),
-            (third.clone(), "a third of the requests to the API failed for 10 s"),
-            ("xx.".repeat(14), "two thirds of the requests to the API failed for 10 s"),
-            ("x.........".repeat(5), "10 % of the requests to the API failed for 10 s"),
-            (".xxxxxxxx.".to_owned(), "the API answered no request for 2.0 s"),
-            (".xxxxxxxx..xxxxx.".to_owned(), "the API answered no request for 2.0 s (the longest of 2 times)"),
+            (
+                third.clone(),
+                "a third of the requests to the API failed for 10 s",
+            ),
+            (
+                "xx.".repeat(14),
+                "two thirds of the requests to the API failed for 10 s",
+            ),
+            (
+                "x.........".repeat(5),
+                "10 % of the requests to the API failed for 10 s",
+            ),
+            (
+                ".xxxxxxxx.".to_owned(),
+                "the API answered no request for 2.0 s",
+            ),
+            (
+                ".xxxxxxxx..xxxxx.".to_owned(),
+                "the API answered no request for 2.0 s (the longest of 2 times)",
+            ),
             (
                 format!(".xxxxxxxx.{third}"),
                 "the API answered no request for 2.0 s, and a third of the requests failed for 10 s",

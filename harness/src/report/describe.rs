@@ -1,4 +1,5 @@
-//! What happened in a run, in one line for each event, such as `node master2 is NotReady (NodeStatusUnknown)`.
+//! What happened in a run, in one line for each event, such as `node master2 is NotReady
+//! (NodeStatusUnknown)`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};
@@ -9,7 +10,9 @@ use super::span::{Outcome, title};
 use super::summary::Summary;
 use super::words::{label, time};
 use crate::check::Judgement;
-use crate::event::{Etcd, EtcdHash, Event, Provider, Ready, Readyz, Silence, StreamState, Test, What, WritesAudit};
+use crate::event::{
+    Etcd, EtcdHash, Event, Provider, Ready, Readyz, Silence, StreamState, Test, What, WritesAudit,
+};
 use crate::history::History;
 use crate::output::without_number;
 
@@ -38,25 +41,56 @@ pub(super) struct Line {
 
 /// All events that are worth a line, in order of time.
 pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<Line> {
-    let mut describer = Describer { members: History::of(events).members, ..Describer::default() };
+    let mut describer = Describer {
+        members: History::of(events).members,
+        ..Describer::default()
+    };
     // The kubeconfig is only useful while the machines exist.
-    let lasting = events.iter().filter(|event| !matches!(event.what, What::Kubeconfig { .. }));
-    let line =
-        |event: &Event| Some(Line { at: event.began(), class: class(&event.what), text: describer.news(event)? });
+    let lasting = events
+        .iter()
+        .filter(|event| !matches!(event.what, What::Kubeconfig { .. }));
+    let line = |event: &Event| {
+        Some(Line {
+            at: event.began(),
+            class: class(&event.what),
+            text: describer.news(event)?,
+        })
+    };
     let mut lines: Vec<Line> = lasting.filter_map(line).collect();
     lines.extend(summary.steps.iter().filter_map(|step| {
         let text = format!("{} starts", label(Some(step.step), None, &step.title));
-        Some(Line { at: step.start?, class: "step", text })
+        Some(Line {
+            at: step.start?,
+            class: "step",
+            text,
+        })
     }));
-    lines.extend(summary.spans.iter().filter(|span| span.outcome != Outcome::Passed).filter_map(|span| {
-        let name = label(span.step, span.machine.as_deref(), &span.title);
-        let message = span.message.as_ref().map_or(String::new(), |message| format!(": {message}"));
-        Some(Line { at: span.end?, class: "step failed", text: format!("{name}: {}{message}", span.outcome) })
-    }));
+    lines.extend(
+        summary
+            .spans
+            .iter()
+            .filter(|span| span.outcome != Outcome::Passed)
+            .filter_map(|span| {
+                let name = label(span.step, span.machine.as_deref(), &span.title);
+                let message = span
+                    .message
+                    .as_ref()
+                    .map_or(String::new(), |message| format!(": {message}"));
+                Some(Line {
+                    at: span.end?,
+                    class: "step failed",
+                    text: format!("{name}: {}{message}", span.outcome),
+                })
+            }),
+    );
     let outages = summary.api.iter().flat_map(|api| &api.outages);
     lines.extend(outages.map(|outage| {
         let text = format!("the API did not answer for {}", time(outage.seconds()));
-        Line { at: outage.start, class: "outage", text }
+        Line {
+            at: outage.start,
+            class: "outage",
+            text,
+        }
     }));
     lines.sort_by(|one, other| one.at.total_cmp(&other.at));
     lines
@@ -66,10 +100,15 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<Line> {
 pub(super) fn highlights(events: &[Event], summary: &Summary) -> Vec<Line> {
     let mut lines = story(events, summary);
     lines.retain(|line| !line.class.starts_with("step"));
-    let failure = summary.failure.as_ref().map_or(0, |failure| lines.partition_point(|line| line.at <= failure.at));
+    let failure = summary.failure.as_ref().map_or(0, |failure| {
+        lines.partition_point(|line| line.at <= failure.at)
+    });
     let last = failure.saturating_sub(LAST)..failure;
     let is_important = |line: &Line| !["", "outage"].contains(&line.class);
-    let listed = lines.into_iter().enumerate().filter(|(index, line)| is_important(line) || last.contains(index));
+    let listed = lines
+        .into_iter()
+        .enumerate()
+        .filter(|(index, line)| is_important(line) || last.contains(index));
     listed.map(|(_, line)| line).collect()
 }
 
@@ -87,7 +126,12 @@ impl Describer {
     /// Describes an event, unless it repeats what was last reported about its subject.
     pub(super) fn news(&mut self, event: &Event) -> Option<String> {
         let what = &event.what;
-        if let What::Etcd(Etcd { machine, member: Some(member), .. }) = what {
+        if let What::Etcd(Etcd {
+            machine,
+            member: Some(member),
+            ..
+        }) = what
+        {
             self.members.insert(member.clone(), machine.clone());
         }
         let text = self.describe(what);
@@ -95,82 +139,180 @@ impl Describer {
             What::Etcd(Etcd { machine, .. })
             | What::Readyz(Readyz { machine, .. })
             | What::VirtualAddress { machine, .. } => (machine.as_str(), text.clone()),
-            What::Test(Test { check: subject, .. }) | What::Unsent { client: subject, .. } => {
-                (subject.as_str(), text.clone())
-            }
-            // An error that cuts one watch usually cuts all of them, and repeats with every attempt to reconnect.
-            What::Watch { connected, error, .. } => ("", (!connected).then(|| error.clone().unwrap_or_default())),
+            What::Test(Test { check: subject, .. })
+            | What::Unsent {
+                client: subject, ..
+            } => (subject.as_str(), text.clone()),
+            // An error that cuts one watch usually cuts all of them, and repeats with every attempt
+            // to reconnect.
+            What::Watch {
+                connected, error, ..
+            } => ("", (!connected).then(|| error.clone().unwrap_or_default())),
             _ => return text,
         };
-        let before = self.reported.insert((discriminant(what), subject.to_owned()), state.clone());
+        let before = self
+            .reported
+            .insert((discriminant(what), subject.to_owned()), state.clone());
         text.filter(|_| before != Some(state))
     }
 
     /// Describes an event. Routine events have no description.
     pub(super) fn describe(&self, what: &What) -> Option<String> {
-        let because = |error: &Option<String>| error.as_ref().map_or(String::new(), |it| format!(": {}", shorten(it)));
+        let because = |error: &Option<String>| {
+            error
+                .as_ref()
+                .map_or(String::new(), |it| format!(": {}", shorten(it)))
+        };
         let member = |id: &str| self.members.get(id).cloned();
         Some(match what {
             What::Provider(Provider { name, reason }) => format!("using {name}: {reason}"),
             What::Artifact(it) => format!("using {} {} from {}", it.name, it.version, it.source),
-            What::Kubeconfig { path } => format!("to use the cluster, run: kubectl --kubeconfig {path} get nodes"),
+            What::Kubeconfig { path } => {
+                format!("to use the cluster, run: kubectl --kubeconfig {path} get nodes")
+            }
             What::Machine { machine, state, .. } => format!("machine {machine} is {state}"),
             What::VirtualAddress { machine, held } => {
-                format!("{machine} {} the virtual address", if *held { "has" } else { "does not have" })
+                format!(
+                    "{machine} {} the virtual address",
+                    if *held { "has" } else { "does not have" }
+                )
             }
-            What::Fault { verb, machine, reverted, .. } => {
+            What::Fault {
+                verb,
+                machine,
+                reverted,
+                ..
+            } => {
                 let kind = if verb.reverts() { "revert" } else { "fault" };
                 format!("{kind}: {}", title(verb, machine, reverted))
             }
-            What::Choice { part, name, machines, why, .. } => {
+            What::Choice {
+                part,
+                name,
+                machines,
+                why,
+                ..
+            } => {
                 let name = name.as_deref().unwrap_or(part.as_str());
                 format!("chose {} as {name}: {why}", machines.join(", "))
             }
-            What::Node { node, ready, reason, .. } => match ready {
+            What::Node {
+                node,
+                ready,
+                reason,
+                ..
+            } => match ready {
                 Ready::True => format!("node {node} is Ready"),
                 Ready::Absent => format!("node {node} does not exist"),
                 Ready::False | Ready::Unknown => format!("node {node} is NotReady ({reason})"),
             },
-            What::DaemonSet { name, exists: false, .. } => format!("DaemonSet {name} does not exist"),
-            What::DaemonSet { name, desired, ready, .. } => {
+            What::DaemonSet {
+                name,
+                exists: false,
+                ..
+            } => format!("DaemonSet {name} does not exist"),
+            What::DaemonSet {
+                name,
+                desired,
+                ready,
+                ..
+            } => {
                 format!("DaemonSet {name}: {ready} of {desired} pods ready")
             }
-            What::ComponentLease { component, machine: Some(machine), .. } => {
+            What::ComponentLease {
+                component,
+                machine: Some(machine),
+                ..
+            } => {
                 format!("{component} on {machine} is the leader")
             }
             What::ComponentLease { component, .. } => format!("{component} has no leader"),
-            What::Etcd(Etcd { machine, healthy: true, leader: Some(leader), .. }) => match member(leader) {
+            What::Etcd(Etcd {
+                machine,
+                healthy: true,
+                leader: Some(leader),
+                ..
+            }) => match member(leader) {
                 Some(led) if led == *machine => format!("etcd on {machine} is the leader"),
-                led => format!("etcd on {machine} follows {}", led.as_deref().unwrap_or("an unknown member")),
+                led => format!(
+                    "etcd on {machine} follows {}",
+                    led.as_deref().unwrap_or("an unknown member")
+                ),
             },
-            What::Etcd(Etcd { machine, healthy: true, .. }) => format!("etcd on {machine} is healthy"),
-            What::Etcd(Etcd { machine, error, silence: Some(Silence::Unreached), .. }) => {
+            What::Etcd(Etcd {
+                machine,
+                healthy: true,
+                ..
+            }) => format!("etcd on {machine} is healthy"),
+            What::Etcd(Etcd {
+                machine,
+                error,
+                silence: Some(Silence::Unreached),
+                ..
+            }) => {
                 format!("etcd on {machine} cannot be reached{}", because(error))
             }
             What::Etcd(Etcd { machine, error, .. }) => {
-                let error = error.as_ref().map(|error| crate::member::named(error, member));
+                let error = error
+                    .as_ref()
+                    .map(|error| crate::member::named(error, member));
                 format!("etcd on {machine} is not healthy{}", because(&error))
             }
-            What::EtcdHash(EtcdHash { revision, hashes, .. })
-                if hashes.values().any(|hash| Some(hash) != hashes.values().next()) =>
+            What::EtcdHash(EtcdHash {
+                revision, hashes, ..
+            }) if hashes
+                .values()
+                .any(|hash| Some(hash) != hashes.values().next()) =>
             {
                 format!("etcd members have different data at revision {revision}")
             }
-            What::Readyz(Readyz { machine, ready: true, .. }) => format!("the API server on {machine} is ready"),
+            What::Readyz(Readyz {
+                machine,
+                ready: true,
+                ..
+            }) => format!("the API server on {machine} is ready"),
             What::Readyz(Readyz { machine, error, .. }) => {
                 format!("the API server on {machine} is not ready{}", because(error))
             }
-            What::Watch { of, connected: false, error } => {
+            What::Watch {
+                of,
+                connected: false,
+                error,
+            } => {
                 format!("the watch on {of} was interrupted{}", because(error))
             }
-            What::Stream { state: StreamState::Delivers, gap, .. } if *gap > 0.0 => {
-                format!("the watch on writes to the API resumed after {}", time(*gap))
+            What::Stream {
+                state: StreamState::Delivers,
+                gap,
+                ..
+            } if *gap > 0.0 => {
+                format!(
+                    "the watch on writes to the API resumed after {}",
+                    time(*gap)
+                )
             }
-            What::Stream { state: StreamState::Stalls, .. } => "the watch on writes to the API stalled".to_owned(),
-            What::Stream { state: StreamState::Cut, error, .. } => {
-                format!("the watch on writes to the API was interrupted{}", because(error))
+            What::Stream {
+                state: StreamState::Stalls,
+                ..
+            } => "the watch on writes to the API stalled".to_owned(),
+            What::Stream {
+                state: StreamState::Cut,
+                error,
+                ..
+            } => {
+                format!(
+                    "the watch on writes to the API was interrupted{}",
+                    because(error)
+                )
             }
-            What::WritesAudit(WritesAudit { server, acknowledged, lost, disordered, leftover, .. }) => {
+            What::WritesAudit(WritesAudit {
+                server,
+                acknowledged,
+                lost,
+                disordered,
+                leftover,
+                ..
+            }) => {
                 let leftover = match leftover {
                     0 => String::new(),
                     leftover => format!(", {leftover} left over from after the snapshot"),
@@ -179,18 +321,40 @@ impl Describer {
                     "{acknowledged} acknowledged writes to the API read back from {server}: {lost} lost, {disordered} out of order{leftover}"
                 )
             }
-            What::Test(Test { check, judgement: Judgement::True, .. }) => check.clone(),
-            What::Test(Test { check, judgement: Judgement::False(reason), .. }) => format!("not {check}: {reason}"),
-            What::Test(Test { check, judgement: Judgement::Unknown(doubt), .. }) => {
+            What::Test(Test {
+                check,
+                judgement: Judgement::True,
+                ..
+            }) => check.clone(),
+            What::Test(Test {
+                check,
+                judgement: Judgement::False(reason),
+                ..
+            }) => format!("not {check}: {reason}"),
+            What::Test(Test {
+                check,
+                judgement: Judgement::Unknown(doubt),
+                ..
+            }) => {
                 format!("cannot test `{check}`: {}", doubt.reason)
             }
-            What::Unsent { client, doubt } => format!("no request for {client}: {}", shorten(&doubt.reason)),
-            What::Stall { from, to } => format!("note: the host did not let Quorate run for {}", time(to - from)),
+            What::Unsent { client, doubt } => {
+                format!("no request for {client}: {}", shorten(&doubt.reason))
+            }
+            What::Stall { from, to } => format!(
+                "note: the host did not let Quorate run for {}",
+                time(to - from)
+            ),
             What::Violation { invariant, .. } => format!("violated: {invariant}"),
             What::Notice { message } => format!("note: {message}"),
             What::Unexplained { message, .. } => format!("unexplained: {message}"),
             What::Crash(crash) => crash.to_string(),
-            What::Warning { object, reason, message, .. } => format!("{object}: {reason}: {message}"),
+            What::Warning {
+                object,
+                reason,
+                message,
+                ..
+            } => format!("{object}: {reason}: {message}"),
             _ => return None,
         })
     }
@@ -207,8 +371,18 @@ pub(super) fn shorten(error: &str) -> String {
     ];
     // The last one is how Docker describes a container.
     const SUFFIXES: [&str; 3] = [" (Status {", ": https://docs.rs/", ", started 2"];
-    let end = SUFFIXES.iter().filter_map(|suffix| error.find(suffix)).min().unwrap_or(error.len());
-    without_number(&PREFIXES.iter().fold(error[..end].to_owned(), |error, prefix| error.replace(prefix, "")))
+    let end = SUFFIXES
+        .iter()
+        .filter_map(|suffix| error.find(suffix))
+        .min()
+        .unwrap_or(error.len());
+    without_number(
+        &PREFIXES
+            .iter()
+            .fold(error[..end].to_owned(), |error, prefix| {
+                error.replace(prefix, "")
+            }),
+    )
 }
 
 #[cfg(test)]
@@ -218,7 +392,10 @@ mod tests {
     use crate::report::testing::{self, LogBuilder};
 
     fn texts(lines: Vec<Line>) -> Vec<String> {
-        lines.into_iter().map(|line| format!("{:.1} {}", line.at, line.text)).collect()
+        lines
+            .into_iter()
+            .map(|line| format!("{:.1} {}", line.at, line.text))
+            .collect()
     }
 
     fn described(log: LogBuilder) -> Vec<String> {
@@ -229,12 +406,19 @@ mod tests {
     #[test]
     fn highlights_are_all_faults_and_the_last_events_before_a_failure() {
         let of = |events: &[Event]| texts(highlights(events, &Summary::of(events)));
-        assert_eq!(of(&testing::passed()), ["817.3 fault: kill master2", "915.4 revert: start master2"]);
+        assert_eq!(
+            of(&testing::passed()),
+            ["817.3 fault: kill master2", "915.4 revert: start master2"]
+        );
         let failed = of(&testing::failed());
-        for event in
-            ["103.1 fault: stop-service etcd on master2", "103.3 etcd on master2 is not healthy: cannot connect"]
-        {
-            assert!(failed.iter().any(|it| it.starts_with(event)), "{event} is not in {failed:?}");
+        for event in [
+            "103.1 fault: stop-service etcd on master2",
+            "103.3 etcd on master2 is not healthy: cannot connect",
+        ] {
+            assert!(
+                failed.iter().any(|it| it.starts_with(event)),
+                "{event} is not in {failed:?}"
+            );
         }
     }
 
@@ -242,8 +426,17 @@ mod tests {
     fn steps_and_failed_tasks_are_described() {
         let mut log = LogBuilder::new("steps");
         log.step(0, "hold for 5s", (1.0, 6.0), Verdict::Passed, "");
-        log.step(1, "kill master2", (6.0, 7.0), Verdict::Broken, "no such container");
-        let expected = ["1.0 step 1  hold for 5s starts", "6.0 step 2  kill master2 starts"];
+        log.step(
+            1,
+            "kill master2",
+            (6.0, 7.0),
+            Verdict::Broken,
+            "no such container",
+        );
+        let expected = [
+            "1.0 step 1  hold for 5s starts",
+            "6.0 step 2  kill master2 starts",
+        ];
         let broken = "7.0 step 2  kill master2: broken: no such container";
         assert_eq!(described(log), [&expected[..], &[broken]].concat());
     }
@@ -252,8 +445,16 @@ mod tests {
     fn an_error_that_cuts_several_watches_is_reported_once() {
         let mut log = LogBuilder::new("cuts");
         for at in [54.0, 55.0] {
-            log.watch(at, "nodes", Some("failed to start watching object: ServiceError: refused"));
-            log.watch(at, "pods", Some("failed to start watching object: ServiceError: refused"));
+            log.watch(
+                at,
+                "nodes",
+                Some("failed to start watching object: ServiceError: refused"),
+            );
+            log.watch(
+                at,
+                "pods",
+                Some("failed to start watching object: ServiceError: refused"),
+            );
         }
         log.watch(70.0, "pods", Some("another reason"));
         log.watch(80.0, "pods", None);
@@ -272,11 +473,28 @@ mod tests {
     #[test]
     fn the_virtual_address_is_news_only_when_it_moves() {
         let mut log = LogBuilder::new("moves");
-        for (at, machine, held) in [(1.0, "lb1", true), (2.0, "lb1", true), (3.0, "lb2", true), (3.1, "lb1", false)] {
-            log.add(at, What::VirtualAddress { machine: machine.to_owned(), held });
+        for (at, machine, held) in [
+            (1.0, "lb1", true),
+            (2.0, "lb1", true),
+            (3.0, "lb2", true),
+            (3.1, "lb1", false),
+        ] {
+            log.add(
+                at,
+                What::VirtualAddress {
+                    machine: machine.to_owned(),
+                    held,
+                },
+            );
         }
-        let has = ["1.0 lb1 has the virtual address", "3.0 lb2 has the virtual address"];
-        assert_eq!(described(log), [&has[..], &["3.1 lb1 does not have the virtual address"]].concat());
+        let has = [
+            "1.0 lb1 has the virtual address",
+            "3.0 lb2 has the virtual address",
+        ];
+        assert_eq!(
+            described(log),
+            [&has[..], &["3.1 lb1 does not have the virtual address"]].concat()
+        );
     }
 
     #[test]
@@ -289,7 +507,17 @@ mod tests {
         let leader = member.clone();
         let error = Some("memberID:161 alarm:NOSPACE ".to_owned());
         let alarms = vec!["NOSPACE".to_owned()];
-        log.add(2.0, What::Etcd(Etcd { machine, member, leader, alarms, error, ..Etcd::default() }));
+        log.add(
+            2.0,
+            What::Etcd(Etcd {
+                machine,
+                member,
+                leader,
+                alarms,
+                error,
+                ..Etcd::default()
+            }),
+        );
         assert_eq!(
             described(log),
             [
@@ -312,7 +540,10 @@ mod tests {
                 "ApiError: too old resource version: 530 (539): Expired (Status { status: Some(Failure), code: 410 })",
                 "ApiError: too old resource version: 530 (539): Expired",
             ),
-            ("the container exited with 137", "the container exited with 137"),
+            (
+                "the container exited with 137",
+                "the container exited with 137",
+            ),
         ] {
             assert_eq!(shorten(error), short);
         }

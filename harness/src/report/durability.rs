@@ -1,5 +1,6 @@
-//! Containers share the page cache of the host, so a power cut loses nothing that they have written. A run on containers therefore cannot
-//! prove that data reaches the disk, and its report must say so.
+//! Containers share the page cache of the host, so a power cut loses nothing that they have
+//! written. A run on containers therefore cannot prove that data reaches the disk, and its report
+//! must say so.
 
 use super::Summary;
 use crate::event::{Event, Verdict, What};
@@ -9,11 +10,30 @@ const NOTE: &str = "no write to the API was lost, but a killed container keeps d
 
 /// The note for a run on containers that lost no write to the API in a power cut.
 pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
-    let in_containers = summary.provider.as_ref().is_some_and(|provider| provider.name == "docker");
-    let is_claimed = events.iter().any(|event| matches!(event.what, What::InvariantPlanned { durability: true, .. }));
-    let lost_power =
-        events.iter().any(|event| matches!(event.what, What::Fault { verb: Verb::Kill | Verb::Crash, .. }));
-    (summary.verdict == Verdict::Passed && in_containers && is_claimed && lost_power).then(|| NOTE.to_owned())
+    let in_containers = summary
+        .provider
+        .as_ref()
+        .is_some_and(|provider| provider.name == "docker");
+    let is_claimed = events.iter().any(|event| {
+        matches!(
+            event.what,
+            What::InvariantPlanned {
+                durability: true,
+                ..
+            }
+        )
+    });
+    let lost_power = events.iter().any(|event| {
+        matches!(
+            event.what,
+            What::Fault {
+                verb: Verb::Kill | Verb::Crash,
+                ..
+            }
+        )
+    });
+    (summary.verdict == Verdict::Passed && in_containers && is_claimed && lost_power)
+        .then(|| NOTE.to_owned())
 }
 
 #[cfg(test)]
@@ -34,12 +54,29 @@ mod tests {
             ("libvirt", true, Verb::Kill, Verdict::Passed, false),
         ] {
             let mut log = LogBuilder::new("power");
-            log.add(0.0, What::InvariantPlanned { invariant: "any title".to_owned(), line: 1, durability });
-            log.add(1.0, What::Provider(Provider { name: provider.to_owned(), reason: String::new() }));
+            log.add(
+                0.0,
+                What::InvariantPlanned {
+                    invariant: "any title".to_owned(),
+                    line: 1,
+                    durability,
+                },
+            );
+            log.add(
+                1.0,
+                What::Provider(Provider {
+                    name: provider.to_owned(),
+                    reason: String::new(),
+                }),
+            );
             log.fault(10.0, verb.clone(), "master1");
             log.end(20.0, verdict, "");
-            let is_shown = explanation(&Summary::of(&log.finish())).contains(&("note", NOTE.to_owned()));
-            assert_eq!(is_shown, expected, "{provider} {durability} {verb:?} {verdict}");
+            let is_shown =
+                explanation(&Summary::of(&log.finish())).contains(&("note", NOTE.to_owned()));
+            assert_eq!(
+                is_shown, expected,
+                "{provider} {durability} {verb:?} {verdict}"
+            );
         }
     }
 }

@@ -23,13 +23,25 @@ impl Failure {
             return None;
         }
         let span = decisive(summary);
-        let ended = span.and_then(|span| span.end).unwrap_or(summary.run.seconds);
-        let is_violated = events.iter().any(|event| matches!(event.what, What::RunEnded { violated: true, .. }));
-        let violated = summary.always.iter().find_map(|always| Some((always, always.violation.as_ref()?)));
+        let ended = span
+            .and_then(|span| span.end)
+            .unwrap_or(summary.run.seconds);
+        let is_violated = events
+            .iter()
+            .any(|event| matches!(event.what, What::RunEnded { violated: true, .. }));
+        let violated = summary
+            .always
+            .iter()
+            .find_map(|always| Some((always, always.violation.as_ref()?)));
         let violated = violated.filter(|_| is_violated);
         let at = violated.map_or(ended, |(_, violation)| violation.at);
         let (expected, instead) = match violated {
-            Some((Always { invariant, line, .. }, it)) => (format!("{invariant} (line {line})"), it.message.as_str()),
+            Some((
+                Always {
+                    invariant, line, ..
+                },
+                it,
+            )) => (format!("{invariant} (line {line})"), it.message.as_str()),
             None => unmet(summary, span),
         };
         let mut machines = machines_in(instead, events);
@@ -38,7 +50,9 @@ impl Failure {
             events,
             summary,
             at,
-            begun: violated.map(|(_, violation)| violation.begun).filter(|begun| *begun < at),
+            begun: violated
+                .map(|(_, violation)| violation.begun)
+                .filter(|begun| *begun < at),
             violated: violated.is_some(),
             in_bring_up: span.is_some_and(|span| span.phase == Phase::BringUp),
             machines,
@@ -49,22 +63,41 @@ impl Failure {
             Some(Cause::Steps(steps)) => (Some(steps), None),
             None => (None, None),
         };
-        // An outage begins before it exceeds its limit. A check has probably been false since the last fault or revert.
-        let changed = summary.faults.iter().rfind(|fault| fault.begun <= at && summary.verdict == Verdict::Failed);
-        let since = violated.map(|(_, violation)| violation.begun).or(changed.map(|fault| fault.begun));
+        // An outage begins before it exceeds its limit. A check has probably been false since the
+        // last fault or revert.
+        let changed = summary
+            .faults
+            .iter()
+            .rfind(|fault| fault.begun <= at && summary.verdict == Verdict::Failed);
+        let since = violated
+            .map(|(_, violation)| violation.begun)
+            .or(changed.map(|fault| fault.begun));
         let from = since.or(span.map(|span| span.start)).unwrap_or(at);
         let is_violated_step = |it: &&Span| {
-            violated.is_some() && it.step.is_some() && it.start <= at && it.end.is_none_or(|end| end >= at)
+            violated.is_some()
+                && it.step.is_some()
+                && it.start <= at
+                && it.end.is_none_or(|end| end >= at)
         };
-        let step = summary.spans.iter().find(is_violated_step).or(span).and_then(|span| span.step);
+        let step = summary
+            .spans
+            .iter()
+            .find(is_violated_step)
+            .or(span)
+            .and_then(|span| span.step);
         Some(Self {
             at,
             step,
             cause,
             crashes: symptom.other_crashes(crashed.map(|it| it.crash)),
             warnings: warnings(&symptom, from),
-            machine: crashed.map(|it| it.crash.machine.clone()).or_else(|| machine(events, instead, &symptom.active())),
-            logs_from: crashed.map(|it| rounded(it.ended.max(0.0))).or(since).unwrap_or(at),
+            machine: crashed
+                .map(|it| it.crash.machine.clone())
+                .or_else(|| machine(events, instead, &symptom.active())),
+            logs_from: crashed
+                .map(|it| rounded(it.ended.max(0.0)))
+                .or(since)
+                .unwrap_or(at),
             instead: shorten(instead),
             expected,
         })
@@ -79,15 +112,35 @@ impl Failure {
 /// What to read first about a run, with a label for each part.
 pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
     let mut parts = Vec::new();
-    if let Some(Failure { expected, instead, cause, crashes, warnings, .. }) = &summary.failure {
-        let labels = if summary.verdict == Verdict::Failed { ["expected", "instead"] } else { ["during", "because"] };
+    if let Some(Failure {
+        expected,
+        instead,
+        cause,
+        crashes,
+        warnings,
+        ..
+    }) = &summary.failure
+    {
+        let labels = if summary.verdict == Verdict::Failed {
+            ["expected", "instead"]
+        } else {
+            ["during", "because"]
+        };
         parts.extend(labels.into_iter().zip([expected.clone(), instead.clone()]));
         parts.extend(cause.iter().map(|cause| ("likely cause", cause.clone())));
         parts.extend(crashes.iter().map(|crash| ("crashing", crash.clone())));
-        parts.extend(warnings.iter().map(|warning| ("Kubernetes", warning.clone())));
+        parts.extend(
+            warnings
+                .iter()
+                .map(|warning| ("Kubernetes", warning.clone())),
+        );
     }
     if summary.verdict == Verdict::Broken {
-        let meaning = if summary.failure.as_ref().is_some_and(Failure::is_explained_before_the_steps) {
+        let meaning = if summary
+            .failure
+            .as_ref()
+            .is_some_and(Failure::is_explained_before_the_steps)
+        {
             "the cluster was not ready, so the run says nothing about failover"
         } else {
             "Quorate or its host had a problem, so the run says nothing about the cluster"
@@ -95,16 +148,37 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
         parts.push(("meaning", meaning.to_owned()));
     }
     if matches!(summary.verdict, Verdict::Passed | Verdict::Failed) {
-        parts.extend(clients::felt(summary).into_iter().map(|felt| ("clients", felt)));
+        parts.extend(
+            clients::felt(summary)
+                .into_iter()
+                .map(|felt| ("clients", felt)),
+        );
     }
-    parts.extend(summary.comparisons.iter().flat_map(regression::verdict).map(|it| ("baseline", it)));
-    parts.extend(summary.caveats.iter().map(|caveat| ("note", caveat.clone())));
+    parts.extend(
+        summary
+            .comparisons
+            .iter()
+            .flat_map(regression::verdict)
+            .map(|it| ("baseline", it)),
+    );
+    parts.extend(
+        summary
+            .caveats
+            .iter()
+            .map(|caveat| ("note", caveat.clone())),
+    );
     parts
 }
 
 /// What to do next: commands and files, with a label for each. `evidence` is the folder of the run.
-pub(super) fn next_steps(summary: &Summary, evidence: Option<&Path>) -> Vec<(&'static str, String)> {
-    let mut steps = summary.failure.as_ref().map_or_else(Vec::new, |failure| commands(summary, failure, evidence));
+pub(super) fn next_steps(
+    summary: &Summary,
+    evidence: Option<&Path>,
+) -> Vec<(&'static str, String)> {
+    let mut steps = summary
+        .failure
+        .as_ref()
+        .map_or_else(Vec::new, |failure| commands(summary, failure, evidence));
     steps.extend(evidence.map(|folder| match folder.join("report.html") {
         page if page.is_file() => ("report", page.display().to_string()),
         _ => ("evidence", folder.display().to_string()),
@@ -112,31 +186,53 @@ pub(super) fn next_steps(summary: &Summary, evidence: Option<&Path>) -> Vec<(&'s
     steps
 }
 
-fn commands(summary: &Summary, failure: &Failure, evidence: Option<&Path>) -> Vec<(&'static str, String)> {
+fn commands(
+    summary: &Summary,
+    failure: &Failure,
+    evidence: Option<&Path>,
+) -> Vec<(&'static str, String)> {
     let run = &summary.run;
     let first = match (summary.verdict, &failure.machine) {
         (verdict, Some(machine))
-            if verdict == Verdict::Failed || failure.cause.is_some() || !failure.warnings.is_empty() =>
+            if verdict == Verdict::Failed
+                || failure.cause.is_some()
+                || !failure.warnings.is_empty() =>
         {
             // Only runs in the state folder can be named by their id.
-            let elsewhere = evidence.filter(|folder| folder.parent() != Some(&paths::state().join("runs")));
-            let id = elsewhere.map_or_else(|| run.id.clone(), |folder| folder.display().to_string());
+            let elsewhere =
+                evidence.filter(|folder| folder.parent() != Some(&paths::state().join("runs")));
+            let id =
+                elsewhere.map_or_else(|| run.id.clone(), |folder| folder.display().to_string());
             let around = format!("{:.1}s", failure.logs_from);
-            Some(("see logs", command(&["quorate", "logs", machine, "--run", &id, "--around", &around])))
+            Some((
+                "see logs",
+                command(&[
+                    "quorate", "logs", machine, "--run", &id, "--around", &around,
+                ]),
+            ))
         }
         (Verdict::Broken, _) => Some(("check host", command(&["quorate", "doctor"]))),
-        (Verdict::Interrupted, _) if !run.ended => Some(("clean up", command(&["quorate", "clean"]))),
+        (Verdict::Interrupted, _) if !run.ended => {
+            Some(("clean up", command(&["quorate", "clean"])))
+        }
         _ => None,
     };
     let seed = run.seed.to_string();
     let cluster = run.cluster.iter().flat_map(|file| ["--cluster", file]);
     let options = cluster.chain(run.options.iter().map(String::as_str));
-    let again = ["quorate", "run", "--seed", &seed, &run.path].into_iter().chain(options).collect::<Vec<_>>();
-    first.into_iter().chain([("run again", command(&again))]).collect()
+    let again = ["quorate", "run", "--seed", &seed, &run.path]
+        .into_iter()
+        .chain(options)
+        .collect::<Vec<_>>();
+    first
+        .into_iter()
+        .chain([("run again", command(&again))])
+        .collect()
 }
 
-/// The work that decided the verdict: the last that ended like the run. Other work is interrupted if the run breaks, for example because
-/// somebody else stopped a machine. The cleanup only counts if nothing went wrong before. If the run was killed, the work was under way.
+/// The work that decided the verdict: the last that ended like the run. Other work is interrupted
+/// if the run breaks, for example because somebody else stopped a machine. The cleanup only counts
+/// if nothing went wrong before. If the run was killed, the work was under way.
 fn decisive(summary: &Summary) -> Option<&Span> {
     let rank = |span: &&Span| match (span.outcome, span.phase == Phase::CleanUp) {
         (outcome, false) if outcome == summary.verdict.into() => 4,
@@ -145,16 +241,37 @@ fn decisive(summary: &Summary) -> Option<&Span> {
         (Outcome::Unfinished, _) => 1,
         _ => 0,
     };
-    summary.spans.iter().filter(|span| rank(span) > 0).max_by_key(|span| (rank(span), span.step.is_some()))
+    summary
+        .spans
+        .iter()
+        .filter(|span| rank(span) > 0)
+        .max_by_key(|span| (rank(span), span.step.is_some()))
 }
 
 /// What was expected of the work that ended without success, and what happened instead.
 fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) {
-    let message = span.filter(|span| span.outcome == summary.verdict.into()).and_then(|span| span.message.as_ref());
-    let step = summary.steps.iter().find(|step| span.is_some_and(|span| span.step == Some(step.step)));
+    let message = span
+        .filter(|span| span.outcome == summary.verdict.into())
+        .and_then(|span| span.message.as_ref());
+    let step = summary
+        .steps
+        .iter()
+        .find(|step| span.is_some_and(|span| span.step == Some(step.step)));
     let expected = match (step, span) {
-        (Some(Step { step, title, line, expects, .. }), _) => {
-            let expected = expects.as_ref().filter(|_| summary.verdict == Verdict::Failed).unwrap_or(title);
+        (
+            Some(Step {
+                step,
+                title,
+                line,
+                expects,
+                ..
+            }),
+            _,
+        ) => {
+            let expected = expects
+                .as_ref()
+                .filter(|_| summary.verdict == Verdict::Failed)
+                .unwrap_or(title);
             format!("{expected} (step {}, line {line})", step + 1)
         }
         (None, Some(span)) => label(None, span.machine.as_deref(), &span.title),
@@ -163,44 +280,72 @@ fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) 
     (expected, message.unwrap_or(&summary.reason))
 }
 
-/// The latest problems that Kubernetes reported: about the objects that the failure names, from this time on, and about pods that had
-/// not started.
+/// The latest problems that Kubernetes reported: about the objects that the failure names, from
+/// this time on, and about pods that had not started.
 fn warnings(symptom: &Symptom<'_>, from: f64) -> Vec<String> {
     let verdict = symptom.summary.verdict;
     let mut found = Vec::new();
     // Earlier warnings belong to a cluster that was replaced.
     for event in symptom.events.iter().filter(|event| event.at >= from) {
-        let What::Warning { object, reason, message, since, pending } = &event.what else { continue };
+        let What::Warning {
+            object,
+            reason,
+            message,
+            since,
+            pending,
+        } = &event.what
+        else {
+            continue;
+        };
         let is_named = symptom.names(object.split(' ').next_back().unwrap_or_default());
         let is_current = *pending || (from..=symptom.at).contains(&event.began());
         let is_shown = match verdict {
             Verdict::Failed => *pending || is_named && is_current,
             Verdict::Broken => {
-                is_named && object.starts_with("Pod ") && (*pending || symptom.in_bring_up && is_current)
+                is_named
+                    && object.starts_with("Pod ")
+                    && (*pending || symptom.in_bring_up && is_current)
             }
             Verdict::Passed | Verdict::Interrupted => false,
         };
         if is_shown {
             let message = first_line(message);
-            found.push(((!is_named, !pending, Reverse(since)), message, format!("{object}: {reason}: {message}")));
+            found.push((
+                (!is_named, !pending, Reverse(since)),
+                message,
+                format!("{object}: {reason}: {message}"),
+            ));
         }
     }
     found.sort();
     // Several pods can have the same problem.
     let mut messages = BTreeSet::new();
     found.retain(|(_, message, _)| messages.insert(*message));
-    found.into_iter().take(WARNINGS).map(|(.., warning)| warning).collect()
+    found
+        .into_iter()
+        .take(WARNINGS)
+        .map(|(.., warning)| warning)
+        .collect()
 }
 
-/// The machine whose logs probably explain the failure: one with an active fault, or else one that the message names.
+/// The machine whose logs probably explain the failure: one with an active fault, or else one that
+/// the message names.
 fn machine(events: &[Event], message: &str, active: &[&Fault]) -> Option<String> {
-    let names: Vec<&str> = message.split(|c: char| !c.is_alphanumeric() && c != '-').collect();
+    let names: Vec<&str> = message
+        .split(|c: char| !c.is_alphanumeric() && c != '-')
+        .collect();
     let logged = events.iter().filter_map(|event| match &event.what {
-        What::File { machine, role: FileRole::Journal | FileRole::PodLogs, .. } => machine.as_ref(),
+        What::File {
+            machine,
+            role: FileRole::Journal | FileRole::PodLogs,
+            ..
+        } => machine.as_ref(),
         _ => None,
     });
     let has_fault = |machine: &str| active.iter().any(|fault| fault.machine == machine);
-    logged.min_by_key(|it| (!has_fault(it), !names.contains(&it.as_str()), *it)).cloned()
+    logged
+        .min_by_key(|it| (!has_fault(it), !names.contains(&it.as_str()), *it))
+        .cloned()
 }
 
 #[cfg(test)]
@@ -216,21 +361,54 @@ mod tests {
     /// The explanation and the next steps as text.
     fn text(events: &[Event]) -> String {
         let summary = Summary::of(events);
-        let lines = explanation(&summary).into_iter().chain(next_steps(&summary, None));
-        lines.map(|(label, text)| format!("{label}: {text}\n")).collect()
+        let lines = explanation(&summary)
+            .into_iter()
+            .chain(next_steps(&summary, None));
+        lines
+            .map(|(label, text)| format!("{label}: {text}\n"))
+            .collect()
     }
 
     #[test]
     fn problems_that_kubernetes_reported_about_the_objects_of_a_check_are_shown() {
         let mut log = LogBuilder::new("moved");
-        let scenario = work(Phase::Scenario, "expect 4 pods of web on worker2 within 1m", 10.0, 70.0);
+        let scenario = work(
+            Phase::Scenario,
+            "expect 4 pods of web on worker2 within 1m",
+            10.0,
+            70.0,
+        );
         let message = Some("web-a is on worker1, where it should not be");
-        log.work(&Work { step: Some(1), verdict: Verdict::Failed, message, ..scenario });
-        log.warning(50.0, "Pod web-5d8f-x2x", "FailedScheduling", "0/5 nodes are available");
-        log.warning(55.0, "Pod web-5d8f-y3y", "FailedScheduling", "0/5 nodes are available");
-        log.warning(60.0, "Node worker1", "Rebooted", "Node worker1 has been rebooted");
+        log.work(&Work {
+            step: Some(1),
+            verdict: Verdict::Failed,
+            message,
+            ..scenario
+        });
+        log.warning(
+            50.0,
+            "Pod web-5d8f-x2x",
+            "FailedScheduling",
+            "0/5 nodes are available",
+        );
+        log.warning(
+            55.0,
+            "Pod web-5d8f-y3y",
+            "FailedScheduling",
+            "0/5 nodes are available",
+        );
+        log.warning(
+            60.0,
+            "Node worker1",
+            "Rebooted",
+            "Node worker1 has been rebooted",
+        );
         log.warning(60.0, "Pod webhook", "BackOff", "something else");
-        log.end(71.0, Verdict::Failed, "web-a is on worker1, where it should not be");
+        log.end(
+            71.0,
+            Verdict::Failed,
+            "web-a is on worker1, where it should not be",
+        );
         let told = failure(&log.finish()).warnings;
         let expected = [
             "Node worker1: Rebooted: Node worker1 has been rebooted",
@@ -241,13 +419,26 @@ mod tests {
 
     #[test]
     fn every_verdict_except_passed_is_explained() {
-        let killed: Vec<_> = testing::failed().into_iter().filter(|event| event.at < 110.0).collect();
+        let killed: Vec<_> = testing::failed()
+            .into_iter()
+            .filter(|event| event.at < 110.0)
+            .collect();
         // Two of three masters are off.
-        let mut no_quorum: Vec<_> = testing::recorded("quorum-lost").into_iter().filter(|it| it.at < 50.0).collect();
+        let mut no_quorum: Vec<_> = testing::recorded("quorum-lost")
+            .into_iter()
+            .filter(|it| it.at < 50.0)
+            .collect();
         let last = no_quorum.last().unwrap().clone();
         let verdict = Verdict::Failed;
         let reason = "the API does not answer".to_owned();
-        no_quorum.push(Event { what: What::RunEnded { verdict, reason, violated: false }, ..last });
+        no_quorum.push(Event {
+            what: What::RunEnded {
+                verdict,
+                reason,
+                violated: false,
+            },
+            ..last
+        });
         for (name, events) in [
             ("failed", testing::failed()),
             ("violated", testing::violated()),
@@ -270,7 +461,10 @@ mod tests {
             log.end(20.0, Verdict::Broken, "");
             failure(&log.finish()).at
         };
-        assert_eq!([run(Verdict::Interrupted), run(Verdict::Passed)], [15.0, 17.0]);
+        assert_eq!(
+            [run(Verdict::Interrupted), run(Verdict::Passed)],
+            [15.0, 17.0]
+        );
     }
 
     #[test]
@@ -289,11 +483,24 @@ mod tests {
             log.add(at, What::Crash(crash));
         };
         crash(9.0, "master2", "of a cluster that was replaced");
-        crash(21.0, "master1", "kube-apiserver exited with 1 after 3 restarts:\nError: context deadline exceeded");
-        crash(22.0, "master2", "etcd exited with 2 after 4 restarts:\nflag provided but not defined: -wrong");
+        crash(
+            21.0,
+            "master1",
+            "kube-apiserver exited with 1 after 3 restarts:\nError: context deadline exceeded",
+        );
+        crash(
+            22.0,
+            "master2",
+            "etcd exited with 2 after 4 restarts:\nflag provided but not defined: -wrong",
+        );
         let (machine, message) = (Some("master2"), Some("join-enter.sh failed"));
         let join = work(Phase::BringUp, "add the etcd member", 10.0, 20.0);
-        log.work(&Work { machine, verdict: Verdict::Broken, message, ..join });
+        log.work(&Work {
+            machine,
+            verdict: Verdict::Broken,
+            message,
+            ..join
+        });
         log.end(30.0, Verdict::Broken, "cannot add the etcd member");
         insta::assert_snapshot!("crash", text(&log.finish()));
     }
@@ -305,14 +512,24 @@ mod tests {
             events.retain(|event| !matches!(event.what, What::File { .. }));
             let mut log = LogBuilder::new("files");
             for machine in machines {
-                log.file(126.0, &format!("machines/{machine}/journal.txt"), FileRole::Journal, Some(machine), None);
+                log.file(
+                    126.0,
+                    &format!("machines/{machine}/journal.txt"),
+                    FileRole::Journal,
+                    Some(machine),
+                    None,
+                );
             }
             events.extend(log.finish().split_off(1));
             failure(&events).machine
         };
         let all = ["balancer", "master1", "master2", "master3"];
         assert_eq!(machine(&all).as_deref(), Some("master2"));
-        assert_eq!(machine(&all[..2]).as_deref(), Some("balancer"), "there are no logs of master2");
+        assert_eq!(
+            machine(&all[..2]).as_deref(),
+            Some("balancer"),
+            "there are no logs of master2"
+        );
         assert_eq!(machine(&[]), None);
     }
 
@@ -326,7 +543,10 @@ mod tests {
             (Some(Path::new("of ci/run")), "'of ci/run'"),
         ] {
             let logs = &next_steps(&summary, evidence)[0].1;
-            assert!(logs.starts_with(&format!("quorate logs master2 --run {expected}")), "{logs}");
+            assert!(
+                logs.starts_with(&format!("quorate logs master2 --run {expected}")),
+                "{logs}"
+            );
         }
     }
 }

@@ -22,7 +22,13 @@ pub(crate) struct Report<S> {
 
 /// Writes a report.
 pub(crate) fn write(summary: &Summary, mut to: impl Write) -> std::io::Result<()> {
-    serde_json::to_writer_pretty(&mut to, &Report { schema: SCHEMA.to_owned(), summary })?;
+    serde_json::to_writer_pretty(
+        &mut to,
+        &Report {
+            schema: SCHEMA.to_owned(),
+            summary,
+        },
+    )?;
     to.write_all(b"\n")
 }
 
@@ -33,12 +39,23 @@ mod tests {
 
     #[test]
     fn a_report_can_be_read_back() {
-        for events in [testing::passed(), testing::failed(), testing::broken(), testing::interrupted(), Vec::new()] {
+        for events in [
+            testing::passed(),
+            testing::failed(),
+            testing::broken(),
+            testing::interrupted(),
+            Vec::new(),
+        ] {
             let summary = Summary::of(&events);
             let mut text = Vec::new();
             write(&summary, &mut text).unwrap();
             let read: Report<Summary> = serde_json::from_slice(&text).unwrap();
-            assert!(read == Report { schema: SCHEMA.to_owned(), summary });
+            assert!(
+                read == Report {
+                    schema: SCHEMA.to_owned(),
+                    summary
+                }
+            );
         }
     }
 

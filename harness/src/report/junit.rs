@@ -15,7 +15,10 @@ use crate::event::Verdict;
 /// Writes runs. Each comes with its folder.
 pub(crate) fn write(runs: &[(&Summary, &Path)], to: impl Write) -> Result<(), SerializeError> {
     let mut report = Report::new("quorate");
-    report.add_test_suites(runs.iter().map(|(summary, evidence)| suite(summary, evidence)));
+    report.add_test_suites(
+        runs.iter()
+            .map(|(summary, evidence)| suite(summary, evidence)),
+    );
     report.serialize(to)
 }
 
@@ -24,7 +27,11 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     let mut suite = TestSuite::new(run.scenario.clone());
     suite.set_time(Duration::from_secs_f64(run.seconds.max(0.0)));
     let folder = evidence.display().to_string();
-    suite.add_properties([("run", run.id.as_str()), ("verdict", summary.verdict.as_str()), ("evidence", &folder)]);
+    suite.add_properties([
+        ("run", run.id.as_str()),
+        ("verdict", summary.verdict.as_str()),
+        ("evidence", &folder),
+    ]);
     let mut add = |name: &str, status, seconds: Option<f64>| {
         let mut case = TestCase::new(name, status);
         case.set_classname(run.scenario.clone());
@@ -34,10 +41,20 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     // Some CI systems only show this text, so it contains everything. Colors are removed.
     let text = verdict(summary, Some(evidence), None).join("\n");
     let failure = || {
-        let kind = if summary.verdict == Verdict::Failed { NonSuccessKind::Failure } else { NonSuccessKind::Error };
-        let message = summary.failure.as_ref().map_or(summary.reason.as_str(), |failure| failure.instead.as_str());
+        let kind = if summary.verdict == Verdict::Failed {
+            NonSuccessKind::Failure
+        } else {
+            NonSuccessKind::Error
+        };
+        let message = summary
+            .failure
+            .as_ref()
+            .map_or(summary.reason.as_str(), |failure| failure.instead.as_str());
         let mut status = TestCaseStatus::non_success(kind);
-        status.set_message(message).set_type(summary.verdict.to_string()).set_description(text.as_str());
+        status
+            .set_message(message)
+            .set_type(summary.verdict.to_string())
+            .set_description(text.as_str());
         status
     };
     for step in &summary.steps {
@@ -46,7 +63,11 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
             Outcome::NotReached => TestCaseStatus::skipped(),
             _ => failure(),
         };
-        add(&label(Some(step.step), None, &step.title), status, step.seconds);
+        add(
+            &label(Some(step.step), None, &step.title),
+            status,
+            step.seconds,
+        );
     }
     // A run can fail outside of its steps, for example during the bring-up.
     let is_fine = |step: &Step| matches!(step.outcome, Outcome::Passed | Outcome::NotReached);
@@ -72,10 +93,18 @@ mod tests {
 
     #[test]
     fn the_junit_of_every_verdict_stays_as_it_is() {
-        let logs =
-            [testing::passed(), testing::failed(), testing::broken(), testing::interrupted(), testing::regressed()];
+        let logs = [
+            testing::passed(),
+            testing::failed(),
+            testing::broken(),
+            testing::interrupted(),
+            testing::regressed(),
+        ];
         let summaries: Vec<Summary> = logs.iter().map(|events| Summary::of(events)).collect();
-        let runs: Vec<(&Summary, &Path)> = summaries.iter().map(|summary| (summary, Path::new("runs/x"))).collect();
+        let runs: Vec<(&Summary, &Path)> = summaries
+            .iter()
+            .map(|summary| (summary, Path::new("runs/x")))
+            .collect();
         let mut text = Vec::new();
         write(&runs, &mut text).unwrap();
         insta::assert_snapshot!(String::from_utf8(text).unwrap());

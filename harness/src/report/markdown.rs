@@ -17,13 +17,25 @@ pub(crate) fn markdown(log: &Log, evidence: Option<&Path>) -> String {
         Verdict::Broken => "⚠️",
         Verdict::Interrupted => "⏹️",
     };
-    let mut text = format!("## {sign} {}: {}\n\n", escape(&summary.run.scenario), summary.verdict);
-    let explained = explanation(&summary).into_iter().map(|(label, text)| (label, escape(&text)));
+    let mut text = format!(
+        "## {sign} {}: {}\n\n",
+        escape(&summary.run.scenario),
+        summary.verdict
+    );
+    let explained = explanation(&summary)
+        .into_iter()
+        .map(|(label, text)| (label, escape(&text)));
     let next = next_steps(&summary, evidence).into_iter();
     let next = next.map(|(label, text)| (label, format!("`{}`", text.replace('`', "'"))));
-    text.extend(explained.chain(next).map(|(label, text)| format!("- **{label}:** {text}\n")));
+    text.extend(
+        explained
+            .chain(next)
+            .map(|(label, text)| format!("- **{label}:** {text}\n")),
+    );
     let details = block(&details(&log.events, &summary));
-    format!("{text}\n<details><summary>Events, steps and numbers</summary>\n\n{details}\n</details>\n\n")
+    format!(
+        "{text}\n<details><summary>Events, steps and numbers</summary>\n\n{details}\n</details>\n\n"
+    )
 }
 
 /// Escapes text, so that it stays on one line and contains no markup.
@@ -62,6 +74,9 @@ mod tests {
     #[test]
     fn text_from_events_does_not_become_markup() {
         assert_eq!(escape("a|b\n<b>*x*"), "a\\|b &lt;b>\\*x\\*");
-        assert_eq!(block(&["a".to_owned(), "```".to_owned()]), "```text\na\n'''\n```\n");
+        assert_eq!(
+            block(&["a".to_owned(), "```".to_owned()]),
+            "```text\na\n'''\n```\n"
+        );
     }
 }

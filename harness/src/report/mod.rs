@@ -1,6 +1,7 @@
 //! Reports: everything that people and CI systems read about a run, computed from its event log.
 //!
-//! `summarize` turns the events into a [`Summary`]. The other modules write it as text, Markdown, HTML, JSON or JUnit XML.
+//! `summarize` turns the events into a [`Summary`]. The other modules write it as text, Markdown,
+//! HTML, JSON or JUnit XML.
 
 mod cause;
 mod clients;

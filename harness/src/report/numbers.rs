@@ -66,16 +66,42 @@ impl Name {
 }
 
 /// All durations that can be computed.
-pub(super) fn numbers(Summary { run, spans, faults, .. }: &Summary, history: &History) -> Vec<Number> {
+pub(super) fn numbers(
+    Summary {
+        run, spans, faults, ..
+    }: &Summary,
+    history: &History,
+) -> Vec<Number> {
     let mut numbers = Vec::new();
     let mut add = |name, seconds: Option<f64>, fault: Option<&Fault>| {
-        let (machine, step) = (fault.map(|fault| fault.machine.clone()), fault.and_then(|fault| fault.step));
-        numbers.extend(seconds.map(|seconds| Number { name, machine, step, seconds: rounded(seconds) }));
+        let (machine, step) = (
+            fault.map(|fault| fault.machine.clone()),
+            fault.and_then(|fault| fault.step),
+        );
+        numbers.extend(seconds.map(|seconds| Number {
+            name,
+            machine,
+            step,
+            seconds: rounded(seconds),
+        }));
     };
-    add(Name::CommandToFirstFault, faults.iter().find(|fault| !fault.reverts).map(|fault| fault.begun), None);
-    add(Name::BringUp, brought_up(spans).map(|(start, end)| end - start), None);
+    add(
+        Name::CommandToFirstFault,
+        faults
+            .iter()
+            .find(|fault| !fault.reverts)
+            .map(|fault| fault.begun),
+        None,
+    );
+    add(
+        Name::BringUp,
+        brought_up(spans).map(|(start, end)| end - start),
+        None,
+    );
     for (index, fault) in faults.iter().enumerate() {
-        let next = faults[index + 1..].iter().find(|next| next.machine == fault.machine);
+        let next = faults[index + 1..]
+            .iter()
+            .find(|next| next.machine == fault.machine);
         let until = next.map_or(f64::INFINITY, |next| next.begun);
         let ready = time_to_status(history, &fault.machine, fault.begun, until, fault.reverts);
         if fault.reverts {
@@ -90,52 +116,84 @@ pub(super) fn numbers(Summary { run, spans, faults, .. }: &Summary, history: &Hi
     }
     add(Name::LeaseRenewal, lease_renewal(history), None);
     add(Name::AllWellAgain, recovery(spans), None);
-    let last = latest(spans.iter().filter(|span| span.phase == Phase::Scenario).map(|span| span.end));
-    add(Name::LastCheckToExit, last.filter(|_| run.ended).map(|last| run.seconds - last), None);
+    let last = latest(
+        spans
+            .iter()
+            .filter(|span| span.phase == Phase::Scenario)
+            .map(|span| span.end),
+    );
+    add(
+        Name::LastCheckToExit,
+        last.filter(|_| run.ended).map(|last| run.seconds - last),
+        None,
+    );
     numbers
 }
 
-/// The start and the end of the bring-up, if it succeeded. If a reused cluster did not work, this is the bring-up of the new
-/// cluster that replaced it.
+/// The start and the end of the bring-up, if it succeeded. If a reused cluster did not work, this
+/// is the bring-up of the new cluster that replaced it.
 fn brought_up(spans: &[Span]) -> Option<(f64, f64)> {
     let bring_up = || spans.iter().filter(|span| span.phase == Phase::BringUp);
     let failed = bring_up().filter(|span| span.outcome != Outcome::Passed);
-    let failed = failed.map(|span| span.end.unwrap_or(f64::INFINITY)).fold(0.0, f64::max);
-    let (before, after): (Vec<&Span>, Vec<&Span>) = bring_up().partition(|span| span.start < failed);
+    let failed = failed
+        .map(|span| span.end.unwrap_or(f64::INFINITY))
+        .fold(0.0, f64::max);
+    let (before, after): (Vec<&Span>, Vec<&Span>) =
+        bring_up().partition(|span| span.start < failed);
     let start = after.iter().map(|span| span.start).reduce(f64::min)?;
     // Work that continues beside the failed work belongs to the same bring-up.
-    let is_new = before.iter().all(|span| span.end.is_some_and(|end| end <= start));
+    let is_new = before
+        .iter()
+        .all(|span| span.end.is_some_and(|end| end <= start));
     let end = latest(after.iter().map(|span| span.end))?;
     is_new.then_some((start, end))
 }
 
 /// Seconds from the end of the last step until the cluster passed the gate, if it did.
 fn recovery(spans: &[Span]) -> Option<f64> {
-    let (steps, rest): (Vec<&Span>, Vec<&Span>) =
-        spans.iter().filter(|span| span.phase == Phase::Scenario).partition(|span| span.step.is_some());
-    let gate = rest.into_iter().filter(|span| span.title != CHECK_INVARIANTS);
+    let (steps, rest): (Vec<&Span>, Vec<&Span>) = spans
+        .iter()
+        .filter(|span| span.phase == Phase::Scenario)
+        .partition(|span| span.step.is_some());
+    let gate = rest
+        .into_iter()
+        .filter(|span| span.title != CHECK_INVARIANTS);
     let passed = latest(gate.map(|span| span.end.filter(|_| span.outcome == Outcome::Passed)))?;
-    let last = steps.into_iter().filter_map(|span| span.end).reduce(f64::max)?;
+    let last = steps
+        .into_iter()
+        .filter_map(|span| span.end)
+        .reduce(f64::max)?;
     Some(passed - last)
 }
 
 /// The latest of some times, unless one of them is missing.
 fn latest(times: impl Iterator<Item = Option<f64>>) -> Option<f64> {
-    times.collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::max)
+    times
+        .collect::<Option<Vec<f64>>>()?
+        .into_iter()
+        .reduce(f64::max)
 }
 
 /// Seconds from `from` until a node became Ready, or not Ready, if that happened before `until`.
-fn time_to_status(history: &History, node: &str, from: f64, until: f64, ready: bool) -> Option<f64> {
+fn time_to_status(
+    history: &History,
+    node: &str,
+    from: f64,
+    until: f64,
+    ready: bool,
+) -> Option<f64> {
     let is_ready = |(_, status): &(f64, Ready)| *status == Ready::True;
     let turns = &history.nodes.get(node)?.turns;
     let turned = turns.windows(2).find(|pair| {
-        (from..=until).contains(&pair[1].0) && is_ready(&pair[0]) != ready && is_ready(&pair[1]) == ready
+        (from..=until).contains(&pair[1].0)
+            && is_ready(&pair[0]) != ready
+            && is_ready(&pair[1]) == ready
     })?;
     Some(turned[1].0 - from)
 }
 
-/// Seconds from `from` until another machine had a role, if this machine had it and that happened before `until`. `holders` says since
-/// when which machine had it.
+/// Seconds from `from` until another machine had a role, if this machine had it and that happened
+/// before `until`. `holders` says since when which machine had it.
 fn time_to_another(holders: &[(f64, String)], machine: &str, from: f64, until: f64) -> Option<f64> {
     let (before, after) = holders.split_at(holders.partition_point(|(at, _)| *at < from));
     before.last().filter(|(_, holder)| *holder == machine)?;
@@ -146,13 +204,25 @@ fn time_to_another(holders: &[(f64, String)], machine: &str, from: f64, until: f
 /// Since when which machine had the leader of etcd.
 fn leaders(history: &History) -> Vec<(f64, String)> {
     let machine = |id: &String| history.members.get(id).cloned().unwrap_or_default();
-    history.elections.iter().map(|election| (election.at, machine(&election.leader))).collect()
+    history
+        .elections
+        .iter()
+        .map(|election| (election.at, machine(&election.leader)))
+        .collect()
 }
 
 /// The median time between two renewals of a node's lease.
 fn lease_renewal(history: &History) -> Option<f64> {
-    let pairs = history.nodes.values().flat_map(|node| node.renewals.windows(2));
-    percentile(pairs.map(|pair| pair[1].1.duration_since(pair[0].1).as_secs_f64()).collect(), 0.5)
+    let pairs = history
+        .nodes
+        .values()
+        .flat_map(|node| node.renewals.windows(2));
+    percentile(
+        pairs
+            .map(|pair| pair[1].1.duration_since(pair[0].1).as_secs_f64())
+            .collect(),
+        0.5,
+    )
 }
 
 #[cfg(test)]
@@ -166,15 +236,28 @@ mod tests {
         let brought_up = |spans: &[(f64, f64, Verdict)]| {
             let mut log = LogBuilder::new("bring-up");
             for (from, to, verdict) in spans {
-                log.work(&Work { verdict: *verdict, ..work(Phase::BringUp, "work", *from, *to) });
+                log.work(&Work {
+                    verdict: *verdict,
+                    ..work(Phase::BringUp, "work", *from, *to)
+                });
             }
             brought_up(&Summary::of(&log.finish()).spans)
         };
         use Verdict::{Broken, Passed};
-        assert_eq!(brought_up(&[(1.0, 5.0, Passed), (2.0, 9.0, Passed)]), Some((1.0, 9.0)));
+        assert_eq!(
+            brought_up(&[(1.0, 5.0, Passed), (2.0, 9.0, Passed)]),
+            Some((1.0, 9.0))
+        );
         assert_eq!(brought_up(&[(1.0, 5.0, Passed), (5.0, 9.0, Broken)]), None);
-        assert_eq!(brought_up(&[(1.0, 5.0, Broken), (2.0, 9.0, Passed)]), None, "side by side");
-        assert_eq!(brought_up(&[(1.0, 5.0, Broken), (6.0, 9.0, Passed), (9.0, 10.0, Passed)]), Some((6.0, 10.0)));
+        assert_eq!(
+            brought_up(&[(1.0, 5.0, Broken), (2.0, 9.0, Passed)]),
+            None,
+            "side by side"
+        );
+        assert_eq!(
+            brought_up(&[(1.0, 5.0, Broken), (6.0, 9.0, Passed), (9.0, 10.0, Passed)]),
+            Some((6.0, 10.0))
+        );
     }
 
     #[test]
@@ -183,13 +266,22 @@ mod tests {
             let mut log = LogBuilder::new("gate");
             log.step(0, "start master2", (10.0, 20.0), Verdict::Passed, "");
             for (to, verdict) in gate {
-                log.work(&Work { verdict: *verdict, ..work(Phase::Scenario, "all nodes are Ready", 20.0, *to) });
+                log.work(&Work {
+                    verdict: *verdict,
+                    ..work(Phase::Scenario, "all nodes are Ready", 20.0, *to)
+                });
             }
             log.work(&work(Phase::Scenario, CHECK_INVARIANTS, 40.0, 41.0));
             recovery(&Summary::of(&log.finish()).spans)
         };
-        assert_eq!(after(&[(21.0, Verdict::Passed), (32.5, Verdict::Passed)]), Some(12.5));
-        assert_eq!(after(&[(21.0, Verdict::Passed), (32.5, Verdict::Failed)]), None);
+        assert_eq!(
+            after(&[(21.0, Verdict::Passed), (32.5, Verdict::Passed)]),
+            Some(12.5)
+        );
+        assert_eq!(
+            after(&[(21.0, Verdict::Passed), (32.5, Verdict::Failed)]),
+            None
+        );
         assert_eq!(after(&[]), None, "a fault was still active");
     }
 
@@ -202,32 +294,70 @@ mod tests {
             log.node(50.0, machine, Ready::Unknown);
         }
         let numbers = Summary::of(&log.finish()).numbers;
-        let noticed = numbers.iter().filter(|number| number.name == Name::FaultToNotReady);
-        assert_eq!(noticed.map(|number| number.seconds).collect::<Vec<_>>(), [40.0, 39.0]);
+        let noticed = numbers
+            .iter()
+            .filter(|number| number.name == Name::FaultToNotReady);
+        assert_eq!(
+            noticed.map(|number| number.seconds).collect::<Vec<_>>(),
+            [40.0, 39.0]
+        );
     }
 
     #[test]
     fn only_a_change_of_the_status_counts() {
         type Case<'a> = (&'a str, &'a [(f64, Ready)], bool, Option<f64>);
         let cases: [Case<'_>; 8] = [
-            ("changes", &[(1.0, Ready::True), (50.0, Ready::Unknown)], false, Some(40.0)),
-            ("changes back", &[(1.0, Ready::True), (5.0, Ready::False), (15.0, Ready::True)], true, Some(5.0)),
+            (
+                "changes",
+                &[(1.0, Ready::True), (50.0, Ready::Unknown)],
+                false,
+                Some(40.0),
+            ),
+            (
+                "changes back",
+                &[(1.0, Ready::True), (5.0, Ready::False), (15.0, Ready::True)],
+                true,
+                Some(5.0),
+            ),
             ("never changes", &[(1.0, Ready::True)], false, None),
-            ("had the status before", &[(1.0, Ready::Unknown), (20.0, Ready::Unknown)], false, None),
+            (
+                "had the status before",
+                &[(1.0, Ready::Unknown), (20.0, Ready::Unknown)],
+                false,
+                None,
+            ),
             (
                 "another reason for the same status",
-                &[(1.0, Ready::False), (12.0, Ready::Unknown), (18.0, Ready::True)],
+                &[
+                    (1.0, Ready::False),
+                    (12.0, Ready::Unknown),
+                    (18.0, Ready::True),
+                ],
                 true,
                 Some(8.0),
             ),
             (
                 "stale Ready that ends first",
-                &[(1.0, Ready::True), (30.0, Ready::Unknown), (40.0, Ready::True)],
+                &[
+                    (1.0, Ready::True),
+                    (30.0, Ready::Unknown),
+                    (40.0, Ready::True),
+                ],
                 true,
                 Some(30.0),
             ),
-            ("too late", &[(1.0, Ready::True), (70.0, Ready::False)], false, None),
-            ("is gone", &[(1.0, Ready::True), (11.0, Ready::Absent)], false, Some(1.0)),
+            (
+                "too late",
+                &[(1.0, Ready::True), (70.0, Ready::False)],
+                false,
+                None,
+            ),
+            (
+                "is gone",
+                &[(1.0, Ready::True), (11.0, Ready::Absent)],
+                false,
+                Some(1.0),
+            ),
         ];
         for (name, nodes, ready, expected) in cases {
             let mut log = LogBuilder::new("turns");
@@ -235,7 +365,11 @@ mod tests {
                 log.node(*at, "master2", *status);
                 log.node(*at + 0.1, "master3", Ready::True);
             }
-            assert_eq!(time_to_status(&History::of(&log.finish()), "master2", 10.0, 60.0, ready), expected, "{name}");
+            assert_eq!(
+                time_to_status(&History::of(&log.finish()), "master2", 10.0, 60.0, ready),
+                expected,
+                "{name}"
+            );
         }
     }
 
@@ -244,7 +378,11 @@ mod tests {
         type Case<'a> = (&'a str, &'a [(f64, &'a str, &'a str)], Option<f64>);
         let before = [(1.0, "master1", "a"), (1.1, "master2", "a")];
         let cases: [Case<'_>; 4] = [
-            ("another member leads", &[(12.0, "master2", "a"), (13.5, "master2", "b")], Some(3.5)),
+            (
+                "another member leads",
+                &[(12.0, "master2", "a"), (13.5, "master2", "b")],
+                Some(3.5),
+            ),
             ("the leader stays", &[(12.0, "master2", "a")], None),
             ("too late", &[(70.0, "master2", "b")], None),
             ("nothing is reported", &[], None),
@@ -252,24 +390,58 @@ mod tests {
         for (name, after, expected) in cases {
             let mut log = LogBuilder::new("elections");
             for (at, machine, leader) in before.iter().chain(after) {
-                log.etcd(*at, machine, if *machine == "master1" { "a" } else { "b" }, leader);
+                log.etcd(
+                    *at,
+                    machine,
+                    if *machine == "master1" { "a" } else { "b" },
+                    leader,
+                );
             }
             let history = History::of(&log.finish());
-            assert_eq!(time_to_another(&leaders(&history), "master1", 10.0, 60.0), expected, "{name}");
-            assert_eq!(time_to_another(&leaders(&history), "master2", 10.0, 60.0), None, "{name}, on a follower");
+            assert_eq!(
+                time_to_another(&leaders(&history), "master1", 10.0, 60.0),
+                expected,
+                "{name}"
+            );
+            assert_eq!(
+                time_to_another(&leaders(&history), "master2", 10.0, 60.0),
+                None,
+                "{name}, on a follower"
+            );
         }
     }
 
     #[test]
     fn the_virtual_address_moves_from_the_machine_with_the_fault() {
         let mut log = LogBuilder::new("moves");
-        for (at, machine, held) in [(1.0, "lb1", true), (13.5, "lb2", true), (13.6, "lb1", false)] {
-            log.add(at, What::VirtualAddress { machine: machine.to_owned(), held });
+        for (at, machine, held) in [
+            (1.0, "lb1", true),
+            (13.5, "lb2", true),
+            (13.6, "lb1", false),
+        ] {
+            log.add(
+                at,
+                What::VirtualAddress {
+                    machine: machine.to_owned(),
+                    held,
+                },
+            );
         }
         let history = History::of(&log.finish());
-        assert_eq!(time_to_another(&history.moves, "lb1", 10.0, 60.0), Some(3.5));
-        assert_eq!(time_to_another(&history.moves, "lb1", 10.0, 12.0), None, "too late");
-        assert_eq!(time_to_another(&history.moves, "lb2", 10.0, 60.0), None, "on the other one");
+        assert_eq!(
+            time_to_another(&history.moves, "lb1", 10.0, 60.0),
+            Some(3.5)
+        );
+        assert_eq!(
+            time_to_another(&history.moves, "lb1", 10.0, 12.0),
+            None,
+            "too late"
+        );
+        assert_eq!(
+            time_to_another(&history.moves, "lb2", 10.0, 60.0),
+            None,
+            "on the other one"
+        );
     }
 
     #[test]
@@ -283,7 +455,20 @@ mod tests {
         };
         assert_eq!(of(&[]), None);
         assert_eq!(of(&[("a", 1.0), ("b", 5.0)]), None);
-        assert_eq!(of(&[("a", 1.0), ("b", 5.0), ("a", 1.0), ("a", 11.0)]), Some(10.0));
-        assert_eq!(of(&[("a", 1.0), ("a", 11.0), ("b", 15.0), ("a", 21.0), ("b", 95.0), ("b", 105.5)]), Some(10.0));
+        assert_eq!(
+            of(&[("a", 1.0), ("b", 5.0), ("a", 1.0), ("a", 11.0)]),
+            Some(10.0)
+        );
+        assert_eq!(
+            of(&[
+                ("a", 1.0),
+                ("a", 11.0),
+                ("b", 15.0),
+                ("a", 21.0),
+                ("b", 95.0),
+                ("b", 105.5)
+            ]),
+            Some(10.0)
+        );
     }
 }

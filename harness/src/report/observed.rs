@@ -33,11 +33,13 @@ pub struct Writes {
     /// Latency of acknowledged writes. Absent if there were none.
     #[serde(default)]
     pub latency_ms: Option<Latency>,
-    /// How many acknowledged writes were missing when all were read back. Absent if they were not read back.
+    /// How many acknowledged writes were missing when all were read back. Absent if they were not
+    /// read back.
     pub lost: Option<usize>,
     /// How many of them were out of order.
     pub disordered: Option<usize>,
-    /// How many writes still existed, although they were newer than the snapshot of etcd that was restored.
+    /// How many writes still existed, although they were newer than the snapshot of etcd that was
+    /// restored.
     #[serde(default)]
     pub leftover: usize,
 }
@@ -62,8 +64,15 @@ pub struct Watch {
 pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
     let during = from..=to;
     // The first election took place before the run began to observe etcd.
-    let elections = history.elections.iter().skip(1).filter(|election| during.contains(&election.at));
-    let audit = history.audit.as_ref().filter(|audit| during.contains(&audit.at));
+    let elections = history
+        .elections
+        .iter()
+        .skip(1)
+        .filter(|election| during.contains(&election.at));
+    let audit = history
+        .audit
+        .as_ref()
+        .filter(|audit| during.contains(&audit.at));
     Observed {
         writes: writes(&history.writes, from, to).map(|writes| Writes {
             lost: audit.map(|audit| audit.lost),
@@ -77,16 +86,36 @@ pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
 }
 
 pub(super) fn writes(all: &[Request], from: f64, to: f64) -> Option<Writes> {
-    let Requests { samples, failed, longest_outage, latency_ms, .. } = Requests::among(all, from, to)?;
+    let Requests {
+        samples,
+        failed,
+        longest_outage,
+        latency_ms,
+        ..
+    } = Requests::among(all, from, to)?;
     let acknowledged = samples - failed;
-    Some(Writes { acknowledged, unacknowledged: failed, longest_gap: longest_outage, latency_ms, ..Writes::default() })
+    Some(Writes {
+        acknowledged,
+        unacknowledged: failed,
+        longest_gap: longest_outage,
+        latency_ms,
+        ..Writes::default()
+    })
 }
 
 pub(super) fn watch(history: &History, from: f64, to: f64) -> Watch {
     let stream = &history.stream;
     Watch {
-        cuts: stream.cuts.iter().filter(|cut| (from..=to).contains(cut)).count(),
-        longest_gap: history.watch_gaps(from, to).iter().map(|(start, end)| rounded(end - start)).fold(0.0, f64::max),
+        cuts: stream
+            .cuts
+            .iter()
+            .filter(|cut| (from..=to).contains(cut))
+            .count(),
+        longest_gap: history
+            .watch_gaps(from, to)
+            .iter()
+            .map(|(start, end)| rounded(end - start))
+            .fold(0.0, f64::max),
         missed: stream.missed,
         repeated: stream.repeated,
         relisted: stream.relisted,
@@ -106,25 +135,61 @@ mod tests {
         for (at, acknowledged) in [(1.0, true), (11.0, true), (12.0, false), (13.0, true)] {
             log.write(at, acknowledged);
         }
-        for (at, state, gap) in [(2.0, Cut, 9.0), (10.5, Delivers, 9.0), (12.0, Cut, 0.5), (14.0, Delivers, 2.5)] {
+        for (at, state, gap) in [
+            (2.0, Cut, 9.0),
+            (10.5, Delivers, 9.0),
+            (12.0, Cut, 0.5),
+            (14.0, Delivers, 2.5),
+        ] {
             log.stream(at, state, gap);
         }
         for (at, leader) in [(1.0, "a"), (2.0, "b"), (13.0, "c"), (13.1, "c")] {
             log.etcd(at, "master1", "a", leader);
         }
         let (server, examples) = ("master1".to_owned(), Vec::new());
-        let audit = WritesAudit { server, acknowledged: 3, last: 4, lost: 1, disordered: 0, leftover: 2, examples };
+        let audit = WritesAudit {
+            server,
+            acknowledged: 3,
+            last: 4,
+            lost: 1,
+            disordered: 0,
+            leftover: 2,
+            examples,
+        };
         log.add(15.0, What::WritesAudit(audit));
         let observed = observed(&History::of(&log.finish()), 10.0, 20.0);
         let acknowledged = 2;
         let unacknowledged = 1;
         let lost = Some(1);
         let disordered = Some(0);
-        let latency_ms = Some(Latency { median: 4.0, p95: 4.0, p99: 4.0, max: 4.0 });
-        let writes =
-            Writes { acknowledged, unacknowledged, longest_gap: 1.004, latency_ms, lost, disordered, leftover: 2 };
-        let watch = Watch { cuts: 1, longest_gap: 2.5, ..Watch::default() };
-        assert_eq!(observed, Observed { writes: Some(writes), watch: Some(watch), leader_elections: 1 });
+        let latency_ms = Some(Latency {
+            median: 4.0,
+            p95: 4.0,
+            p99: 4.0,
+            max: 4.0,
+        });
+        let writes = Writes {
+            acknowledged,
+            unacknowledged,
+            longest_gap: 1.004,
+            latency_ms,
+            lost,
+            disordered,
+            leftover: 2,
+        };
+        let watch = Watch {
+            cuts: 1,
+            longest_gap: 2.5,
+            ..Watch::default()
+        };
+        assert_eq!(
+            observed,
+            Observed {
+                writes: Some(writes),
+                watch: Some(watch),
+                leader_elections: 1
+            }
+        );
     }
 
     #[test]
@@ -135,10 +200,19 @@ mod tests {
             for machine in ["master1", "master2"] {
                 match leader {
                     Some(leader) => log.etcd(at, machine, "a", leader),
-                    None => log.add(at, What::Etcd(Etcd { machine: machine.to_owned(), ..Etcd::default() })),
+                    None => log.add(
+                        at,
+                        What::Etcd(Etcd {
+                            machine: machine.to_owned(),
+                            ..Etcd::default()
+                        }),
+                    ),
                 }
             }
         }
-        assert_eq!(observed(&History::of(&log.finish()), 10.0, 20.0).leader_elections, 1);
+        assert_eq!(
+            observed(&History::of(&log.finish()), 10.0, 20.0).leader_elections,
+            1
+        );
     }
 }

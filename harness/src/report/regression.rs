@@ -3,14 +3,24 @@
 use super::table::{aligned, block};
 use crate::compare::{Comparison, Finding, Judgement, Spread, Unit};
 
-const HEAD: [&str; 7] = ["FIGURE", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT"];
+const HEAD: [&str; 7] = [
+    "FIGURE", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT",
+];
 
 /// The comparison for a terminal.
 pub(crate) fn lines(comparison: &Comparison) -> Vec<String> {
     let mut lines = vec![title(comparison)];
-    lines.extend(comparison.differences.iter().map(|difference| format!("  different  {difference}")));
+    lines.extend(
+        comparison
+            .differences
+            .iter()
+            .map(|difference| format!("  different  {difference}")),
+    );
     lines.push(String::new());
-    let rows = comparison.findings.iter().map(|finding| row(comparison, finding));
+    let rows = comparison
+        .findings
+        .iter()
+        .map(|finding| row(comparison, finding));
     lines.extend(aligned([HEAD.map(str::to_owned)].into_iter().chain(rows)));
     lines.push(String::new());
     lines.extend(verdict(comparison));
@@ -20,38 +30,63 @@ pub(crate) fn lines(comparison: &Comparison) -> Vec<String> {
 /// The comparison for the summary page of a CI job.
 pub(crate) fn markdown(comparison: &Comparison) -> String {
     let sign = if comparison.regressed() { "📉 " } else { "" };
-    format!("### {sign}{}\n\n{}\n", title(comparison), block(&lines(comparison)[1..]))
+    format!(
+        "### {sign}{}\n\n{}\n",
+        title(comparison),
+        block(&lines(comparison)[1..])
+    )
 }
 
 /// The result: every regression, or why there is none.
 pub(crate) fn verdict(comparison: &Comparison) -> Vec<String> {
     let regressions: Vec<String> = comparison.findings.iter().filter_map(regression).collect();
     match comparison.needed {
-        Some(needed) => vec![format!("not enough runs to tell: at least {needed} new runs are needed")],
+        Some(needed) => vec![format!(
+            "not enough runs to tell: at least {needed} new runs are needed"
+        )],
         None if regressions.is_empty() => vec!["no regression".to_owned()],
         None => regressions,
     }
 }
 
 fn regression(finding: &Finding) -> Option<String> {
-    let (before, after) = finding.before.zip(finding.after).filter(|_| finding.judgement == Judgement::Regressed)?;
+    let (before, after) = finding
+        .before
+        .zip(finding.after)
+        .filter(|_| finding.judgement == Judgement::Regressed)?;
     let before = value(before.median, finding.unit);
     let after = value(after.median, finding.unit);
     let allowed = value(finding.allowed, finding.unit);
-    Some(format!("REGRESSED  {}: {after} instead of {before} (a change of {allowed} is allowed)", finding.figure))
+    Some(format!(
+        "REGRESSED  {}: {after} instead of {before} (a change of {allowed} is allowed)",
+        finding.figure
+    ))
 }
 
 fn title(comparison: &Comparison) -> String {
     let (before, after) = (&comparison.before, comparison.after.runs.len());
-    let file = before.file.as_ref().map_or(String::new(), |file| format!(" ({file})"));
-    format!("{}: {after} new compared with {} earlier runs{file}", comparison.scenario, before.runs.len())
+    let file = before
+        .file
+        .as_ref()
+        .map_or(String::new(), |file| format!(" ({file})"));
+    format!(
+        "{}: {after} new compared with {} earlier runs{file}",
+        comparison.scenario,
+        before.runs.len()
+    )
 }
 
 fn row(comparison: &Comparison, finding: &Finding) -> [String; 7] {
     let unit = finding.unit;
     // With too few runs, no p-value can be small, and showing one would mislead.
     let p = finding.p.filter(|_| comparison.needed.is_none());
-    let signed = |change: f64| format!("{}{}", if change < 0.0 { "−" } else { "+" }, value(change.abs(), unit));
+    let signed = |change: f64| {
+        format!(
+            "{}{}",
+            if change < 0.0 { "−" } else { "+" },
+            value(change.abs(), unit)
+        )
+    };
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     [
         finding.figure.clone(),
@@ -65,10 +100,23 @@ fn row(comparison: &Comparison, finding: &Finding) -> [String; 7] {
 }
 
 /// The median, and the range if there are several values.
-pub(crate) fn spread(Spread { count, min, median, max }: Spread, unit: Unit) -> String {
+pub(crate) fn spread(
+    Spread {
+        count,
+        min,
+        median,
+        max,
+    }: Spread,
+    unit: Unit,
+) -> String {
     match count {
         1 => value(median, unit),
-        _ => format!("{} [{}–{}]", value(median, unit), number(min, unit), number(max, unit)),
+        _ => format!(
+            "{} [{}–{}]",
+            value(median, unit),
+            number(min, unit),
+            number(max, unit)
+        ),
     }
 }
 
@@ -94,11 +142,15 @@ mod tests {
     #[test]
     fn the_verdict_names_regressions_and_says_if_there_are_too_few_runs() {
         let mut comparison = Summary::of(&testing::regressed()).comparisons.remove(0);
-        let regressed = "REGRESSED  bring-up: 60.0 s instead of 40.0 s (a change of 10.0 s is allowed)";
+        let regressed =
+            "REGRESSED  bring-up: 60.0 s instead of 40.0 s (a change of 10.0 s is allowed)";
         assert_eq!(verdict(&comparison), [regressed]);
         comparison.findings[0].judgement = Judgement::Unclear;
         assert_eq!(verdict(&comparison), ["no regression"]);
         comparison.needed = Some(3);
-        assert_eq!(verdict(&comparison), ["not enough runs to tell: at least 3 new runs are needed"]);
+        assert_eq!(
+            verdict(&comparison),
+            ["not enough runs to tell: at least 3 new runs are needed"]
+        );
     }
 }

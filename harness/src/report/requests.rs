@@ -10,7 +10,8 @@ use crate::history::{Outage, Request, between, percentile};
 
 /// Failures that are at most this many seconds apart belong together.
 const SAME_SPELL: f64 = 5.0;
-/// From this many seconds on, an outage is a trouble of its own. Shorter ones happen by chance while a share of the requests fails.
+/// From this many seconds on, an outage is a trouble of its own. Shorter ones happen by chance
+/// while a share of the requests fails.
 pub(super) const NOTABLE: f64 = 1.0;
 
 /// Requests during the steps of the scenario.
@@ -21,7 +22,8 @@ pub struct Requests {
     pub samples: usize,
     /// How many failed.
     pub failed: usize,
-    /// How many failed at each API server, by machine. Requests that reached none are not included.
+    /// How many failed at each API server, by machine. Requests that reached none are not
+    /// included.
     #[serde(default)]
     pub failed_by_server: BTreeMap<String, usize>,
     /// Share of failed requests, in percent.
@@ -60,17 +62,29 @@ impl Spell {
     /// The spells of these requests, outside of notable outages.
     fn among<'a>(requests: impl Iterator<Item = &'a Request>, outages: &[Outage]) -> Vec<Self> {
         let notable = || outages.iter().filter(|outage| outage.seconds() >= NOTABLE);
-        let is_outside = |request: &&Request| !notable().any(|it| (it.start..=it.end).contains(&request.sent));
+        let is_outside =
+            |request: &&Request| !notable().any(|it| (it.start..=it.end).contains(&request.sent));
         let mut requests: Vec<&Request> = requests.filter(is_outside).collect();
         requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));
-        let failed: Vec<(usize, f64)> =
-            (0..).zip(requests).filter(|(_, it)| !it.ok).map(|(at, it)| (at, it.sent)).collect();
+        let failed: Vec<(usize, f64)> = (0..)
+            .zip(requests)
+            .filter(|(_, it)| !it.ok)
+            .map(|(at, it)| (at, it.sent))
+            .collect();
         let spell = |failed: &[(usize, f64)]| {
             let (first, start) = failed[0];
             let (last, end) = failed[failed.len() - 1];
-            Self { start, end, samples: last - first + 1, failed: failed.len() }
+            Self {
+                start,
+                end,
+                samples: last - first + 1,
+                failed: failed.len(),
+            }
         };
-        failed.chunk_by(|(_, one), (_, next)| next - one <= SAME_SPELL).map(spell).collect()
+        failed
+            .chunk_by(|(_, one), (_, next)| next - one <= SAME_SPELL)
+            .map(spell)
+            .collect()
     }
 }
 
@@ -100,9 +114,11 @@ pub struct Latency {
 }
 
 impl Requests {
-    /// The numbers for requests that were sent after `from` and ended before `to`, if there were any.
+    /// The numbers for requests that were sent after `from` and ended before `to`, if there were
+    /// any.
     pub(super) fn among(requests: &[Request], from: f64, to: f64) -> Option<Self> {
-        let (good, bad): (Vec<_>, Vec<_>) = between(requests, from, to).partition(|request| request.ok);
+        let (good, bad): (Vec<_>, Vec<_>) =
+            between(requests, from, to).partition(|request| request.ok);
         let samples = good.len() + bad.len();
         if samples == 0 {
             return None;
@@ -126,8 +142,18 @@ impl Requests {
 }
 
 fn latency(good: &[&Request]) -> Option<Latency> {
-    let at = |share| percentile(good.iter().map(|request| request.latency_ms).collect(), share);
-    Some(Latency { median: at(0.5)?, p95: at(0.95)?, p99: at(0.99)?, max: at(1.0)? })
+    let at = |share| {
+        percentile(
+            good.iter().map(|request| request.latency_ms).collect(),
+            share,
+        )
+    };
+    Some(Latency {
+        median: at(0.5)?,
+        p95: at(0.95)?,
+        p99: at(0.99)?,
+        max: at(1.0)?,
+    })
 }
 
 #[cfg(test)]
@@ -153,8 +179,19 @@ mod tests {
         }
         log.sample(2.5, false, 900.0);
         let api = api(log, 0.0, 10.0).unwrap();
-        assert_eq!((api.samples, api.failed, api.failed_percent), (101, 1, 0.99));
-        assert_eq!(api.latency_ms, Some(Latency { median: 50.0, p95: 95.0, p99: 99.0, max: 100.0 }));
+        assert_eq!(
+            (api.samples, api.failed, api.failed_percent),
+            (101, 1, 0.99)
+        );
+        assert_eq!(
+            api.latency_ms,
+            Some(Latency {
+                median: 50.0,
+                p95: 95.0,
+                p99: 99.0,
+                max: 100.0
+            })
+        );
     }
 
     #[test]
@@ -162,21 +199,44 @@ mod tests {
         let mut events = testing::violated();
         let summary = Summary::of(&events);
         let longest = summary.api.unwrap().longest_outage;
-        let over = summary.spans.iter().find(|span| span.phase == Phase::CleanUp).unwrap().start;
+        let over = summary
+            .spans
+            .iter()
+            .find(|span| span.phase == Phase::CleanUp)
+            .unwrap()
+            .start;
         events.retain(|event| event.at <= over);
-        let (history, limit) = (History::of(&events), Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)));
+        let (history, limit) = (
+            History::of(&events),
+            Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)),
+        );
         let violation = limit.violation(&history, 0.0).unwrap().message;
-        assert!(violation.contains(&format!("for {longest:.1} s (limit 1s)")), "{longest}: {violation}");
+        assert!(
+            violation.contains(&format!("for {longest:.1} s (limit 1s)")),
+            "{longest}: {violation}"
+        );
     }
 
     #[test]
     fn failed_requests_are_counted_by_server() {
         let mut log = LogBuilder::new("servers");
-        for (at, ok, server) in
-            [(1.0, false, Some("m1")), (2.0, true, Some("m1")), (3.0, false, None), (9.0, false, Some("m2"))]
-        {
+        for (at, ok, server) in [
+            (1.0, false, Some("m1")),
+            (2.0, true, Some("m1")),
+            (3.0, false, None),
+            (9.0, false, Some("m2")),
+        ] {
             let (server, status) = (server.map(str::to_owned), (!ok).then_some(500));
-            log.add(at, What::ApiSample { ok, status, latency_ms: 5.0, server, error: None });
+            log.add(
+                at,
+                What::ApiSample {
+                    ok,
+                    status,
+                    latency_ms: 5.0,
+                    server,
+                    error: None,
+                },
+            );
         }
         let failed = api(log, 0.0, 5.0).unwrap().failed_by_server;
         assert_eq!(failed, BTreeMap::from([("m1".to_owned(), 1)]));

@@ -1,4 +1,5 @@
-//! The phases of upgrades and other procedures: which service was restarted where, and what clients saw meanwhile.
+//! The phases of upgrades and other procedures: which service was restarted where, and what clients
+//! saw meanwhile.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,8 @@ use super::requests::Requests;
 use crate::event::{Event, What};
 use crate::history::{History, Request};
 
-/// The restart of a service by a `run` or `upgrade` step. Times are seconds since the start of the run.
+/// The restart of a service by a `run` or `upgrade` step. Times are seconds since the start of the
+/// run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Restart {
@@ -18,11 +20,13 @@ pub struct Restart {
     pub service: String,
     /// When its manifest changed, or its unit was stopped.
     pub start: f64,
-    /// When the next restart began on this machine, or else on another one, or else when the step ended.
+    /// When the next restart began on this machine, or else on another one, or else when the step
+    /// ended.
     pub end: f64,
     /// The requests that were sent to the API through the balancer meanwhile.
     pub api: Option<Requests>,
-    /// Longest time between two acknowledged writes to the API, in seconds. Absent if no write was sent.
+    /// Longest time between two acknowledged writes to the API, in seconds. Absent if no write was
+    /// sent.
     pub longest_write_gap: Option<f64>,
     /// Longest time in which the watch of these writes was cut or late, in seconds.
     pub longest_watch_gap: f64,
@@ -36,36 +40,60 @@ impl std::fmt::Display for Restart {
 
 /// The restarts in the step between `from` and `to`, if that ran a procedure.
 pub(super) fn restarts(events: &[Event], history: &History, from: f64, to: f64) -> Vec<Restart> {
-    let events = || events.iter().filter(|event| from < event.at && event.at <= to);
+    let events = || {
+        events
+            .iter()
+            .filter(|event| from < event.at && event.at <= to)
+    };
     if !events().any(|event| matches!(event.what, What::Procedure { .. })) {
         return Vec::new();
     }
     let mut begun = Vec::new();
     for event in events() {
-        let What::Restart { machine, service, .. } = &event.what else { continue };
+        let What::Restart {
+            machine, service, ..
+        } = &event.what
+        else {
+            continue;
+        };
         // To stop a service and to start it again is one restart.
-        if begun.iter().rfind(|(_, other, _)| *other == machine).is_none_or(|(.., last)| *last != service) {
+        if begun
+            .iter()
+            .rfind(|(_, other, _)| *other == machine)
+            .is_none_or(|(.., last)| *last != service)
+        {
             begun.push((event.began().max(from), machine, service));
         }
     }
     begun.sort_by(|one, other| one.0.total_cmp(&other.0));
-    let restarts = begun.iter().enumerate().map(|(index, &(start, machine, service))| {
-        let later = &begun[index + 1..];
-        let next = later.iter().find(|(_, other, _)| *other == machine).or(later.first());
-        let end = next.map_or(to, |(at, ..)| *at);
-        // A request that hangs may only fail during the next restart.
-        let sent =
-            |all: &[Request]| all.iter().filter(|it| (start..end).contains(&it.sent)).cloned().collect::<Vec<_>>();
-        Restart {
-            machine: machine.clone(),
-            service: service.to_string(),
-            start,
-            end,
-            api: Requests::among(&sent(&history.requests), start, to),
-            longest_write_gap: writes(&sent(&history.writes), start, to).map(|writes| writes.longest_gap),
-            longest_watch_gap: watch(history, start, end).longest_gap,
-        }
-    });
+    let restarts = begun
+        .iter()
+        .enumerate()
+        .map(|(index, &(start, machine, service))| {
+            let later = &begun[index + 1..];
+            let next = later
+                .iter()
+                .find(|(_, other, _)| *other == machine)
+                .or(later.first());
+            let end = next.map_or(to, |(at, ..)| *at);
+            // A request that hangs may only fail during the next restart.
+            let sent = |all: &[Request]| {
+                all.iter()
+                    .filter(|it| (start..end).contains(&it.sent))
+                    .cloned()
+                    .collect::<Vec<_>>()
+            };
+            Restart {
+                machine: machine.clone(),
+                service: service.to_string(),
+                start,
+                end,
+                api: Requests::among(&sent(&history.requests), start, to),
+                longest_write_gap: writes(&sent(&history.writes), start, to)
+                    .map(|writes| writes.longest_gap),
+                longest_watch_gap: watch(history, start, end).longest_gap,
+            }
+        });
     restarts.collect()
 }
 
@@ -86,16 +114,37 @@ mod tests {
             (15.0, "m2", Kubelet),
         ];
         for (at, machine, service) in seen {
-            log.add(at, What::Restart { machine: machine.to_owned(), service, since: None });
+            log.add(
+                at,
+                What::Restart {
+                    machine: machine.to_owned(),
+                    service,
+                    since: None,
+                },
+            );
         }
         log.sample(12.0, false, 4000.0);
         log.sample(13.0, true, 5.0);
-        log.add(20.0, What::Procedure { machines: Vec::new() });
+        log.add(
+            20.0,
+            What::Procedure {
+                machines: Vec::new(),
+            },
+        );
         let events = log.finish();
         let until = |to| {
-            let line =
-                |it: &Restart| format!("{it}, {} to {}: {:?}", it.start, it.end, it.api.as_ref().map(|api| api.failed));
-            restarts(&events, &History::of(&events), 1.0, to).iter().map(line).collect::<Vec<_>>()
+            let line = |it: &Restart| {
+                format!(
+                    "{it}, {} to {}: {:?}",
+                    it.start,
+                    it.end,
+                    it.api.as_ref().map(|api| api.failed)
+                )
+            };
+            restarts(&events, &History::of(&events), 1.0, to)
+                .iter()
+                .map(line)
+                .collect::<Vec<_>>()
         };
         let expected = [
             "etcd on m1, 2 to 10: Some(1)",

@@ -12,36 +12,69 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
     let run = &summary.run;
     let mut rows = vec![
         ["run".to_owned(), run.id.clone()],
-        ["started".to_owned(), run.started.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()],
+        [
+            "started".to_owned(),
+            run.started.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
+        ],
         ["scenario".to_owned(), run.path.clone()],
         ["seed".to_owned(), run.seed.to_string()],
         ["quorate".to_owned(), run.version.clone()],
     ];
-    rows.extend(summary.provider.iter().map(|it| ["provider".to_owned(), format!("{}, {}", it.name, it.reason)]));
+    rows.extend(
+        summary
+            .provider
+            .iter()
+            .map(|it| ["provider".to_owned(), format!("{}, {}", it.name, it.reason)]),
+    );
     let is_power_cut = |fault: &Fault| ["kill", "crash"].contains(&fault.verb.as_str());
-    if summary.provider.as_ref().is_some_and(|provider| provider.name == "docker")
+    if summary
+        .provider
+        .as_ref()
+        .is_some_and(|provider| provider.name == "docker")
         && summary.faults.iter().any(is_power_cut)
     {
         let limit = "containers do not lose what the host has yet to write to its disk";
         rows.push(["power cuts".to_owned(), limit.to_owned()]);
     }
-    rows.extend(summary.artifacts.iter().map(|it| [it.name.clone(), format!("{} from {}", it.version, it.source)]));
+    rows.extend(summary.artifacts.iter().map(|it| {
+        [
+            it.name.clone(),
+            format!("{} from {}", it.version, it.source),
+        ]
+    }));
     rows
 }
 
-/// All numbers of a run. Each row has a name, the number with its unit, and details, which are often empty.
+/// All numbers of a run. Each row has a name, the number with its unit, and details, which are
+/// often empty.
 pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
     let mut rows: Vec<[String; 3]> = summary.numbers.iter().map(duration).collect();
     rows.extend(summary.api.iter().flat_map(api));
-    let during = summary.steps.iter().filter_map(|step| Some((step, step.api.as_ref().filter(|api| api.failed > 0)?)));
+    let during = summary
+        .steps
+        .iter()
+        .filter_map(|step| Some((step, step.api.as_ref().filter(|api| api.failed > 0)?)));
     rows.extend(during.map(|(step, api)| {
         let name = format!("API: failed during step {}", step.step + 1);
-        row(&name, format!("{:.1} %", api.failed_percent), format!("`{}`: {}", step.title, failed(api)))
+        row(
+            &name,
+            format!("{:.1} %", api.failed_percent),
+            format!("`{}`: {}", step.title, failed(api)),
+        )
     }));
     rows.extend(summary.apps.iter().map(|app| {
-        let Requests { samples, failed, longest_outage, .. } = app.requests;
+        let Requests {
+            samples,
+            failed,
+            longest_outage,
+            ..
+        } = app.requests;
         let more = format!("{failed} of {samples} attempts failed");
-        row(&format!("{}: longest outage", app.name), time(longest_outage), more)
+        row(
+            &format!("{}: longest outage", app.name),
+            time(longest_outage),
+            more,
+        )
     }));
     rows.extend(summary.observed.writes.iter().flat_map(writes));
     rows.extend(summary.observed.watch.iter().flat_map(watch));
@@ -56,7 +89,11 @@ pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
 
 /// What clients saw during each restart, with a header. Empty if no step restarted anything.
 pub(super) fn restarts(summary: &Summary) -> Vec<[String; 6]> {
-    let all = summary.steps.iter().flat_map(|step| step.restarts.iter().map(move |restart| (step.step + 1, restart)));
+    let all = summary.steps.iter().flat_map(|step| {
+        step.restarts
+            .iter()
+            .map(move |restart| (step.step + 1, restart))
+    });
     let rows = all.map(|(step, restart)| {
         [
             restart.to_string(),
@@ -71,7 +108,15 @@ pub(super) fn restarts(summary: &Summary) -> Vec<[String; 6]> {
     if !rows.is_empty() {
         rows.insert(
             0,
-            ["service", "step", "period", "API write gap", "watch gap", "failed requests"].map(str::to_owned),
+            [
+                "service",
+                "step",
+                "period",
+                "API write gap",
+                "watch gap",
+                "failed requests",
+            ]
+            .map(str::to_owned),
         );
     }
     rows
@@ -83,27 +128,50 @@ fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
 
 /// A duration, with the machine and the step that it belongs to.
 fn duration(number: &Number) -> [String; 3] {
-    let step = number.step.map_or_else(String::new, |step| format!("step {}", step + 1));
-    [label(None, number.machine.as_deref(), number.name.title()), time(number.seconds), step]
+    let step = number
+        .step
+        .map_or_else(String::new, |step| format!("step {}", step + 1));
+    [
+        label(None, number.machine.as_deref(), number.name.title()),
+        time(number.seconds),
+        step,
+    ]
 }
 
 /// How many requests failed, and where.
 fn failed(api: &Requests) -> String {
-    let servers = api.failed_by_server.iter().map(|(server, failed)| format!("{failed} at {server}"));
+    let servers = api
+        .failed_by_server
+        .iter()
+        .map(|(server, failed)| format!("{failed} at {server}"));
     let servers = servers.collect::<Vec<_>>().join(", ");
     let separator = if servers.is_empty() { "" } else { "; " };
     format!("{} of {}{separator}{servers}", api.failed, api.samples)
 }
 
 fn api(api: &Requests) -> Vec<[String; 3]> {
-    let is_open = api.outages.iter().any(|outage| outage.open && outage.seconds() >= api.longest_outage);
-    let open = if is_open { "not over when the scenario ended" } else { "" };
+    let is_open = api
+        .outages
+        .iter()
+        .any(|outage| outage.open && outage.seconds() >= api.longest_outage);
+    let open = if is_open {
+        "not over when the scenario ended"
+    } else {
+        ""
+    };
     let mut rows = vec![
         row("API: longest outage", time(api.longest_outage), open),
-        row("API: failed requests", format!("{:.1} %", api.failed_percent), failed(api)),
+        row(
+            "API: failed requests",
+            format!("{:.1} %", api.failed_percent),
+            failed(api),
+        ),
     ];
     rows.extend(api.latency_ms.map(|it| {
-        let more = format!("p95 {:.0} ms, p99 {:.0} ms, max {:.0} ms", it.p95, it.p99, it.max);
+        let more = format!(
+            "p95 {:.0} ms, p99 {:.0} ms, max {:.0} ms",
+            it.p95, it.p99, it.max
+        );
         row("API: median latency", format!("{:.0} ms", it.median), more)
     }));
     rows
@@ -115,20 +183,46 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
         more.push_str(&format!(", {lost} lost, {disordered} out of order"));
     }
     if writes.leftover > 0 {
-        more.push_str(&format!(", {} left over from after the snapshot", writes.leftover));
+        more.push_str(&format!(
+            ", {} left over from after the snapshot",
+            writes.leftover
+        ));
     }
-    more.extend(writes.latency_ms.map(|latency| format!(", p99 {:.0} ms", latency.p99)));
+    more.extend(
+        writes
+            .latency_ms
+            .map(|latency| format!(", p99 {:.0} ms", latency.p99)),
+    );
     [
-        row("writes to the API: acknowledged", writes.acknowledged.to_string(), more),
-        row("writes to the API: longest gap", time(writes.longest_gap), ""),
+        row(
+            "writes to the API: acknowledged",
+            writes.acknowledged.to_string(),
+            more,
+        ),
+        row(
+            "writes to the API: longest gap",
+            time(writes.longest_gap),
+            "",
+        ),
     ]
 }
 
 fn watch(watch: &Watch) -> [[String; 3]; 2] {
-    let more = format!("{} changes missed, {} repeated", watch.missed, watch.repeated);
+    let more = format!(
+        "{} changes missed, {} repeated",
+        watch.missed, watch.repeated
+    );
     [
-        row("watch on writes to the API: interruptions", watch.cuts.to_string(), more),
-        row("watch on writes to the API: longest gap", time(watch.longest_gap), ""),
+        row(
+            "watch on writes to the API: interruptions",
+            watch.cuts.to_string(),
+            more,
+        ),
+        row(
+            "watch on writes to the API: longest gap",
+            time(watch.longest_gap),
+            "",
+        ),
     ]
 }
 
@@ -146,19 +240,37 @@ mod tests {
         let lost = Some(1);
         let disordered = Some(2);
         let leftover = 3;
-        summary.observed.writes =
-            Some(Writes { acknowledged, unacknowledged, longest_gap, latency_ms: None, lost, disordered, leftover });
-        let watch = Watch { cuts: 4, longest_gap: 13.0, missed: 5, repeated: 6, relisted: 1 };
+        summary.observed.writes = Some(Writes {
+            acknowledged,
+            unacknowledged,
+            longest_gap,
+            latency_ms: None,
+            lost,
+            disordered,
+            leftover,
+        });
+        let watch = Watch {
+            cuts: 4,
+            longest_gap: 13.0,
+            missed: 5,
+            repeated: 6,
+            relisted: 1,
+        };
         summary.observed.watch = Some(watch);
-        let rows: Vec<_> =
-            numbers(&summary).iter().map(|[name, value, more]| format!("{name} = {value} ({more})")).collect();
+        let rows: Vec<_> = numbers(&summary)
+            .iter()
+            .map(|[name, value, more]| format!("{name} = {value} ({more})"))
+            .collect();
         for expected in [
             "writes to the API: acknowledged = 480 (3 not acknowledged, 1 lost, 2 out of order, 3 left over from after the snapshot)",
             "writes to the API: longest gap = 12.2 s ()",
             "watch on writes to the API: interruptions = 4 (5 changes missed, 6 repeated)",
             "watch on writes to the API: longest gap = 13.0 s ()",
         ] {
-            assert!(rows.iter().any(|row| row == expected), "{expected} is not in {rows:?}");
+            assert!(
+                rows.iter().any(|row| row == expected),
+                "{expected} is not in {rows:?}"
+            );
         }
     }
 }

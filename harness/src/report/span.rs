@@ -1,5 +1,5 @@
-//! What a run did: pieces of work, the steps of the scenario, and faults, each with its title. The HTML page shows these titles beside
-//! each step.
+//! What a run did: pieces of work, the steps of the scenario, and faults, each with its title. The
+//! HTML page shows these titles beside each step.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -93,7 +93,8 @@ pub struct Step {
     /// Requests to the API through the balancer meanwhile.
     #[serde(default)]
     pub api: Option<Requests>,
-    /// The services that it restarted on masters and etcd machines, if it is a `run` or `upgrade` step.
+    /// The services that it restarted on masters and etcd machines, if it is a `run` or `upgrade`
+    /// step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restarts: Vec<Restart>,
 }
@@ -121,9 +122,21 @@ pub struct Fault {
 /// All faults and reverts, in the order in which they began.
 pub(super) fn faults(events: &[Event], history: &History) -> Vec<Fault> {
     let fault = |event: &Event| {
-        let What::Fault { step, verb, machine, reverted, .. } = &event.what else { return None };
+        let What::Fault {
+            step,
+            verb,
+            machine,
+            reverted,
+            ..
+        } = &event.what
+        else {
+            return None;
+        };
         let begun = event.began();
-        let same = history.faults.iter().find(|it| it.machine == *machine && it.begun == begun);
+        let same = history
+            .faults
+            .iter()
+            .find(|it| it.machine == *machine && it.begun == begun);
         Some(Fault {
             begun,
             over: same.filter(|_| !verb.reverts()).and_then(|same| same.over),
@@ -139,7 +152,8 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<Fault> {
     faults
 }
 
-/// A description of a step that acts on a machine. `restore` can revert several kinds of faults, so it names the fault.
+/// A description of a step that acts on a machine. `restore` can revert several kinds of faults, so
+/// it names the fault.
 pub(super) fn title(verb: &Verb, machine: &str, reverted: &[Verb]) -> String {
     let title = fault::describe(verb, &machine);
     match reverted {

@@ -74,7 +74,8 @@ pub struct Failure {
     /// Other containers that kept crashing, with their last errors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub crashes: Vec<String>,
-    /// The latest problems that Kubernetes reported about the objects that the check names, and about pods that had not started.
+    /// The latest problems that Kubernetes reported about the objects that the check names, and
+    /// about pods that had not started.
     #[serde(default)]
     pub warnings: Vec<String>,
     /// The machine whose logs are worth reading first.
@@ -138,6 +139,8 @@ pub struct Violation {
 impl Summary {
     /// Why the run did not pass, in one line. Empty if it passed.
     pub(crate) fn why(&self) -> &str {
-        self.failure.as_ref().map_or("", |failure| first_line(&failure.instead))
+        self.failure
+            .as_ref()
+            .map_or("", |failure| first_line(&failure.instead))
     }
 }

@@ -2,16 +2,30 @@
 
 use console::{Alignment, measure_text_width, pad_str, strip_ansi_codes};
 
-/// Rows as indented lines. The first and the last column are aligned to the left, all others to the right.
+/// Rows as indented lines. The first and the last column are aligned to the left, all others to the
+/// right.
 pub(crate) fn aligned<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> Vec<String> {
     let rows: Vec<[String; N]> = rows.into_iter().collect();
-    let width = |column: usize| rows.iter().map(|row| measure_text_width(&row[column])).max().unwrap_or(0);
+    let width = |column: usize| {
+        rows.iter()
+            .map(|row| measure_text_width(&row[column]))
+            .max()
+            .unwrap_or(0)
+    };
     let widths: [usize; N] = std::array::from_fn(width);
     let line = |row: &[String; N]| {
-        let cells = row.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
-            let side = if column == 0 || column == N - 1 { Alignment::Left } else { Alignment::Right };
-            format!("  {}", pad_str(cell, width, side, None))
-        });
+        let cells = row
+            .iter()
+            .zip(widths)
+            .enumerate()
+            .map(|(column, (cell, width))| {
+                let side = if column == 0 || column == N - 1 {
+                    Alignment::Left
+                } else {
+                    Alignment::Right
+                };
+                format!("  {}", pad_str(cell, width, side, None))
+            });
         cells.collect::<String>().trim_end().to_owned()
     };
     rows.iter().map(line).collect()
@@ -20,7 +34,10 @@ pub(crate) fn aligned<const N: usize>(rows: impl IntoIterator<Item = [String; N]
 /// Lines of text with a fixed width, without colors.
 pub(crate) fn block(lines: &[String]) -> String {
     let text = lines.join("\n").replace("```", "'''");
-    format!("```text\n{}\n```\n", strip_ansi_codes(&text).trim_matches('\n'))
+    format!(
+        "```text\n{}\n```\n",
+        strip_ansi_codes(&text).trim_matches('\n')
+    )
 }
 
 #[cfg(test)]
@@ -29,8 +46,19 @@ mod tests {
 
     #[test]
     fn columns_are_aligned() {
-        let rows = [["FIGURE", "NOW", "RESULT"], ["bring-up", "9.0 s", "same"], ["api", "10.0 s", ""]];
+        let rows = [
+            ["FIGURE", "NOW", "RESULT"],
+            ["bring-up", "9.0 s", "same"],
+            ["api", "10.0 s", ""],
+        ];
         let lines = aligned(rows.map(|row| row.map(str::to_owned)));
-        assert_eq!(lines, ["  FIGURE       NOW  RESULT", "  bring-up   9.0 s  same", "  api       10.0 s"]);
+        assert_eq!(
+            lines,
+            [
+                "  FIGURE       NOW  RESULT",
+                "  bring-up   9.0 s  same",
+                "  api       10.0 s"
+            ]
+        );
     }
 }

@@ -8,7 +8,9 @@ use flate2::read::GzDecoder;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::compare::{Comparison, Difference, Finding, Judgement, Side, Spread, Unit};
-use crate::event::{Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, What, rounded};
+use crate::event::{
+    Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, What, rounded,
+};
 use crate::fault;
 use crate::fault::Verb;
 use crate::history::log;
@@ -34,7 +36,16 @@ pub(crate) struct Work<'a> {
 
 /// Work that succeeds.
 pub(crate) fn work(phase: Phase, title: &str, from: f64, to: f64) -> Work<'_> {
-    Work { phase, title, from, to, machine: None, step: None, verdict: Verdict::Passed, message: None }
+    Work {
+        phase,
+        title,
+        from,
+        to,
+        machine: None,
+        step: None,
+        verdict: Verdict::Passed,
+        message: None,
+    }
 }
 
 /// The host's clock at a time of the run.
@@ -45,7 +56,10 @@ pub(crate) fn wall(at: f64) -> Timestamp {
 
 impl LogBuilder {
     pub(crate) fn new(scenario: &str) -> Self {
-        let mut log = Self { events: Vec::new(), spans: 0 };
+        let mut log = Self {
+            events: Vec::new(),
+            spans: 0,
+        };
         log.add(
             0.0,
             What::RunStarted {
@@ -64,10 +78,26 @@ impl LogBuilder {
     }
 
     pub(crate) fn add(&mut self, at: f64, what: What) {
-        self.events.push(Event { at: rounded(at), wall: wall(at), what });
+        self.events.push(Event {
+            at: rounded(at),
+            wall: wall(at),
+            what,
+        });
     }
 
-    pub(crate) fn work(&mut self, Work { phase, title, from, to, machine, step, verdict, message }: &Work<'_>) {
+    pub(crate) fn work(
+        &mut self,
+        Work {
+            phase,
+            title,
+            from,
+            to,
+            machine,
+            step,
+            verdict,
+            message,
+        }: &Work<'_>,
+    ) {
         self.spans += 1;
         let span = SpanId(self.spans);
         let phase = *phase;
@@ -76,37 +106,113 @@ impl LogBuilder {
         let title = (*title).to_owned();
         let machine = machine.map(str::to_owned);
         let message = message.map(str::to_owned);
-        self.add(*from, What::SpanStarted { span, phase, title, machine, step });
-        self.add(*to, What::SpanEnded { span, verdict, took: to - from, message });
+        self.add(
+            *from,
+            What::SpanStarted {
+                span,
+                phase,
+                title,
+                machine,
+                step,
+            },
+        );
+        self.add(
+            *to,
+            What::SpanEnded {
+                span,
+                verdict,
+                took: to - from,
+                message,
+            },
+        );
     }
 
     pub(crate) fn sample(&mut self, at: f64, ok: bool, latency_ms: f64) {
         let error = (!ok).then(|| "connection reset by peer".to_owned());
-        self.add(at, What::ApiSample { ok, status: ok.then_some(200), latency_ms, server: None, error });
+        self.add(
+            at,
+            What::ApiSample {
+                ok,
+                status: ok.then_some(200),
+                latency_ms,
+                server: None,
+                error,
+            },
+        );
     }
 
     pub(crate) fn write(&mut self, at: f64, acknowledged: bool) {
         let seq = 1;
         let object = "w-1".to_owned();
-        self.add(at, What::Write { seq, object, acknowledged, revision: None, latency_ms: 4.0, error: None });
+        self.add(
+            at,
+            What::Write {
+                seq,
+                object,
+                acknowledged,
+                revision: None,
+                latency_ms: 4.0,
+                error: None,
+            },
+        );
     }
 
     pub(crate) fn stream(&mut self, at: f64, state: StreamState, gap: f64) {
         let error = (state == StreamState::Cut).then(|| "its server ended it".to_owned());
         let revision = 7;
         let delivered = 7;
-        self.add(at, What::Stream { state, gap, revision, delivered, missed: 0, repeated: 0, relisted: 0, error });
+        self.add(
+            at,
+            What::Stream {
+                state,
+                gap,
+                revision,
+                delivered,
+                missed: 0,
+                repeated: 0,
+                relisted: 0,
+                error,
+            },
+        );
     }
 
-    pub(crate) fn file(&mut self, at: f64, path: &str, role: FileRole, machine: Option<&str>, text: Option<&str>) {
+    pub(crate) fn file(
+        &mut self,
+        at: f64,
+        path: &str,
+        role: FileRole,
+        machine: Option<&str>,
+        text: Option<&str>,
+    ) {
         let path = path.to_owned();
-        self.add(at, What::File { path, role, machine: machine.map(str::to_owned), text: text.map(str::to_owned) });
+        self.add(
+            at,
+            What::File {
+                path,
+                role,
+                machine: machine.map(str::to_owned),
+                text: text.map(str::to_owned),
+            },
+        );
     }
 
     pub(crate) fn node(&mut self, at: f64, node: &str, ready: Ready) {
-        let reason = if ready == Ready::True { "KubeletReady" } else { "NodeStatusUnknown" }.to_owned();
+        let reason = if ready == Ready::True {
+            "KubeletReady"
+        } else {
+            "NodeStatusUnknown"
+        }
+        .to_owned();
         let roles = vec!["control-plane".to_owned()];
-        self.add(at, What::Node { node: node.to_owned(), ready, reason, roles });
+        self.add(
+            at,
+            What::Node {
+                node: node.to_owned(),
+                ready,
+                reason,
+                roles,
+            },
+        );
     }
 
     /// A watch is cut by an error, or reconnects.
@@ -114,11 +220,24 @@ impl LogBuilder {
         let of = of.to_owned();
         let connected = error.is_none();
         let error = error.map(str::to_owned);
-        self.add(at, What::Watch { of, connected, error });
+        self.add(
+            at,
+            What::Watch {
+                of,
+                connected,
+                error,
+            },
+        );
     }
 
     pub(crate) fn lease(&mut self, at: f64, node: &str, renewed: f64) {
-        self.add(at, What::NodeLease { node: node.to_owned(), renewed: wall(renewed) });
+        self.add(
+            at,
+            What::NodeLease {
+                node: node.to_owned(),
+                renewed: wall(renewed),
+            },
+        );
     }
 
     /// An etcd member follows a leader. `b` is elected after `a`, and so on.
@@ -127,7 +246,17 @@ impl LogBuilder {
         let machine = machine.to_owned();
         let member = Some(member.to_owned());
         let leader = Some(leader.to_owned());
-        self.add(at, What::Etcd(Etcd { machine, healthy: true, member, leader, term, ..Etcd::default() }));
+        self.add(
+            at,
+            What::Etcd(Etcd {
+                machine,
+                healthy: true,
+                member,
+                leader,
+                term,
+                ..Etcd::default()
+            }),
+        );
     }
 
     /// A step injects or reverts a fault.
@@ -139,48 +268,122 @@ impl LogBuilder {
     pub(crate) fn fault_since(&mut self, begun: f64, at: f64, verb: Verb, machine: &str) {
         let machine = machine.to_owned();
         let proof = "seen".to_owned();
-        self.add(at, What::Fault { step: None, verb, machine, reverted: Vec::new(), begun: wall(begun), proof });
+        self.add(
+            at,
+            What::Fault {
+                step: None,
+                verb,
+                machine,
+                reverted: Vec::new(),
+                begun: wall(begun),
+                proof,
+            },
+        );
     }
 
     pub(crate) fn machine(&mut self, at: f64, machine: &str, state: State) {
-        self.add(at, What::Machine { machine: machine.to_owned(), state, proof: "seen".to_owned(), since: None });
+        self.add(
+            at,
+            What::Machine {
+                machine: machine.to_owned(),
+                state,
+                proof: "seen".to_owned(),
+                since: None,
+            },
+        );
     }
 
     pub(crate) fn warning(&mut self, at: f64, object: &str, reason: &str, message: &str) {
         let [object, reason, message] = [object, reason, message].map(str::to_owned);
-        self.add(at, What::Warning { object, reason, message, since: wall(at), pending: false });
+        self.add(
+            at,
+            What::Warning {
+                object,
+                reason,
+                message,
+                since: wall(at),
+                pending: false,
+            },
+        );
     }
 
     pub(crate) fn end(&mut self, at: f64, verdict: Verdict, reason: &str) {
-        self.add(at, What::RunEnded { verdict, reason: reason.to_owned(), violated: false });
+        self.add(
+            at,
+            What::RunEnded {
+                verdict,
+                reason: reason.to_owned(),
+                violated: false,
+            },
+        );
     }
 
     /// The events in order of time. Reverts list the faults that they ended.
     pub(crate) fn finish(mut self) -> Vec<Event> {
-        self.events.sort_by(|one, other| one.at.total_cmp(&other.at));
+        self.events
+            .sort_by(|one, other| one.at.total_cmp(&other.at));
         let mut active: Vec<(String, Verb)> = Vec::new();
         for event in &mut self.events {
-            let What::Fault { machine, verb, reverted, .. } = &mut event.what else { continue };
-            let ended = active.extract_if(.., |(on, fault)| on == machine && fault::reverts(verb, fault));
+            let What::Fault {
+                machine,
+                verb,
+                reverted,
+                ..
+            } = &mut event.what
+            else {
+                continue;
+            };
+            let ended = active.extract_if(.., |(on, fault)| {
+                on == machine && fault::reverts(verb, fault)
+            });
             reverted.extend(ended.map(|(_, fault)| fault));
             active.extend(fault::inverse(verb).map(|_| (machine.clone(), verb.clone())));
         }
         self.events
     }
 
-    pub(crate) fn step(&mut self, step: usize, title: &str, times: (f64, f64), verdict: Verdict, message: &str) {
+    pub(crate) fn step(
+        &mut self,
+        step: usize,
+        title: &str,
+        times: (f64, f64),
+        verdict: Verdict,
+        message: &str,
+    ) {
         let expects = title.strip_prefix("expect ").map(str::to_owned);
-        self.add(0.0, What::StepPlanned { step, title: title.to_owned(), line: 1, expects });
+        self.add(
+            0.0,
+            What::StepPlanned {
+                step,
+                title: title.to_owned(),
+                line: 1,
+                expects,
+            },
+        );
         let message = (verdict != Verdict::Passed).then_some(message);
         let work = work(Phase::Scenario, title, times.0, times.1);
-        self.work(&Work { step: Some(step), verdict, message, ..work });
+        self.work(&Work {
+            step: Some(step),
+            verdict,
+            message,
+            ..work
+        });
     }
 
     /// A cleanup of three seconds, whose first part fails.
     pub(crate) fn clean_up_broken(&mut self, from: f64, message: &str) {
         let revert = work(Phase::CleanUp, "revert active faults", from, from + 1.0);
-        self.work(&Work { verdict: Verdict::Broken, message: Some(message), ..revert });
-        self.work(&work(Phase::CleanUp, "remove the machines", from + 1.1, from + 3.0));
+        self.work(&Work {
+            verdict: Verdict::Broken,
+            message: Some(message),
+            ..revert
+        });
+        self.work(&work(
+            Phase::CleanUp,
+            "remove the machines",
+            from + 1.1,
+            from + 3.0,
+        ));
     }
 }
 
@@ -189,7 +392,9 @@ pub(crate) fn recorded(name: &str) -> Vec<Event> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/history/recorded");
     let path = folder.join(format!("{name}.jsonl.gz"));
     let file = File::open(&path).expect("a recorded run");
-    log::parse(BufReader::new(GzDecoder::new(file)), &path).expect("a recorded run").events
+    log::parse(BufReader::new(GzDecoder::new(file)), &path)
+        .expect("a recorded run")
+        .events
 }
 
 /// `kill-master2` on a new cluster, after building Kubernetes.
@@ -232,8 +437,18 @@ pub(crate) fn jsonl(events: &[Event]) -> Vec<u8> {
 /// The passed run, with a regression against a baseline.
 pub(crate) fn regressed() -> Vec<Event> {
     let mut events = passed();
-    let side = |runs: &[&str]| Side { file: None, runs: runs.iter().map(|run| (*run).to_owned()).collect() };
-    let spread = |count, median: f64| Some(Spread { count, min: median - 1.0, median, max: median + 1.0 });
+    let side = |runs: &[&str]| Side {
+        file: None,
+        runs: runs.iter().map(|run| (*run).to_owned()).collect(),
+    };
+    let spread = |count, median: f64| {
+        Some(Spread {
+            count,
+            min: median - 1.0,
+            median,
+            max: median + 1.0,
+        })
+    };
     let finding = Finding {
         figure: "bring-up".to_owned(),
         unit: Unit::Seconds,
@@ -246,7 +461,10 @@ pub(crate) fn regressed() -> Vec<Event> {
     };
     let comparison = Comparison {
         scenario: "kill-master2".to_owned(),
-        before: Side { file: Some("baselines/kill-master2.yaml".to_owned()), ..side(&["a", "b", "c", "d", "e"]) },
+        before: Side {
+            file: Some("baselines/kill-master2.yaml".to_owned()),
+            ..side(&["a", "b", "c", "d", "e"])
+        },
         after: side(&["20261123-0601-k3x9", "x", "y"]),
         differences: vec![Difference {
             setting: "load-balancer.fall".to_owned(),
@@ -258,6 +476,10 @@ pub(crate) fn regressed() -> Vec<Event> {
         findings: vec![finding],
     };
     let at = events.last().map_or(0.0, |event| event.at) + 300.0;
-    events.push(Event { at, wall: wall(at), what: What::Compared { comparison } });
+    events.push(Event {
+        at,
+        wall: wall(at),
+        what: What::Compared { comparison },
+    });
     events
 }

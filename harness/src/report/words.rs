@@ -13,7 +13,11 @@ pub(crate) fn time(seconds: f64) -> String {
     let hours = whole / 3600;
     let minutes = whole / 60 % 60;
     let seconds = whole % 60;
-    if hours > 0 { format!("{hours}h{minutes:02}m") } else { format!("{minutes}m{seconds:02}s") }
+    if hours > 0 {
+        format!("{hours}h{minutes:02}m")
+    } else {
+        format!("{minutes}m{seconds:02}s")
+    }
 }
 
 /// A time of the run, such as `101.3 s`.
@@ -25,17 +29,30 @@ pub(super) fn moment(at: f64) -> String {
 pub(super) fn wall(started: Timestamp, at: f64, format: &str) -> String {
     let since = SignedDuration::from_micros((at * 1e6).round() as i64);
     // The log may claim to start at the last possible time.
-    started.saturating_add(since).unwrap_or(started).strftime(format).to_string()
+    started
+        .saturating_add(since)
+        .unwrap_or(started)
+        .strftime(format)
+        .to_string()
 }
 
 /// The first line of an error message. Output of a program may follow it.
 pub(super) fn first_line(message: &str) -> &str {
-    message.trim_start().lines().next().unwrap_or_default().trim_end_matches(':')
+    message
+        .trim_start()
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .trim_end_matches(':')
 }
 
-/// A command to paste into a shell. Its words may come from somebody else's files, so they are quoted and stay on one line.
+/// A command to paste into a shell. Its words may come from somebody else's files, so they are
+/// quoted and stay on one line.
 pub(super) fn command<S: AsRef<str>>(words: &[S]) -> String {
-    let words: Vec<String> = words.iter().map(|word| word.as_ref().replace(char::is_control, "?")).collect();
+    let words: Vec<String> = words
+        .iter()
+        .map(|word| word.as_ref().replace(char::is_control, "?"))
+        .collect();
     shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default()
 }
 
@@ -77,9 +94,13 @@ mod tests {
 
     #[test]
     fn measured_durations_have_a_suitable_unit() {
-        for (seconds, expected) in
-            [(0.0, "0.0 s"), (12.34, "12.3 s"), (99.97, "1m40s"), (300.0, "5m00s"), (3725.0, "1h02m")]
-        {
+        for (seconds, expected) in [
+            (0.0, "0.0 s"),
+            (12.34, "12.3 s"),
+            (99.97, "1m40s"),
+            (300.0, "5m00s"),
+            (3725.0, "1h02m"),
+        ] {
             assert_eq!(time(seconds), expected);
         }
     }

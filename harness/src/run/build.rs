@@ -21,7 +21,9 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
     let topology = testbed.scenario.topology.clone();
     let haproxy = Haproxy::of(&topology, &recipe.load_balancer).map_err(broken)?;
     if let Some(template) = &recipe.load_balancer.template {
-        testbed.recorder.notice(format!("{}: {}", template.path.display(), haproxy.behavior));
+        testbed
+            .recorder
+            .notice(format!("{}: {}", template.path.display(), haproxy.behavior));
     }
     let provisioner = Provisioner {
         topology,
@@ -36,21 +38,32 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
         cancel: testbed.cancel.clone(),
         folder: testbed.folder.path().to_owned(),
     };
-    provisioner.run().await.map_err(|error| stopped(&error, &testbed.cancel))
+    provisioner
+        .run()
+        .await
+        .map_err(|error| stopped(&error, &testbed.cancel))
 }
 
 /// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
 fn prepare(testbed: &Testbed) -> Result<()> {
-    let Testbed { folder, fleet, recorder, .. } = testbed;
+    let Testbed {
+        folder,
+        fleet,
+        recorder,
+        ..
+    } = testbed;
     let Built { provider, site, .. } = fleet.as_built().map_err(broken)?;
     let topology = &testbed.scenario.topology;
     folder.create_sockets().map_err(broken)?;
-    let machines = Entry::Machines { provider: provider.name().to_owned() };
+    let machines = Entry::Machines {
+        provider: provider.name().to_owned(),
+    };
     folder.enter(&machines).map_err(broken)?;
     let vagrantfile = vagrant::render(topology, site, provider.name()).map_err(broken)?;
     recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
     let path = folder.path().join("vagrant/Vagrantfile");
-    std::fs::write(&path, vagrantfile).map_err(|error| broken(format!("cannot write {}: {error}", path.display())))
+    std::fs::write(&path, vagrantfile)
+        .map_err(|error| broken(format!("cannot write {}: {error}", path.display())))
 }
 
 async fn start(testbed: &Testbed) -> Result<()> {
@@ -60,22 +73,30 @@ async fn start(testbed: &Testbed) -> Result<()> {
         // The state of each machine helps to find out why.
         testbed.fleet.record_states(&CancellationToken::new()).await;
     }
-    end(&span, started.map_err(|error| stopped(&error, &testbed.cancel)))
+    end(
+        &span,
+        started.map_err(|error| stopped(&error, &testbed.cancel)),
+    )
 }
 
-/// Writes all files of new virtual machines to their disks. Containers lose no files: the host keeps them.
+/// Writes all files of new virtual machines to their disks. Containers lose no files: the host
+/// keeps them.
 ///
-/// Linux keeps new files in memory for half a minute, so after an early power cut, the configuration and the state of pods would be
-/// empty. A cluster in use is older than that.
+/// Linux keeps new files in memory for half a minute, so after an early power cut, the
+/// configuration and the state of pods would be empty. A cluster in use is older than that.
 pub(super) async fn flush(testbed: &Testbed) -> Result<()> {
     let Testbed { fleet, cancel, .. } = testbed;
     if !fleet.is_built() || fleet.in_containers() {
         return Ok(());
     }
-    let span = testbed.recorder.span(Phase::BringUp, "write all files to the disks");
+    let span = testbed
+        .recorder
+        .span(Phase::BringUp, "write all files to the disks");
     let each = fleet.machines().map(async |machine| {
         let sync = fleet.ssh(&machine.name).map_err(broken)?.command(["sync"]);
-        sync.run_async(cancel).await.map_err(|error| stopped(&error, cancel))
+        sync.run_async(cancel)
+            .await
+            .map_err(|error| stopped(&error, cancel))
     });
     end(&span, futures::future::try_join_all(each).await.map(drop))
 }

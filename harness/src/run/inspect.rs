@@ -17,15 +17,21 @@ use crate::process::ProcessError;
 
 /// The time limit for one script on a machine. The scripts themselves give up after 100 s.
 const SCRIPT: Duration = Duration::from_secs(120);
-/// How far the clock of a machine may be off. Certificates, leases and the order of logs tolerate this.
+/// How far the clock of a machine may be off. Certificates, leases and the order of logs tolerate
+/// this.
 const SKEW: Duration = Duration::from_secs(5);
 
 /// Compares the clocks of the machines with the host's.
 pub(super) async fn clocks(Testbed { fleet, cancel, .. }: &Testbed) -> Result<()> {
-    let each = fleet.machines().map(async |machine| match fleet.clock(&machine.name, cancel).await {
-        Ok(clock) => clock.is_wrong(SKEW).then(|| format!("the clock of {} is {clock}", machine.name)),
-        Err(error) => Some(error.to_string()),
-    });
+    let each =
+        fleet.machines().map(
+            async |machine| match fleet.clock(&machine.name, cancel).await {
+                Ok(clock) => clock
+                    .is_wrong(SKEW)
+                    .then(|| format!("the clock of {} is {clock}", machine.name)),
+                Err(error) => Some(error.to_string()),
+            },
+        );
     let wrong: Vec<String> = join_all(each).await.into_iter().flatten().collect();
     match wrong.as_slice() {
         _ if cancel.is_cancelled() => Err(Failure::Interrupted),
@@ -35,56 +41,105 @@ pub(super) async fn clocks(Testbed { fleet, cancel, .. }: &Testbed) -> Result<()
 }
 
 /// Waits until all static pods have been running for a moment.
-pub(super) async fn control_planes(Testbed { fleet, scenario, .. }: &Testbed) -> Result<()> {
+pub(super) async fn control_planes(
+    Testbed {
+        fleet, scenario, ..
+    }: &Testbed,
+) -> Result<()> {
     let topology = &scenario.topology;
-    let pods = topology.machines.values().map(|machine| (machine, static_pods(topology, machine)));
+    let pods = topology
+        .machines
+        .values()
+        .map(|machine| (machine, static_pods(topology, machine)));
     let pods = pods.filter(|(_, pods)| !pods.is_empty());
     let script = ("control-plane.sh", include_str!("control-plane.sh"));
-    join_all(pods.map(|(machine, pods)| run(fleet, machine, script, pods))).await.into_iter().collect()
+    join_all(pods.map(|(machine, pods)| run(fleet, machine, script, pods)))
+        .await
+        .into_iter()
+        .collect()
 }
 
-/// Fails if the container runtime of a node has stopped. Its pods keep running, and the API notices only after a while.
-pub(super) async fn runtimes(Testbed { fleet, scenario, .. }: &Testbed) -> Result<()> {
+/// Fails if the container runtime of a node has stopped. Its pods keep running, and the API notices
+/// only after a while.
+pub(super) async fn runtimes(
+    Testbed {
+        fleet, scenario, ..
+    }: &Testbed,
+) -> Result<()> {
     let script = ("runtime.sh", include_str!("runtime.sh"));
-    let each = scenario.topology.nodes().map(|machine| run(fleet, machine, script, Vec::new()));
+    let each = scenario
+        .topology
+        .nodes()
+        .map(|machine| run(fleet, machine, script, Vec::new()));
     join_all(each).await.into_iter().collect()
 }
 
 /// Waits until no connection between etcd members is stuck.
 pub(super) async fn peers(Testbed { fleet, .. }: &Testbed) -> Result<()> {
     let script = ("peers.sh", include_str!("peers.sh"));
-    join_all(fleet.members().map(|machine| run(fleet, machine, script, Vec::new()))).await.into_iter().collect()
+    join_all(
+        fleet
+            .members()
+            .map(|machine| run(fleet, machine, script, Vec::new())),
+    )
+    .await
+    .into_iter()
+    .collect()
 }
 
 /// Fails unless the DNS works. A cluster has none if CoreDNS could not be downloaded.
 pub(super) async fn dns(testbed: &Testbed, api: &Client, world: &dyn World) -> Result<()> {
     let deployments: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
     let dns = deployments.get_opt("coredns").await;
-    let dns = dns.map_err(|error| Failure::Failed(format!("cannot get the Deployment coredns: {error}")))?;
+    let dns = dns
+        .map_err(|error| Failure::Failed(format!("cannot get the Deployment coredns: {error}")))?;
     let Some(dns) = dns else { return Ok(()) };
     let wanted = dns.spec.replicas.unwrap_or(1);
-    let ready = dns.status.and_then(|status| status.ready_replicas).unwrap_or_default();
+    let ready = dns
+        .status
+        .and_then(|status| status.ready_replicas)
+        .unwrap_or_default();
     if ready != wanted {
-        return Err(Failure::Failed(format!("{ready} of {wanted} pods of coredns are ready")));
+        return Err(Failure::Failed(format!(
+            "{ready} of {wanted} pods of coredns are ready"
+        )));
     }
     let history = testbed.monitor.history().clone();
-    match world.test(&Check::DnsResolves, history, &testbed.cancel).await.0 {
+    match world
+        .test(&Check::DnsResolves, history, &testbed.cancel)
+        .await
+        .0
+    {
         // A workload of the user's may have no pod that uses the DNS.
-        Judgement::True | Judgement::Unknown(Doubt { obstacle: Obstacle::TooEarly, .. }) => Ok(()),
+        Judgement::True
+        | Judgement::Unknown(Doubt {
+            obstacle: Obstacle::TooEarly,
+            ..
+        }) => Ok(()),
         Judgement::False(reason) => Err(Failure::Failed(reason)),
         Judgement::Unknown(doubt) => Err(unseen("cannot test the DNS", doubt)),
     }
 }
 
 /// Runs a script on a machine. Exit code 1 means that the cluster is not healthy.
-async fn run(fleet: &Fleet, machine: &Machine, (name, script): (&str, &str), args: Vec<&str>) -> Result<()> {
+async fn run(
+    fleet: &Fleet,
+    machine: &Machine,
+    (name, script): (&str, &str),
+    args: Vec<&str>,
+) -> Result<()> {
     let session = fleet.ssh(&machine.name).map_err(broken)?;
-    let script = session.script(script, &args).label(name).deadline(fleet.timeout(SCRIPT));
+    let script = session
+        .script(script, &args)
+        .label(name)
+        .deadline(fleet.timeout(SCRIPT));
     let ran = script.run_async(&CancellationToken::new()).await;
     ran.map(drop).map_err(|error| {
         let reason = format!("{}: {error}", machine.name);
         match error {
-            ProcessError::Status { status, .. } if status.code() == Some(1) => Failure::Failed(reason),
+            ProcessError::Status { status, .. } if status.code() == Some(1) => {
+                Failure::Failed(reason)
+            }
             _ => Failure::Broken(reason),
         }
     })
@@ -93,7 +148,12 @@ async fn run(fleet: &Fleet, machine: &Machine, (name, script): (&str, &str), arg
 /// The services that a machine runs as static pods.
 fn static_pods(topology: &Topology, machine: &Machine) -> Vec<&'static str> {
     let here = |(_, service): &&(&str, Service)| {
-        topology.layout.keeper(*service) == Keeper::StaticPod && service.roles(topology.roles()).contains(&machine.role)
+        topology.layout.keeper(*service) == Keeper::StaticPod
+            && service.roles(topology.roles()).contains(&machine.role)
     };
-    Service::WORDS.iter().filter(here).map(|(name, _)| *name).collect()
+    Service::WORDS
+        .iter()
+        .filter(here)
+        .map(|(name, _)| *name)
+        .collect()
 }

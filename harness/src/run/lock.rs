@@ -1,5 +1,6 @@
-//! The lock of a cluster that somebody else built, so that two runs never break it at once. Every machine has a copy, which expires
-//! unless its run renews it. See `docs/decisions/0028-cluster-lock.md`.
+//! The lock of a cluster that somebody else built, so that two runs never break it at once. Every
+//! machine has a copy, which expires unless its run renews it. See
+//! `docs/decisions/0028-cluster-lock.md`.
 
 use std::time::Duration;
 
@@ -29,16 +30,28 @@ pub(super) struct Lock {
 }
 
 impl Lock {
-    /// Connects to the machines that are running. Leaves out the others, because a run may have switched them off or cut them off.
+    /// Connects to the machines that are running. Leaves out the others, because a run may have
+    /// switched them off or cut them off.
     pub(super) async fn of(run: &str, fleet: &Fleet, cancel: &CancellationToken) -> Self {
         let mut machines: Vec<&Machine> = fleet.machines().collect();
         machines.sort_by_key(|machine| machine.ip);
         let connect = async |machine: &Machine| {
-            fleet.state(&machine.name, cancel).await.ok().filter(|observed| observed.state == State::Running)?;
+            fleet
+                .state(&machine.name, cancel)
+                .await
+                .ok()
+                .filter(|observed| observed.state == State::Running)?;
             fleet.connect_to(&machine.name, LIMIT, cancel).await.ok()
         };
-        let machines = join_all(machines.into_iter().map(connect)).await.into_iter().flatten().collect();
-        Self { holder: format!("run {run} on {}", HostId::here().name), machines }
+        let machines = join_all(machines.into_iter().map(connect))
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        Self {
+            holder: format!("run {run} on {}", HostId::here().name),
+            machines,
+        }
     }
 
     /// Fails if another run holds the lock. Changes nothing.
@@ -46,7 +59,8 @@ impl Lock {
         self.tell_all("look").await
     }
 
-    /// Takes the lock on one machine after another, so that one of two runs that start together gets it.
+    /// Takes the lock on one machine after another, so that one of two runs that start together
+    /// gets it.
     pub(super) async fn take(&self) -> Result<(), Error> {
         for machine in &self.machines {
             if let Some(held) = self.tell(machine, "take").await? {
@@ -56,13 +70,15 @@ impl Lock {
         Ok(())
     }
 
-    /// Takes the lock to clean up after a run, at once if that run still holds it. A machine that is shutting down need not answer.
+    /// Takes the lock to clean up after a run, at once if that run still holds it. A machine that
+    /// is shutting down need not answer.
     pub(super) async fn take_back(&self) -> Result<(), Problem> {
         self.look().await?;
         self.tell_all("take").await
     }
 
-    /// Renews the lock until `work` is done. Drops `work` if another run has taken the lock, for example while this host slept.
+    /// Renews the lock until `work` is done. Drops `work` if another run has taken the lock, for
+    /// example while this host slept.
     pub(super) async fn keep_during<T>(&self, work: impl Future<Output = T>) -> Result<T, Problem> {
         let lost = async {
             loop {
@@ -85,7 +101,8 @@ impl Lock {
         }
     }
 
-    /// Fails if a machine says that another run holds the lock. Ignores machines that do not answer.
+    /// Fails if a machine says that another run holds the lock. Ignores machines that do not
+    /// answer.
     async fn tell_all(&self, verb: &str) -> Result<(), Problem> {
         for answer in join_all(self.machines.iter().map(|machine| self.tell(machine, verb))).await {
             match answer {
@@ -101,7 +118,12 @@ impl Lock {
     async fn tell(&self, machine: &Ssh, verb: &str) -> Result<Option<Problem>, Error> {
         let script = machine.script(SCRIPT, &[verb, &self.holder, &LEASE.as_secs().to_string()]);
         let label = format!("{verb} the lock on {}", machine.machine());
-        let printed = script.label(label).deadline(LIMIT * crate::process::slowness()).output().await?.stdout;
+        let printed = script
+            .label(label)
+            .deadline(LIMIT * crate::process::slowness())
+            .output()
+            .await?
+            .stdout;
         Ok(printed.trim().split_once(' ').map(|(seconds, holder)| {
             Problem::new(
                 format!("another run is using the cluster: {holder}"),
@@ -136,17 +158,34 @@ mod tests {
         }
 
         fn at(&self, boot: &str, uptime: u32) {
-            fs::write(self.0.path().join("proc/sys/kernel/random/boot_id"), format!("{boot}\n")).unwrap();
-            fs::write(self.0.path().join("proc/uptime"), format!("{uptime}.25 7.00\n")).unwrap();
+            fs::write(
+                self.0.path().join("proc/sys/kernel/random/boot_id"),
+                format!("{boot}\n"),
+            )
+            .unwrap();
+            fs::write(
+                self.0.path().join("proc/uptime"),
+                format!("{uptime}.25 7.00\n"),
+            )
+            .unwrap();
         }
 
         fn tell(&self, verb: &str, holder: &str) -> String {
             let script = Command::new("bash").args(["-c", SCRIPT, "bash", verb, holder, "300"]);
-            script.env("FAKE_ROOT", self.0.path()).run(&CancellationToken::new()).unwrap().stdout.trim().to_owned()
+            script
+                .env("FAKE_ROOT", self.0.path())
+                .run(&CancellationToken::new())
+                .unwrap()
+                .stdout
+                .trim()
+                .to_owned()
         }
 
         fn has_files(&self) -> bool {
-            fs::read_dir(self.0.path().join("var/lib")).unwrap().next().is_some()
+            fs::read_dir(self.0.path().join("var/lib"))
+                .unwrap()
+                .next()
+                .is_some()
         }
     }
 

@@ -1,7 +1,7 @@
 //! Runs a scenario: gets a healthy cluster, runs the steps, checks the invariants, and cleans up.
 //!
-//! `session` opens a run, records its planned steps, and ends it, and `stages` lists what happens in between. [`crate::engine`] runs the
-//! steps, on the real cluster of `world`.
+//! `session` opens a run, records its planned steps, and ends it, and `stages` lists what happens
+//! in between. [`crate::engine`] runs the steps, on the real cluster of `world`.
 
 mod attach;
 mod build;
@@ -56,7 +56,8 @@ pub(crate) enum Ending {
     Remove,
     /// Keeps the machines until `quorate clean`.
     Keep,
-    /// Leaves the cluster for the next run if it is as it was built, and removes the machines otherwise.
+    /// Leaves the cluster for the next run if it is as it was built, and removes the machines
+    /// otherwise.
     Leave,
     /// Restores a cluster that somebody else built.
     Restore,

@@ -14,7 +14,8 @@ use crate::problem::{Error, Problem};
 use crate::process::{Command, ProcessError};
 use crate::scenario::Procedure;
 
-/// Runs a procedure on this host or on machines. Its output goes to the evidence, to files that begin with `name`.
+/// Runs a procedure on this host or on machines. Its output goes to the evidence, to files that
+/// begin with `name`.
 pub(super) async fn run(
     testbed: &Testbed,
     name: &str,
@@ -22,10 +23,18 @@ pub(super) async fn run(
     on: Option<&[MachineName]>,
     cancel: &CancellationToken,
 ) -> Result<()> {
-    let all: Vec<MachineName> = testbed.fleet.machines().map(|machine| machine.name.clone()).collect();
+    let all: Vec<MachineName> = testbed
+        .fleet
+        .machines()
+        .map(|machine| machine.name.clone())
+        .collect();
     let work = async {
-        let Some(machines) = on else { return run_on(testbed, name, procedure, None, cancel).await };
-        let runs = machines.iter().map(|machine| run_on(testbed, name, procedure, Some(machine), cancel));
+        let Some(machines) = on else {
+            return run_on(testbed, name, procedure, None, cancel).await;
+        };
+        let runs = machines
+            .iter()
+            .map(|machine| run_on(testbed, name, procedure, Some(machine), cancel));
         if procedure.at_once {
             // An error on one machine must not stop the command halfway on another.
             return join_all(runs).await.into_iter().collect();
@@ -57,23 +66,48 @@ async fn run_on(
     let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
     let (command, log) = match machine {
         None => {
-            let shell = Command::new("bash").args(["-c", &text]).dir(Path::new(".").join(folder)).label(title);
-            let shell = variables.iter().fold(shell, |shell, (name, value)| shell.env(name, value));
+            let shell = Command::new("bash")
+                .args(["-c", &text])
+                .dir(Path::new(".").join(folder))
+                .label(title);
+            let shell = variables
+                .iter()
+                .fold(shell, |shell, (name, value)| shell.env(name, value));
             (shell, format!("logs/{name}.log"))
         }
         Some(machine) => {
-            let mut script = format!("export KUBECONFIG={}\n", testbed.scenario.topology.layout.kubeconfig);
-            for (name, value) in variables.iter().filter(|(name, _)| name != "KUBECONFIG" && name != "SSH_CONFIG") {
+            let mut script = format!(
+                "export KUBECONFIG={}\n",
+                testbed.scenario.topology.layout.kubeconfig
+            );
+            for (name, value) in variables
+                .iter()
+                .filter(|(name, _)| name != "KUBECONFIG" && name != "SSH_CONFIG")
+            {
                 let value = shlex::try_quote(value).map_err(broken)?;
                 let _ = writeln!(script, "export {name}={value}");
             }
-            script += &format!("{}{text}", script_function(folder, &procedure.command).map_err(broken)?);
-            let command = testbed.fleet.ssh(machine).map_err(broken)?.script(&script, &[]);
-            (command.label(format!("{title} on {machine}")), format!("logs/{name}-{machine}.log"))
+            script += &format!(
+                "{}{text}",
+                script_function(folder, &procedure.command).map_err(broken)?
+            );
+            let command = testbed
+                .fleet
+                .ssh(machine)
+                .map_err(broken)?
+                .script(&script, &[]);
+            (
+                command.label(format!("{title} on {machine}")),
+                format!("logs/{name}-{machine}.log"),
+            )
         }
     };
-    testbed.recorder.log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
-    let command = command.log(testbed.folder.path().join(log)).deadline(testbed.fleet.timeout(procedure.within));
+    testbed
+        .recorder
+        .log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
+    let command = command
+        .log(testbed.folder.path().join(log))
+        .deadline(testbed.fleet.timeout(procedure.within));
     judge(procedure, command.run_async(cancel).await.map(drop))
 }
 
@@ -83,70 +117,121 @@ fn shell_text(procedure: &Procedure) -> Result<String> {
     if procedure.cleans_up || procedure.upgrade.is_some() {
         return Ok(procedure.command.clone());
     }
-    // With `pipefail`, `head` can make a pipeline fail. A command with its own `set -e` has chosen its options.
-    let has_decided = procedure.command.lines().any(|line| line.trim_start().starts_with("set -e"));
+    // With `pipefail`, `head` can make a pipeline fail. A command with its own `set -e` has chosen
+    // its options.
+    let has_decided = procedure
+        .command
+        .lines()
+        .any(|line| line.trim_start().starts_with("set -e"));
     let options = if has_decided { "" } else { "set -o pipefail\n" };
     let command = shlex::try_quote(&procedure.command).map_err(broken)?;
-    Ok(format!("quorate_command={command}\n{options}{}", include_str!("strict.sh")))
+    Ok(format!(
+        "quorate_command={command}\n{options}{}",
+        include_str!("strict.sh")
+    ))
 }
 
 /// What the end of a command says about the cluster. One that could not do its work says nothing.
 fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
     let error = match ended {
         Ok(()) if procedure.fails_with.is_some() => {
-            return Err(Failure::Failed(format!("{} succeeded, but it must fail", procedure.title())));
+            return Err(Failure::Failed(format!(
+                "{} succeeded, but it must fail",
+                procedure.title()
+            )));
         }
         Ok(()) => return Ok(()),
         Err(ProcessError::Cancelled { .. }) => return Err(Failure::Interrupted),
-        Err(error @ ProcessError::Deadline { .. }) => return Err(Failure::Failed(error.to_string())),
+        Err(error @ ProcessError::Deadline { .. }) => {
+            return Err(Failure::Failed(error.to_string()));
+        }
         Err(error) => error,
     };
-    let ProcessError::Status { status, .. } = &error else { return Err(broken(error)) };
+    let ProcessError::Status { status, .. } = &error else {
+        return Err(broken(error));
+    };
     let fix = match status.code() {
         Some(126) => "make the program executable",
         Some(127) => "install the program, or correct its name",
-        Some(141) => "a program such as `head` has closed a pipe early: begin the command with `set -e` to allow that",
+        Some(141) => {
+            "a program such as `head` has closed a pipe early: begin the command with `set -e` to allow that"
+        }
         Some(2) if error.mentions("syntax error") => "correct the command",
-        Some(255) => "ssh ends like this when it has no connection: check that the machine runs and can be reached",
-        _ if procedure.fails_with.as_ref().is_some_and(|text| error.mentions(text)) => return Ok(()),
+        Some(255) => {
+            "ssh ends like this when it has no connection: check that the machine runs and can be reached"
+        }
+        _ if procedure
+            .fails_with
+            .as_ref()
+            .is_some_and(|text| error.mentions(text)) =>
+        {
+            return Ok(());
+        }
         _ => return Err(Failure::Failed(error.to_string())),
     };
     Err(broken(Problem::new(error, fix)))
 }
 
-/// If a command begins with a script next to the scenario, a function of the same name that runs the script on a machine.
+/// If a command begins with a script next to the scenario, a function of the same name that runs
+/// the script on a machine.
 fn script_function(folder: &Path, command: &str) -> Result<String, Error> {
-    let program = command.split(|c: char| c.is_whitespace() || ";&|".contains(c)).next().unwrap_or_default();
-    let Some(file) = program.strip_prefix("./") else { return Ok(String::new()) };
-    let script =
-        std::fs::read_to_string(folder.join(file)).map_err(|error| format!("cannot read {program}: {error}"))?;
-    Ok(format!("{program}() {{ bash -c {} {program} \"$@\"; }}\n", shlex::try_quote(&script)?))
+    let program = command
+        .split(|c: char| c.is_whitespace() || ";&|".contains(c))
+        .next()
+        .unwrap_or_default();
+    let Some(file) = program.strip_prefix("./") else {
+        return Ok(String::new());
+    };
+    let script = std::fs::read_to_string(folder.join(file))
+        .map_err(|error| format!("cannot read {program}: {error}"))?;
+    Ok(format!(
+        "{program}() {{ bash -c {} {program} \"$@\"; }}\n",
+        shlex::try_quote(&script)?
+    ))
 }
 
 /// The environment variables of a procedure.
 fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
     let logins = testbed.fleet.logins();
     let config = logins.join("config");
-    std::fs::write(&config, format!("Include \"{}/*.conf\"\n", logins.display())).map_err(broken)?;
-    let machines: Vec<&str> = testbed.fleet.machines().map(|machine| machine.name.as_str()).collect();
-    let masters: Vec<&str> = testbed.scenario.topology.masters().map(|machine| machine.name.as_str()).collect();
+    std::fs::write(
+        &config,
+        format!("Include \"{}/*.conf\"\n", logins.display()),
+    )
+    .map_err(broken)?;
+    let machines: Vec<&str> = testbed
+        .fleet
+        .machines()
+        .map(|machine| machine.name.as_str())
+        .collect();
+    let masters: Vec<&str> = testbed
+        .scenario
+        .topology
+        .masters()
+        .map(|machine| machine.name.as_str())
+        .collect();
     let mut variables = vec![
-        ("KUBECONFIG".to_owned(), testbed.access.kubeconfig().display().to_string()),
+        (
+            "KUBECONFIG".to_owned(),
+            testbed.access.kubeconfig().display().to_string(),
+        ),
         ("SSH_CONFIG".to_owned(), config.display().to_string()),
         ("MACHINES".to_owned(), machines.join(" ")),
         ("MASTERS".to_owned(), masters.join(" ")),
     ];
     let upper = |name: &str| name.to_uppercase().replace('-', "_");
-    variables.extend(
-        testbed
-            .fleet
-            .machines()
-            .map(|machine| (format!("IP_{}", upper(machine.name.as_str())), machine.ip.to_string())),
-    );
+    variables.extend(testbed.fleet.machines().map(|machine| {
+        (
+            format!("IP_{}", upper(machine.name.as_str())),
+            machine.ip.to_string(),
+        )
+    }));
     let history = testbed.monitor.history();
     variables.push(("CHOSEN".to_owned(), history.chosen(None).join(" ")));
     let named = history.named_choices.iter();
-    variables.extend(named.map(|(name, machines)| (format!("CHOSEN_{}", upper(name)), machines.join(" "))));
+    variables.extend(
+        named.map(|(name, machines)| (format!("CHOSEN_{}", upper(name)), machines.join(" "))),
+    );
     Ok(variables)
 }
 
@@ -160,13 +245,18 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("script.sh"), "exit \"$1\"\n").unwrap();
         let function = script_function(folder.path(), &procedure.command).unwrap();
-        let shell = Command::new("bash").args(["-c", &(function + &shell_text(procedure).unwrap())]);
+        let shell =
+            Command::new("bash").args(["-c", &(function + &shell_text(procedure).unwrap())]);
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
         judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
     }
 
     fn procedure(command: &str) -> Procedure {
-        Procedure { command: command.to_owned(), within: std::time::Duration::from_secs(60), ..Procedure::default() }
+        Procedure {
+            command: command.to_owned(),
+            within: std::time::Duration::from_secs(60),
+            ..Procedure::default()
+        }
     }
 
     #[test]
@@ -183,7 +273,10 @@ mod tests {
             ("false &&\n  true ||\n  true \\\n  false", Passed),
             ("x=$(false; echo done)", Failed),
             ("set +e\nfalse\n\n# a comment\n[ $? = 1 ]", Passed),
-            ("grep -q '! a' <<END\n! a\n\nEND\nif false; then\n  false\nfi\n# the end", Passed),
+            (
+                "grep -q '! a' <<END\n! a\n\nEND\nif false; then\n  false\nfi\n# the end",
+                Passed,
+            ),
             ("f() {\n  return 1\n}\n! f", Passed),
             ("set -e\nyes | head -n 1", Passed),
             ("yes | head -n 1", Broken),
@@ -213,13 +306,22 @@ mod tests {
             ("echo not found", Failed),
             ("no-such-program", Broken),
         ] {
-            let procedure = Procedure { fails_with: Some("not found".to_owned()), ..procedure(command) };
+            let procedure = Procedure {
+                fails_with: Some("not found".to_owned()),
+                ..procedure(command)
+            };
             assert_eq!(verdict(&procedure), expected, "{command}");
         }
     }
 
     #[test]
     fn cleaning_up_goes_on_after_an_error() {
-        assert_eq!(verdict(&Procedure { cleans_up: true, ..procedure("false; true") }), Passed);
+        assert_eq!(
+            verdict(&Procedure {
+                cleans_up: true,
+                ..procedure("false; true")
+            }),
+            Passed
+        );
     }
 }

@@ -9,19 +9,27 @@ use jiff::Timestamp;
 
 use super::store::{Folder, StoreError, runs};
 
-/// Deletes runs that are older than `age`, and the oldest until the rest fit into `size` bytes. Returns a sentence for each deleted run.
+/// Deletes runs that are older than `age`, and the oldest until the rest fit into `size` bytes.
+/// Returns a sentence for each deleted run.
 pub(crate) fn tidy(age: Duration, size: u64) -> Result<Vec<String>, StoreError> {
     tidy_in(&runs(), age, size, Timestamp::now())
 }
 
-fn tidy_in(runs: &Path, age: Duration, size: u64, now: Timestamp) -> Result<Vec<String>, StoreError> {
+fn tidy_in(
+    runs: &Path,
+    age: Duration,
+    size: u64,
+    now: Timestamp,
+) -> Result<Vec<String>, StoreError> {
     let mut folders = Folder::all_in(runs)?;
     let mut total = size_of(runs);
     folders.pop();
     let mut deleted = Vec::new();
     for folder in folders {
         // Somebody else may have put a folder here.
-        let Some(started) = folder.started() else { continue };
+        let Some(started) = folder.started() else {
+            continue;
+        };
         let reason = match Duration::try_from(now.duration_since(started)) {
             Ok(old) if old > age => "too old",
             _ if total > size => "over the size limit",
@@ -30,7 +38,11 @@ fn tidy_in(runs: &Path, age: Duration, size: u64, now: Timestamp) -> Result<Vec<
         let own = size_of(folder.path());
         if folder.delete()? {
             total -= own;
-            deleted.push(format!("deleted run {} ({} KiB): {reason}", folder.run(), own / 1024));
+            deleted.push(format!(
+                "deleted run {} ({} KiB): {reason}",
+                folder.run(),
+                own / 1024
+            ));
         }
     }
     Ok(deleted)

@@ -25,24 +25,36 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
     let deadline = testbed.fleet.timeout(CLEAR);
     let span = testbed.recorder.span(Phase::BringUp, "reuse the cluster");
     let work = async {
-        testbed.fleet.connect(&testbed.cancel).await.map_err(broken)?;
+        testbed
+            .fleet
+            .connect(&testbed.cancel)
+            .await
+            .map_err(broken)?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;
-        clear_until_done(client, |error| span.progress(error)).await.map_err(broken)
+        clear_until_done(client, |error| span.progress(error))
+            .await
+            .map_err(broken)
     };
     end(&span, within(deadline, &span, &testbed.cancel, work).await)
 }
 
-/// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a new leader. Gives up only if the API
-/// rejects the credentials.
+/// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a
+/// new leader. Gives up only if the API rejects the credentials.
 pub(super) async fn clear_until_done(client: Client, report: impl Fn(String)) -> Result<(), Error> {
     while let Err(error) = clear(client.clone()).await {
         if let Some(kube::Error::Api(status)) = error.downcast_ref()
             && (status.code == 401 || status.message.contains("system:anonymous"))
         {
             let fix = "check the expiry of its certificate, or set `kubeconfig` in the cluster file to that of an administrator";
-            return Err(Problem::new(format!("the API rejects this kubeconfig: {}", status.message), fix).into());
+            return Err(Problem::new(
+                format!("the API rejects this kubeconfig: {}", status.message),
+                fix,
+            )
+            .into());
         }
-        report(format!("cannot delete what the previous run wrote: {error}"));
+        report(format!(
+            "cannot delete what the previous run wrote: {error}"
+        ));
         tokio::time::sleep(PAUSE).await;
     }
     Ok(())
@@ -51,9 +63,13 @@ pub(super) async fn clear_until_done(client: Client, report: impl Fn(String)) ->
 /// Deletes the namespace that the observers write to, and waits until it is gone.
 async fn clear(client: Client) -> Result<(), Error> {
     let namespaces: Api<Namespace> = Api::all(client);
-    let Some(namespace) = namespaces.get_opt(NAMESPACE).await? else { return Ok(()) };
+    let Some(namespace) = namespaces.get_opt(NAMESPACE).await? else {
+        return Ok(());
+    };
     if namespace.metadata.deletion_timestamp.is_none() {
-        namespaces.delete(NAMESPACE, &DeleteParams::default()).await?;
+        namespaces
+            .delete(NAMESPACE, &DeleteParams::default())
+            .await?;
     }
     let uid = namespace.uid().unwrap_or_default();
     await_condition(namespaces, NAMESPACE, conditions::is_deleted(&uid)).await?;

@@ -1,4 +1,5 @@
-//! A run from its first event to its last: opens its folder, runs its stages, and carries out the [`Ending`] of its cluster.
+//! A run from its first event to its last: opens its folder, runs its stages, and carries out the
+//! [`Ending`] of its cluster.
 
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
@@ -34,14 +35,33 @@ pub(crate) struct Session {
 
 impl Session {
     /// Creates the run's folder and log.
-    pub(crate) fn open(scenario: Scenario, options: Options, cancel: CancellationToken) -> Result<Self, StoreError> {
+    pub(crate) fn open(
+        scenario: Scenario,
+        options: Options,
+        cancel: CancellationToken,
+    ) -> Result<Self, StoreError> {
         let (folder, alive) = Folder::create()?;
         let log = folder.path().join(EVENTS);
         let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;
         let network = scenario.topology.network;
-        let own = Cluster { folder, fingerprint: String::new(), network, _alive: alive };
-        let seed = options.seed.unwrap_or_else(|| rand::random_range(0..1_000_000));
-        Ok(Self { scenario, options, seed, cancel, recorder, own, left: None })
+        let own = Cluster {
+            folder,
+            fingerprint: String::new(),
+            network,
+            _alive: alive,
+        };
+        let seed = options
+            .seed
+            .unwrap_or_else(|| rand::random_range(0..1_000_000));
+        Ok(Self {
+            scenario,
+            options,
+            seed,
+            cancel,
+            recorder,
+            own,
+            left: None,
+        })
     }
 
     /// The run's folder.
@@ -51,8 +71,9 @@ impl Session {
 
     /// Runs to the end. When cancelled, the run stops, collects logs and removes the machines.
     ///
-    /// `left` is the cluster of an earlier run. It is reused if it is healthy and identical to the one that this run would build,
-    /// and removed otherwise. Returns the cluster that is left for the next run.
+    /// `left` is the cluster of an earlier run. It is reused if it is healthy and identical to the
+    /// one that this run would build, and removed otherwise. Returns the cluster that is left
+    /// for the next run.
     pub(crate) async fn run(mut self, left: Option<Cluster>) -> Option<Cluster> {
         self.left = left;
         self.announce();
@@ -60,14 +81,21 @@ impl Session {
         let ended = stages.unwrap_or_else(|panic| Err(bug(panic.as_ref())));
         let is_as_built = ended.is_ok() && !self.scenario.upgrades();
         let ending = match self.options.ending {
-            Ending::Leave if !is_as_built || self.recorder.failure().is_some() || self.cancel.is_cancelled() => {
+            Ending::Leave
+                if !is_as_built
+                    || self.recorder.failure().is_some()
+                    || self.cancel.is_cancelled() =>
+            {
                 Ending::Remove
             }
             wanted => wanted,
         };
         let cleaned_up = self.clean_up(ending).await;
         let ended = match self.recorder.failure() {
-            Some(error) => Err(broken(format!("cannot write the event log: {}", paths::explain(&error)))),
+            Some(error) => Err(broken(format!(
+                "cannot write the event log: {}",
+                paths::explain(&error)
+            ))),
             None => ended.and(cleaned_up),
         };
         self.recorder.record(last_event(ended));
@@ -81,8 +109,13 @@ impl Session {
             Ending::Leave => Ok(()),
             Ending::Remove => self.remove(folder, Phase::CleanUp, REMOVE_MACHINES).await,
             // The cluster may be in use by another run.
-            Ending::Restore if !folder.has_changed_cluster() => folder.remove().await.map(drop).map_err(broken),
-            Ending::Restore => self.remove(folder, Phase::CleanUp, "restore the cluster").await,
+            Ending::Restore if !folder.has_changed_cluster() => {
+                folder.remove().await.map(drop).map_err(broken)
+            }
+            Ending::Restore => {
+                self.remove(folder, Phase::CleanUp, "restore the cluster")
+                    .await
+            }
             Ending::Keep => {
                 if folder.keep().map_err(broken)? {
                     self.recorder.notice(format!(
@@ -102,7 +135,12 @@ impl Session {
         if self.path().join(REMOVAL_LOG).exists() {
             self.recorder.log_file(REMOVAL_LOG, FileRole::Log, None);
         }
-        end(&span, removed.map(drop).map_err(|error| broken(format!("{error}\nto try again, run `quorate clean`"))))
+        end(
+            &span,
+            removed
+                .map(drop)
+                .map_err(|error| broken(format!("{error}\nto try again, run `quorate clean`"))),
+        )
     }
 
     fn announce(&self) {
@@ -114,11 +152,17 @@ impl Session {
             path: self.scenario.path.display().to_string(),
             text: self.scenario.text.clone(),
             seed: self.seed,
-            cluster: self.scenario.topology.attachment().map(|it| it.file.display().to_string()),
+            cluster: self
+                .scenario
+                .topology
+                .attachment()
+                .map(|it| it.file.display().to_string()),
             options: self.options.as_written.clone(),
         });
         if let times @ 2.. = slowness() {
-            let notice = format!("this host is slow (QUORATE_SLOWNESS), so all deadlines are {times} times longer");
+            let notice = format!(
+                "this host is slow (QUORATE_SLOWNESS), so all deadlines are {times} times longer"
+            );
             self.recorder.notice(notice);
         }
         record_plan(&self.scenario, &self.recorder);

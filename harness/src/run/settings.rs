@@ -1,4 +1,5 @@
-//! The settings of a run that can influence its measurements, so that a comparison can show how two runs differ.
+//! The settings of a run that can influence its measurements, so that a comparison can show how two
+//! runs differ.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +9,21 @@ use crate::haproxy::{Behavior, Haproxy};
 use crate::model::{Kubernetes, Machine, Origin, Recipe, Topology, Workload};
 use crate::scenario::{Scenario, format_duration, format_size};
 
-/// The settings of a scenario on this host. Addresses are left out: they do not influence measurements.
+/// The settings of a scenario on this host. Addresses are left out: they do not influence
+/// measurements.
 pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     // Without `..`, so that the compiler reports new settings here.
-    let Topology { name, network: _, machines, layout, origin } = &scenario.topology;
-    let mut settings =
-        BTreeMap::from([("scenario.sha256".to_owned(), digest(&scenario.text)), ("topology".to_owned(), name.clone())]);
+    let Topology {
+        name,
+        network: _,
+        machines,
+        layout,
+        origin,
+    } = &scenario.topology;
+    let mut settings = BTreeMap::from([
+        ("scenario.sha256".to_owned(), digest(&scenario.text)),
+        ("topology".to_owned(), name.clone()),
+    ]);
     if let Ok(cpus) = std::thread::available_parallelism() {
         settings.insert("host.cpus".to_owned(), cpus.to_string());
     }
@@ -21,22 +31,61 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     settings.extend((!load.is_empty()).then(|| ("load".to_owned(), load)));
     let Origin::Built(recipe) = origin else {
         settings.insert("distribution".to_owned(), layout.name.to_owned());
-        settings
-            .extend(machines.values().map(|machine| (format!("machines.{}", machine.name), machine.role.to_string())));
+        settings.extend(machines.values().map(|machine| {
+            (
+                format!("machines.{}", machine.name),
+                machine.role.to_string(),
+            )
+        }));
         return settings;
     };
-    let Recipe { any_network: _, virtual_address: _, domain: _, kubernetes, load_balancer, workload } = recipe;
-    let Kubernetes { version: _, upgraded_from: _, pod_subnet: _, network_plugin } = kubernetes;
+    let Recipe {
+        any_network: _,
+        virtual_address: _,
+        domain: _,
+        kubernetes,
+        load_balancer,
+        workload,
+    } = recipe;
+    let Kubernetes {
+        version: _,
+        upgraded_from: _,
+        pod_subnet: _,
+        network_plugin,
+    } = kubernetes;
     let mut set = |name: &str, value: String| settings.insert(name.to_owned(), value);
-    for Machine { name, role, ip: _, memory, cpus } in machines.values() {
-        set(&format!("machines.{name}"), format!("{role}, {cpus} CPUs, {}", format_size(*memory)));
+    for Machine {
+        name,
+        role,
+        ip: _,
+        memory,
+        cpus,
+    } in machines.values()
+    {
+        set(
+            &format!("machines.{name}"),
+            format!("{role}, {cpus} CPUs, {}", format_size(*memory)),
+        );
     }
     set("kubernetes.network-plugin", network_plugin.to_string());
     if let Some(program) = &load_balancer.kube_vip {
         set("load-balancer.kube-vip", program.display().to_string());
     } else if let Ok(Haproxy { behavior, .. }) = Haproxy::of(&scenario.topology, load_balancer) {
-        let Behavior { check, balance, retries, redispatches, pauses: [pause, _], fall, rise, timeouts, .. } = behavior;
-        set("load-balancer.check", check.unwrap_or_else(|| "none".to_owned()));
+        let Behavior {
+            check,
+            balance,
+            retries,
+            redispatches,
+            pauses: [pause, _],
+            fall,
+            rise,
+            timeouts,
+            ..
+        } = behavior;
+        set(
+            "load-balancer.check",
+            check.unwrap_or_else(|| "none".to_owned()),
+        );
         set("load-balancer.check-interval", format_duration(pause));
         set("load-balancer.fall", fall.to_string());
         set("load-balancer.rise", rise.to_string());
@@ -44,11 +93,17 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         set("load-balancer.retries", retries.to_string());
         set("load-balancer.redispatch", redispatches.to_string());
         for (name, timeout) in timeouts {
-            set(&format!("load-balancer.{name}-timeout"), format_duration(timeout));
+            set(
+                &format!("load-balancer.{name}-timeout"),
+                format_duration(timeout),
+            );
         }
     }
     if let Some(template) = &load_balancer.template {
-        set("load-balancer.template", format!("sha256 {}", digest(&template.text)));
+        set(
+            "load-balancer.template",
+            format!("sha256 {}", digest(&template.text)),
+        );
     }
     set(
         "workload",

@@ -44,7 +44,10 @@ impl Session {
         let span = self.recorder.span(Phase::Prepare, "check the machines");
         let (fleet, lock) = end(&span, self.check(&attachment).await)?;
         let get = async |testbed: &Testbed| attach::attach(testbed, &attachment).await;
-        lock.keep_during(self.run_on(fleet, &self.own.folder, Some("attached"), get)).await.map_err(broken)?.1
+        lock.keep_during(self.run_on(fleet, &self.own.folder, Some("attached"), get))
+            .await
+            .map_err(broken)?
+            .1
     }
 
     /// Checks the machines of a cluster that somebody else built, and locks them for this run.
@@ -53,11 +56,20 @@ impl Session {
         let attached = Attached::new(attachment).map_err(broken)?;
         let all_run = attached.all_run(&self.cancel).await;
         folder.create_sockets().map_err(broken)?;
-        let fleet =
-            Fleet::attached(attached, &self.scenario.topology, folder.path(), folder.sockets(), self.recorder.clone());
+        let fleet = Fleet::attached(
+            attached,
+            &self.scenario.topology,
+            folder.path(),
+            folder.sockets(),
+            self.recorder.clone(),
+        );
         let locked = async {
             // First, because the faults of another run would explain all other problems.
-            Lock::of(folder.run(), &fleet, &self.cancel).await.look().await.map_err(broken)?;
+            Lock::of(folder.run(), &fleet, &self.cancel)
+                .await
+                .look()
+                .await
+                .map_err(broken)?;
             self.refuse_unsupported(None).await?;
             all_run.map_err(|error| stopped(&error, &self.cancel))?;
             attach::lock(folder, &fleet, attachment, &self.cancel).await
@@ -69,34 +81,58 @@ impl Session {
         Ok((fleet, locked?))
     }
 
-    /// Runs the scenario on the cluster that an earlier run left, if it is the same and healthy, or else on a new one.
+    /// Runs the scenario on the cluster that an earlier run left, if it is the same and healthy, or
+    /// else on a new one.
     async fn build_or_reuse(&mut self, recipe: Recipe) -> Result<()> {
         let provider = self.choose_provider().await?;
-        let image = self.node_image(provider.as_ref(), &recipe.kubernetes).await?;
+        let image = self
+            .node_image(provider.as_ref(), &recipe.kubernetes)
+            .await?;
         let vm_box = VmBox::new(self.options.vm_box.as_deref(), &image);
-        self.own.fingerprint =
-            fingerprint(&self.scenario, provider.as_ref(), &image.reference, self.options.vm_box.as_deref());
+        self.own.fingerprint = fingerprint(
+            &self.scenario,
+            provider.as_ref(),
+            &image.reference,
+            self.options.vm_box.as_deref(),
+        );
         let chosen = (!recipe.any_network).then_some(self.scenario.topology.network);
         if self.left.is_none() && self.options.reuse {
             let folders = Folder::all().map_err(broken)?;
-            self.left = Cluster::find(folders, &self.own.fingerprint, chosen).await.map_err(broken)?;
+            self.left = Cluster::find(folders, &self.own.fingerprint, chosen)
+                .await
+                .map_err(broken)?;
         }
-        if let Some(Cluster { folder, fingerprint, network, .. }) = &self.left {
+        if let Some(Cluster {
+            folder,
+            fingerprint,
+            network,
+            ..
+        }) = &self.left
+        {
             let folder = folder.clone();
-            if *fingerprint == self.own.fingerprint && chosen.is_none_or(|chosen| chosen == *network) {
-                self.recorder.notice(format!("reusing the cluster of run {}", folder.run()));
+            if *fingerprint == self.own.fingerprint
+                && chosen.is_none_or(|chosen| chosen == *network)
+            {
+                self.recorder
+                    .notice(format!("reusing the cluster of run {}", folder.run()));
                 let written = self.scenario.topology.clone();
                 self.scenario.topology.move_to(*network);
                 let fleet = self.fleet(provider.name(), &folder, vm_box.clone())?;
-                match self.run_on(fleet, &folder, Some("left by an earlier run"), reuse::reuse).await {
-                    (false, Err(Failure::Failed(reason) | Failure::Broken(reason))) => self
-                        .recorder
-                        .notice(format!("building a new cluster, because the old one is unhealthy: {reason}")),
+                match self
+                    .run_on(fleet, &folder, Some("left by an earlier run"), reuse::reuse)
+                    .await
+                {
+                    (false, Err(Failure::Failed(reason) | Failure::Broken(reason))) => {
+                        self.recorder.notice(format!(
+                            "building a new cluster, because the old one is unhealthy: {reason}"
+                        ))
+                    }
                     (_, ended) => return ended,
                 }
                 self.scenario.topology = written;
             }
-            self.remove(&folder, Phase::Prepare, REMOVE_MACHINES).await?;
+            self.remove(&folder, Phase::Prepare, REMOVE_MACHINES)
+                .await?;
             self.left = None;
         }
         // Moves the machines to a free network, unless the user has chosen one.
@@ -106,7 +142,9 @@ impl Session {
         self.own.network = topology.network;
         if topology.network != before {
             let network = topology.network;
-            self.recorder.notice(format!("the machines use the network {network}, because {before} is not available"));
+            self.recorder.notice(format!(
+                "the machines use the network {network}, because {before} is not available"
+            ));
         }
         let fleet = self.fleet(provider.name(), &self.own.folder, vm_box)?;
         let get = async |testbed: &Testbed| build::build(testbed, recipe, image).await;
@@ -117,11 +155,22 @@ impl Session {
         let span = self.recorder.span(Phase::Prepare, "choose a provider");
         let choose = async {
             let (host, requested) = (Host::here(), self.options.provider.as_deref());
-            let choice = self.cancel.run_until_cancelled(providers::choose(&host, requested, &self.scenario.topology));
-            let Choice { provider, reason, skipped } = choice.await.ok_or(Failure::Interrupted)?.map_err(broken)?;
-            skipped.into_iter().for_each(|notice| self.recorder.notice(notice));
+            let choice = self.cancel.run_until_cancelled(providers::choose(
+                &host,
+                requested,
+                &self.scenario.topology,
+            ));
+            let Choice {
+                provider,
+                reason,
+                skipped,
+            } = choice.await.ok_or(Failure::Interrupted)?.map_err(broken)?;
+            skipped
+                .into_iter()
+                .for_each(|notice| self.recorder.notice(notice));
             let (name, reason) = (provider.name().to_owned(), reason.to_owned());
-            self.recorder.record(What::Provider(event::Provider { name, reason }));
+            self.recorder
+                .record(What::Provider(event::Provider { name, reason }));
             self.refuse_unsupported(Some(provider.as_ref())).await?;
             Ok(provider)
         };
@@ -131,11 +180,24 @@ impl Session {
     /// Fails if the machines do not support a step.
     async fn refuse_unsupported(&self, provider: Option<&dyn Provider>) -> Result<()> {
         let problems = plan::unsupported(&self.scenario, provider, &self.cancel);
-        let problems = self.cancel.run_until_cancelled(problems).await.ok_or(Failure::Interrupted)?.map_err(broken)?;
-        if problems.is_empty() { Ok(()) } else { Err(broken(problems.brief())) }
+        let problems = self
+            .cancel
+            .run_until_cancelled(problems)
+            .await
+            .ok_or(Failure::Interrupted)?
+            .map_err(broken)?;
+        if problems.is_empty() {
+            Ok(())
+        } else {
+            Err(broken(problems.brief()))
+        }
     }
 
-    async fn node_image(&self, provider: &dyn Provider, kubernetes: &Kubernetes) -> Result<NodeImage> {
+    async fn node_image(
+        &self,
+        provider: &dyn Provider,
+        kubernetes: &Kubernetes,
+    ) -> Result<NodeImage> {
         let request = artifact::Request {
             version: kubernetes.version.clone(),
             upgrade: self.scenario.upgrades().then(|| artifact::Upgrade {
@@ -162,13 +224,21 @@ impl Session {
             network: topology.network,
             vm_box,
         };
-        Ok(Fleet::built(providers::by_name(provider).map_err(broken)?, site, topology, folder.sockets(), recorder))
+        Ok(Fleet::built(
+            providers::by_name(provider).map_err(broken)?,
+            site,
+            topology,
+            folder.sockets(),
+            recorder,
+        ))
     }
 
-    /// Runs the scenario on the cluster that `get` gets. Reverts faults and collects logs afterwards, even if the scenario failed.
+    /// Runs the scenario on the cluster that `get` gets. Reverts faults and collects logs
+    /// afterwards, even if the scenario failed.
     ///
-    /// `folder` is that of the run which builds or built the cluster. `setting` describes the cluster in the run's settings: a baseline
-    /// never mixes runs with different ones. Also returns whether the cluster was healthy before the first step.
+    /// `folder` is that of the run which builds or built the cluster. `setting` describes the
+    /// cluster in the run's settings: a baseline never mixes runs with different ones. Also
+    /// returns whether the cluster was healthy before the first step.
     async fn run_on(
         &self,
         fleet: Fleet,
@@ -187,7 +257,11 @@ impl Session {
             scenario: scenario.clone(),
             folder: own.clone(),
             access: Access::new(folder.credentials(), topology.api_port()),
-            active: if fleet.is_built() { Active::default() } else { attach::active(own.clone(), Vec::new()) },
+            active: if fleet.is_built() {
+                Active::default()
+            } else {
+                attach::active(own.clone(), Vec::new())
+            },
             fleet: Arc::new(fleet),
             recorder: recorder.clone(),
             monitor: Monitor::new(recorder, topology),
@@ -206,12 +280,25 @@ impl Session {
 }
 
 /// Gets the cluster, and runs the scenario on it under observation.
-async fn on_cluster(testbed: &Testbed, get: impl AsyncFnOnce(&Testbed) -> Result<()>) -> Result<()> {
+async fn on_cluster(
+    testbed: &Testbed,
+    get: impl AsyncFnOnce(&Testbed) -> Result<()>,
+) -> Result<()> {
     get(testbed).await?;
     testbed.fill_database().await?;
-    let observers = Observers::start(&testbed.access, &testbed.scenario, &testbed.recorder, &testbed.fleet).await;
+    let observers = Observers::start(
+        &testbed.access,
+        &testbed.scenario,
+        &testbed.recorder,
+        &testbed.fleet,
+    )
+    .await;
     let observers = observers.map_err(broken)?;
-    let world = RealWorld { testbed, observers: &observers, saved: Cell::default() };
+    let world = RealWorld {
+        testbed,
+        observers: &observers,
+        saved: Cell::default(),
+    };
     let steps = crate::engine::Engine::new(
         &testbed.scenario,
         &world,

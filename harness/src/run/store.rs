@@ -1,5 +1,5 @@
-//! The folders of runs, and what is in them. Each has a ledger: the run records there what it is about to create, so that everything can
-//! always be removed.
+//! The folders of runs, and what is in them. Each has a ledger: the run records there what it is
+//! about to create, so that everything can always be removed.
 
 use std::fs::{DirEntry, File, TryLockError};
 use std::io::{ErrorKind, Read, Write};
@@ -33,7 +33,8 @@ const LOCK: &str = "lock";
 /// When a run started, at the beginning of its id.
 const STARTED: &str = "%Y%m%d-%H%M%S";
 
-/// An entry of the ledger: something that a run creates outside of its folder, or what became of it.
+/// An entry of the ledger: something that a run creates outside of its folder, or what became of
+/// it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Entry {
@@ -132,11 +133,29 @@ named! {
 impl Folder {
     /// Creates the folder of a new run and locks it.
     pub fn create() -> Result<(Self, Alive), StoreError> {
-        let run = format!("{}-{:04x}", Timestamp::now().strftime(STARTED), rand::random::<u16>());
-        let folder = Self { path: runs().join(&run), run };
-        for sub in ["", "vagrant", "ssh", "credentials", "logs", "rendered", "machines"] {
+        let run = format!(
+            "{}-{:04x}",
+            Timestamp::now().strftime(STARTED),
+            rand::random::<u16>()
+        );
+        let folder = Self {
+            path: runs().join(&run),
+            run,
+        };
+        for sub in [
+            "",
+            "vagrant",
+            "ssh",
+            "credentials",
+            "logs",
+            "rendered",
+            "machines",
+        ] {
             let path = folder.path.join(sub);
-            let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
+            let created = std::fs::DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(&path);
             created.map_err(StoreError::file(&path))?;
         }
         let lock = folder.lock_file()?;
@@ -158,7 +177,10 @@ impl Folder {
             entries => entries.map_err(StoreError::file(path))?,
         };
         let folders = entries.flatten().filter(|entry| entry.path().is_dir());
-        let folder = |entry: DirEntry| Self { run: entry.file_name().to_string_lossy().into(), path: entry.path() };
+        let folder = |entry: DirEntry| Self {
+            run: entry.file_name().to_string_lossy().into(),
+            path: entry.path(),
+        };
         let mut folders: Vec<Self> = folders.map(folder).collect();
         folders.sort_by(|one, other| one.run.cmp(&other.run));
         Ok(folders)
@@ -193,7 +215,9 @@ impl Folder {
     /// When the run started. None if this is not the folder of a run.
     pub fn started(&self) -> Option<Timestamp> {
         let (started, _) = self.run.rsplit_once('-')?;
-        TimeZone::UTC.to_timestamp(DateTime::strptime(STARTED, started).ok()?).ok()
+        TimeZone::UTC
+            .to_timestamp(DateTime::strptime(STARTED, started).ok()?)
+            .ok()
     }
 
     /// The scenario of the run, from the first event of its log.
@@ -208,12 +232,19 @@ impl Folder {
     pub fn enter(&self, entry: &Entry) -> Result<(), StoreError> {
         let path = self.path.join(LEDGER);
         let write = || {
-            let mut file = File::options().create(true).read(true).append(true).open(&path)?;
+            let mut file = File::options()
+                .create(true)
+                .read(true)
+                .append(true)
+                .open(&path)?;
             // An incomplete last line, for example after a full disk, must not corrupt this one.
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes)?;
             file.set_len(whole_lines(&bytes) as u64)?;
-            let mut line = serde_json::to_vec(&Line { entry: entry.clone(), host: Some(HostId::here()) })?;
+            let mut line = serde_json::to_vec(&Line {
+                entry: entry.clone(),
+                host: Some(HostId::here()),
+            })?;
             line.push(b'\n');
             file.write_all(&line)?;
             file.sync_all()
@@ -223,11 +254,15 @@ impl Folder {
 
     /// Keeps everything until `quorate clean` removes it. Returns whether there is anything.
     pub(super) fn keep(&self) -> Result<bool, StoreError> {
-        if self.ledger()?.is_empty() { Ok(false) } else { self.enter(&Entry::Kept).map(|()| true) }
+        if self.ledger()?.is_empty() {
+            Ok(false)
+        } else {
+            self.enter(&Entry::Kept).map(|()| true)
+        }
     }
 
-    /// The entries since the last removal. Fails if they are from another host, which alone can see what they created. An incomplete last
-    /// line is ignored: nothing was created after it.
+    /// The entries since the last removal. Fails if they are from another host, which alone can see
+    /// what they created. An incomplete last line is ignored: nothing was created after it.
     pub(crate) fn ledger(&self) -> Result<Vec<Entry>, StoreError> {
         self.check_trust()?;
         let path = self.path.join(LEDGER);
@@ -236,7 +271,8 @@ impl Folder {
             read => read.map_err(StoreError::file(&path))?,
         };
         let (mut entries, mut elsewhere) = (Vec::new(), None);
-        for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter() {
+        for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter()
+        {
             let Line { entry, host } = line.map_err(|error| {
                 let (path, run, prefix) = (path.display(), &self.run, site::prefix(&self.run));
                 let fix = format!(
@@ -253,14 +289,22 @@ impl Folder {
             }
         }
         match elsewhere {
-            Some(host) => Err(StoreError::OtherHost { host: host.name, folder: self.clone() }),
+            Some(host) => Err(StoreError::OtherHost {
+                host: host.name,
+                folder: self.clone(),
+            }),
             None => Ok(entries),
         }
     }
 
-    /// Whether the run may have changed a cluster that somebody else built, apart from taking its lock.
+    /// Whether the run may have changed a cluster that somebody else built, apart from taking its
+    /// lock.
     pub(super) fn has_changed_cluster(&self) -> bool {
-        self.ledger().is_ok_and(|ledger| ledger.iter().any(|entry| matches!(entry, Entry::Attached { .. })))
+        self.ledger().is_ok_and(|ledger| {
+            ledger
+                .iter()
+                .any(|entry| matches!(entry, Entry::Attached { .. }))
+        })
     }
 
     /// Who is responsible for what the run created.
@@ -280,11 +324,14 @@ impl Folder {
         })
     }
 
-    /// Lists everything in the ledger that still exists. If it is on another host, names that host instead.
+    /// Lists everything in the ledger that still exists. If it is on another host, names that host
+    /// instead.
     pub(crate) async fn remains(&self) -> Result<Vec<String>, StoreError> {
         let ledger = match self.ledger() {
             Err(StoreError::OtherHost { host, .. }) => {
-                return Ok(vec![format!("on host {host}: use `quorate ls` and `quorate clean` there")]);
+                return Ok(vec![format!(
+                    "on host {host}: use `quorate ls` and `quorate clean` there"
+                )]);
             }
             ledger => ledger?,
         };
@@ -292,26 +339,40 @@ impl Folder {
         for entry in &ledger {
             match entry {
                 Entry::Machines { provider } => {
-                    let found = async { providers::by_name(provider)?.list(&site::prefix(&self.run)).await };
+                    let found = async {
+                        providers::by_name(provider)?
+                            .list(&site::prefix(&self.run))
+                            .await
+                    };
                     remains.extend(found.await.map_err(|error| self.machines(&error))?);
                 }
                 Entry::Sockets if self.sockets().exists() => {
                     remains.push(format!("folder {}", self.sockets().display()));
                 }
-                Entry::Locked { file } => remains.push(format!("the lock of the cluster of {}", file.display())),
+                Entry::Locked { file } => {
+                    remains.push(format!("the lock of the cluster of {}", file.display()))
+                }
                 Entry::Attached { file } => {
-                    remains.push(format!("objects and faults in the cluster of {}", file.display()));
+                    remains.push(format!(
+                        "objects and faults in the cluster of {}",
+                        file.display()
+                    ));
                 }
                 _ => {}
             }
         }
         let faults = active_faults(&ledger).into_iter();
-        remains.extend(faults.map(|(machine, verb)| format!("active fault: {}", fault::describe(&verb, &machine))));
+        remains.extend(
+            faults.map(|(machine, verb)| {
+                format!("active fault: {}", fault::describe(&verb, &machine))
+            }),
+        );
         Ok(remains)
     }
 
-    /// Removes everything in the ledger, newest first, and the credentials, but not the evidence. The caller must hold the run's lock.
-    /// Returns what happened to each fault in a cluster that somebody else built.
+    /// Removes everything in the ledger, newest first, and the credentials, but not the evidence.
+    /// The caller must hold the run's lock. Returns what happened to each fault in a cluster
+    /// that somebody else built.
     pub async fn remove(&self) -> Result<Vec<String>, StoreError> {
         let ledger = self.ledger()?;
         let mut notes = Vec::new();
@@ -319,20 +380,31 @@ impl Folder {
             match entry {
                 Entry::Machines { provider } => {
                     let removed = async {
-                        let (provider, log) = (providers::by_name(provider)?, self.path.join(REMOVAL_LOG));
+                        let (provider, log) =
+                            (providers::by_name(provider)?, self.path.join(REMOVAL_LOG));
                         crate::machine::remove(provider.as_ref(), &self.run, &self.path, &log).await
                     };
                     removed.await.map_err(|error| self.machines(&error))?;
                 }
                 Entry::Sockets => remove_folder(&self.sockets())?,
                 // Restoring the cluster releases its lock.
-                Entry::Locked { file } if !self.has_changed_cluster() => attach::unlock(self, file).await,
+                Entry::Locked { file } if !self.has_changed_cluster() => {
+                    attach::unlock(self, file).await
+                }
                 Entry::Attached { file } => {
                     let released = attach::release(self, file, active_faults(&ledger)).await;
                     notes.extend(released.map_err(|error| {
                         let (file, run) = (file.display(), &self.run);
-                        let fix = format!("if the cluster no longer exists, delete {}", self.path.display());
-                        Problem::new(format!("cannot restore the cluster of {file} after run {run}: {error}"), fix)
+                        let fix = format!(
+                            "if the cluster no longer exists, delete {}",
+                            self.path.display()
+                        );
+                        Problem::new(
+                            format!(
+                                "cannot restore the cluster of {file} after run {run}: {error}"
+                            ),
+                            fix,
+                        )
                     })?);
                 }
                 _ => {}
@@ -347,14 +419,21 @@ impl Folder {
 
     /// Removes what a run left behind, if the run has ended. Returns the same as [`Self::remove`].
     pub(crate) async fn remove_orphan(&self) -> Result<Vec<String>, StoreError> {
-        let in_progress =
-            || Problem::new(format!("run {} is still in progress", self.run), "stop it first with Ctrl-C");
+        let in_progress = || {
+            Problem::new(
+                format!("run {} is still in progress", self.run),
+                "stop it first with Ctrl-C",
+            )
+        };
         let _alive = self.hold()?.ok_or_else(in_progress)?;
         self.remove().await
     }
 
     fn machines(&self, error: &MachineError) -> StoreError {
-        StoreError::Other(format!("cannot list or remove the machines of run {}: {error}", self.run))
+        StoreError::Other(format!(
+            "cannot list or remove the machines of run {}: {error}",
+            self.run
+        ))
     }
 
     /// Locks the run until the result is dropped. Returns `None` if it is in progress.
@@ -367,10 +446,13 @@ impl Folder {
         }
     }
 
-    /// Deletes the run's folder if the run has ended and left nothing behind. Returns whether the folder was deleted.
+    /// Deletes the run's folder if the run has ended and left nothing behind. Returns whether the
+    /// folder was deleted.
     pub(super) fn delete(&self) -> Result<bool, StoreError> {
         // `quorate ls` reports runs that cannot be locked, and damaged ledgers.
-        let Ok(Some(_lock)) = self.hold() else { return Ok(false) };
+        let Ok(Some(_lock)) = self.hold() else {
+            return Ok(false);
+        };
         let is_clean = self.ledger().is_ok_and(|ledger| ledger.is_empty());
         if is_clean {
             remove_folder(&self.path)?;
@@ -387,13 +469,20 @@ impl Folder {
     fn lock_file(&self) -> Result<File, StoreError> {
         self.check_trust()?;
         let path = self.path.join(LOCK);
-        File::options().create(true).append(true).open(&path).map_err(StoreError::file(&path))
+        File::options()
+            .create(true)
+            .append(true)
+            .open(&path)
+            .map_err(StoreError::file(&path))
     }
 }
 
 /// The length of all complete lines.
 fn whole_lines(bytes: &[u8]) -> usize {
-    bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1)
+    bytes
+        .iter()
+        .rposition(|byte| *byte == b'\n')
+        .map_or(0, |at| at + 1)
 }
 
 /// The faults that are active in a cluster that somebody else built.
@@ -427,18 +516,34 @@ mod tests {
 
     fn folder() -> (tempfile::TempDir, Folder) {
         let temp = trust::private_folder();
-        let run = temp.path().file_name().unwrap().to_str().unwrap().trim_start_matches('.').to_owned();
-        let folder = Folder { path: temp.path().join(&run), run };
+        let run = temp
+            .path()
+            .file_name()
+            .unwrap()
+            .to_str()
+            .unwrap()
+            .trim_start_matches('.')
+            .to_owned();
+        let folder = Folder {
+            path: temp.path().join(&run),
+            run,
+        };
         std::fs::create_dir(folder.path()).unwrap();
         (temp, folder)
     }
 
     fn machines() -> Entry {
-        Entry::Machines { provider: "docker".into() }
+        Entry::Machines {
+            provider: "docker".into(),
+        }
     }
 
     fn append(folder: &Folder, text: &str) {
-        let mut file = File::options().create(true).append(true).open(folder.path().join(LEDGER)).unwrap();
+        let mut file = File::options()
+            .create(true)
+            .append(true)
+            .open(folder.path().join(LEDGER))
+            .unwrap();
         file.write_all(text.as_bytes()).unwrap();
     }
 
@@ -481,7 +586,10 @@ mod tests {
         append(&folder, "{\"kind\":\"spaceship\"}\n");
         for error in [folder.ledger().unwrap_err(), folder.owner().unwrap_err()] {
             let text = error.to_string();
-            assert!(text.contains("ledger.jsonl is damaged") && text.contains("at line 2"), "{text}");
+            assert!(
+                text.contains("ledger.jsonl is damaged") && text.contains("at line 2"),
+                "{text}"
+            );
         }
     }
 
@@ -503,7 +611,10 @@ mod tests {
             (Some(machines()), Owner::Orphaned),
             (Some(Entry::Kept), Owner::Kept),
             (
-                Some(Entry::Left { fingerprint: "docker".into(), network: "172.27.11.0/24".parse().unwrap() }),
+                Some(Entry::Left {
+                    fingerprint: "docker".into(),
+                    network: "172.27.11.0/24".parse().unwrap(),
+                }),
                 Owner::Left,
             ),
             (Some(Entry::Taken), Owner::Orphaned),
@@ -518,11 +629,21 @@ mod tests {
     #[tokio::test]
     async fn only_the_latest_list_of_active_faults_counts() {
         let (_temp, folder) = folder();
-        for verbs in [vec![Verb::Kill], vec![Verb::Kill, Verb::Pause], vec![Verb::Pause]] {
-            let active = verbs.into_iter().map(|verb| (MachineName("master1".into()), verb)).collect();
+        for verbs in [
+            vec![Verb::Kill],
+            vec![Verb::Kill, Verb::Pause],
+            vec![Verb::Pause],
+        ] {
+            let active = verbs
+                .into_iter()
+                .map(|verb| (MachineName("master1".into()), verb))
+                .collect();
             folder.enter(&Entry::Faults { active }).unwrap();
         }
-        assert_eq!(folder.remains().await.unwrap(), ["active fault: pause master1"]);
+        assert_eq!(
+            folder.remains().await.unwrap(),
+            ["active fault: pause master1"]
+        );
     }
 
     #[tokio::test]
@@ -532,9 +653,19 @@ mod tests {
         std::fs::create_dir(&sockets).unwrap();
         folder.enter(&Entry::Sockets).unwrap();
         let alive = folder.hold().unwrap();
-        assert!(folder.remove_orphan().await.unwrap_err().to_string().contains("is still in progress"));
+        assert!(
+            folder
+                .remove_orphan()
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("is still in progress")
+        );
         assert!(sockets.exists());
-        assert_eq!(folder.remains().await.unwrap(), [format!("folder {}", sockets.display())]);
+        assert_eq!(
+            folder.remains().await.unwrap(),
+            [format!("folder {}", sockets.display())]
+        );
         drop(alive);
         std::fs::remove_dir(sockets).unwrap();
     }
@@ -542,7 +673,10 @@ mod tests {
     #[test]
     fn a_ledger_without_a_host_belongs_to_this_host() {
         let (_temp, folder) = folder();
-        append(&folder, "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"kept\"}\n");
+        append(
+            &folder,
+            "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"kept\"}\n",
+        );
         assert_eq!(folder.ledger().unwrap(), [machines(), Entry::Kept]);
         assert_eq!(folder.owner().unwrap(), Owner::Kept);
     }
@@ -550,10 +684,15 @@ mod tests {
     #[tokio::test]
     async fn machines_on_another_host_are_not_forgotten() {
         let (_temp, folder) = folder();
-        append(&folder, "{\"kind\":\"kept\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n");
+        append(
+            &folder,
+            "{\"kind\":\"kept\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n",
+        );
         assert_eq!(folder.owner().unwrap(), Owner::Elsewhere);
         assert!(folder.remains().await.unwrap()[0].starts_with("on host node-a"));
-        assert!(matches!(folder.remove_orphan().await, Err(StoreError::OtherHost { host, .. }) if host == "node-a"));
+        assert!(
+            matches!(folder.remove_orphan().await, Err(StoreError::OtherHost { host, .. }) if host == "node-a")
+        );
         assert_eq!(folder.owner().unwrap(), Owner::Elsewhere);
     }
 
@@ -562,7 +701,10 @@ mod tests {
         let (temp, folder) = folder();
         let precious = temp.path().join("precious");
         std::fs::create_dir(&precious).unwrap();
-        append(&folder, &format!("{{\"kind\":\"folder\",\"path\":{precious:?}}}\n"));
+        append(
+            &folder,
+            &format!("{{\"kind\":\"folder\",\"path\":{precious:?}}}\n"),
+        );
         assert_eq!(folder.ledger().unwrap(), [Entry::Sockets]);
         folder.remove_orphan().await.unwrap();
         assert_eq!(folder.owner().unwrap(), Owner::Nothing);
@@ -574,7 +716,9 @@ mod tests {
         let (temp, folder) = folder();
         folder.enter(&machines()).unwrap();
         let ledger = folder.path().join(LEDGER);
-        let mode = |path: &Path, mode| std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+        let mode = |path: &Path, mode| {
+            std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap()
+        };
         for open in [temp.path(), folder.path(), &ledger] {
             mode(temp.path(), 0o755);
             mode(folder.path(), 0o755);
@@ -582,11 +726,15 @@ mod tests {
             assert_eq!(folder.owner().unwrap(), Owner::Orphaned);
             mode(open, 0o777);
             std::fs::remove_file(folder.path().join(LOCK)).unwrap();
-            for error in
-                [folder.owner().unwrap_err(), folder.ledger().unwrap_err(), folder.remove_orphan().await.unwrap_err()]
-            {
+            for error in [
+                folder.owner().unwrap_err(),
+                folder.ledger().unwrap_err(),
+                folder.remove_orphan().await.unwrap_err(),
+            ] {
                 assert!(
-                    error.to_string().starts_with(&format!("{} is writable by other users", open.display())),
+                    error
+                        .to_string()
+                        .starts_with(&format!("{} is writable by other users", open.display())),
                     "{error}"
                 );
             }

@@ -37,16 +37,24 @@ pub(super) struct Testbed {
 impl Testbed {
     /// Gives etcd a database of the size that the scenario wants.
     pub(super) async fn fill_database(&self) -> Result<()> {
-        let (Some(size), Some(member)) = (self.scenario.load.database, self.scenario.topology.members().next()) else {
+        let (Some(size), Some(member)) = (
+            self.scenario.load.database,
+            self.scenario.topology.members().next(),
+        ) else {
             return Ok(());
         };
         let span = self.recorder.span(Phase::BringUp, "fill etcd's database");
         let report = |done| span.advance("writing", done, Some(size), "bytes");
-        let filled = fault::etcd::grow(&self.faults(None, &self.cancel), &member.name, size, report).await;
+        let filled =
+            fault::etcd::grow(&self.faults(None, &self.cancel), &member.name, size, report).await;
         end(&span, filled.map_err(|error| stopped(&error, &self.cancel)))
     }
 
-    pub(super) fn faults<'a>(&'a self, step: Option<usize>, cancel: &'a CancellationToken) -> FaultContext<'a> {
+    pub(super) fn faults<'a>(
+        &'a self,
+        step: Option<usize>,
+        cancel: &'a CancellationToken,
+    ) -> FaultContext<'a> {
         FaultContext {
             fleet: &self.fleet,
             access: &self.access,
@@ -67,28 +75,63 @@ impl Testbed {
             ended = faults.end_all(|_| true) => ended,
             never = faults.renew_leases() => match never {},
         };
-        // If a fault was gone, the scenario has not tested what it says, unless a procedure of the user's or an interrupted step may have
-        // ended it.
-        let mut since_a_fault = self.scenario.steps.iter().skip_while(|step| step.fault().is_none());
-        let explained = self.cancel.is_cancelled() || since_a_fault.any(|step| matches!(step.action, Action::Run(_)));
-        let problems = if explained { ended.failed } else { [ended.failed, ended.gone].concat() };
-        end(&span, if problems.is_empty() { Ok(()) } else { Err(Failure::Broken(problems.join("; "))) })
+        // If a fault was gone, the scenario has not tested what it says, unless a procedure of the
+        // user's or an interrupted step may have ended it.
+        let mut since_a_fault = self
+            .scenario
+            .steps
+            .iter()
+            .skip_while(|step| step.fault().is_none());
+        let explained = self.cancel.is_cancelled()
+            || since_a_fault.any(|step| matches!(step.action, Action::Run(_)));
+        let problems = if explained {
+            ended.failed
+        } else {
+            [ended.failed, ended.gone].concat()
+        };
+        end(
+            &span,
+            if problems.is_empty() {
+                Ok(())
+            } else {
+                Err(Failure::Broken(problems.join("; ")))
+            },
+        )
     }
 
-    /// Runs the steps of `finally`, whatever has happened. Without a cluster, there is nothing to clean up.
+    /// Runs the steps of `finally`, whatever has happened. Without a cluster, there is nothing to
+    /// clean up.
     pub(super) async fn finish(&self) -> Result<()> {
         let mut finished = Ok(());
-        for (index, step) in self.scenario.finally.iter().enumerate().filter(|_| self.proven.get()) {
-            let Action::Run(procedure) = &step.action else { continue };
+        for (index, step) in self
+            .scenario
+            .finally
+            .iter()
+            .enumerate()
+            .filter(|_| self.proven.get())
+        {
+            let Action::Run(procedure) = &step.action else {
+                continue;
+            };
             let span = self.recorder.span(Phase::CleanUp, step.to_string());
-            let on = procedure
-                .on
-                .as_ref()
-                .and_then(|on| known_machines(on, &self.scenario.topology, &self.monitor.history()));
+            let on = procedure.on.as_ref().and_then(|on| {
+                known_machines(on, &self.scenario.topology, &self.monitor.history())
+            });
             let name = format!("finally-{}", index + 1);
-            let ended = procedure::run(self, &name, procedure, on.as_deref(), &CancellationToken::new()).await;
+            let ended = procedure::run(
+                self,
+                &name,
+                procedure,
+                on.as_deref(),
+                &CancellationToken::new(),
+            )
+            .await;
             let ended = ended.map_err(|failure| {
-                broken(format!("a step of `finally` failed (line {}): {}", step.line(), failure.reason()))
+                broken(format!(
+                    "a step of `finally` failed (line {}): {}",
+                    step.line(),
+                    failure.reason()
+                ))
             });
             finished = finished.and(end(&span, ended));
         }
@@ -97,6 +140,10 @@ impl Testbed {
 
     /// A machine by its name.
     pub(super) fn machine(&self, name: &str) -> Option<&MachineName> {
-        self.scenario.topology.machines.keys().find(|machine| machine.as_str() == name)
+        self.scenario
+            .topology
+            .machines
+            .keys()
+            .find(|machine| machine.as_str() == name)
     }
 }

@@ -1,5 +1,6 @@
-//! Detects changes that no step of the scenario caused, for example when another user of the host stops a container. If a machine
-//! changes, the run stops. If an etcd member stops, that is only reported.
+//! Detects changes that no step of the scenario caused, for example when another user of the host
+//! stops a container. If a machine changes, the run stops. If an etcd member stops, that is only
+//! reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -38,10 +39,13 @@ pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<(
         never = report_stopped_members(testbed) => match never {},
         never = faults.renew_leases() => match never {},
     };
-    // The cluster is neither to blame nor to praise if somebody else has just switched off a machine.
+    // The cluster is neither to blame nor to praise if somebody else has just switched off a
+    // machine.
     match ended {
         Ok(()) | Err(Failure::Failed(_) | Failure::Violated(_)) => {
-            unexpected_change(testbed, &mut known).await.map_or(ended, |change| Err(Failure::Broken(change)))
+            unexpected_change(testbed, &mut known)
+                .await
+                .map_or(ended, |change| Err(Failure::Broken(change)))
         }
         Err(_) => ended,
     }
@@ -49,7 +53,12 @@ pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<(
 
 /// Checks all machines. Returns a change since the last check that no step caused, if there is one.
 async fn unexpected_change<'a>(testbed: &'a Testbed, known: &mut Known<'a>) -> Option<String> {
-    let Testbed { fleet, active, cancel, .. } = testbed;
+    let Testbed {
+        fleet,
+        active,
+        cancel,
+        ..
+    } = testbed;
     let now = Instant::now();
     let states = fleet.machines().map(|machine| async move {
         let observed = fleet.state(&machine.name, cancel).await;
@@ -58,8 +67,9 @@ async fn unexpected_change<'a>(testbed: &'a Testbed, known: &mut Known<'a>) -> O
     // A state that cannot be read now is read the next time.
     for (name, observed) in join_all(states).await.into_iter().flatten() {
         let before = known.insert(name, (now, observed.proof.clone()));
-        let seen =
-            before.as_ref().is_some_and(|(at, proof)| *proof == observed.proof || active.touched(name, at.elapsed()));
+        let seen = before.as_ref().is_some_and(|(at, proof)| {
+            *proof == observed.proof || active.touched(name, at.elapsed())
+        });
         let expected = seen
             || match observed.state {
                 State::Running => before.is_none(),
@@ -71,10 +81,20 @@ async fn unexpected_change<'a>(testbed: &'a Testbed, known: &mut Known<'a>) -> O
                 State::Running => "was restarted".to_owned(),
                 state => format!("is {state}"),
             };
-            let hint = if observed.killed { " (perhaps the host ran out of memory: see `dmesg`)" } else { "" };
-            let message = format!("{name} {change}, but not by this scenario{hint}: {}", observed.proof);
+            let hint = if observed.killed {
+                " (perhaps the host ran out of memory: see `dmesg`)"
+            } else {
+                ""
+            };
+            let message = format!(
+                "{name} {change}, but not by this scenario{hint}: {}",
+                observed.proof
+            );
             fleet.record_state(name, observed);
-            testbed.recorder.record(What::Unexplained { machine: name.to_string(), message: message.clone() });
+            testbed.recorder.record(What::Unexplained {
+                machine: name.to_string(),
+                message: message.clone(),
+            });
             return Some(message);
         }
     }
@@ -83,17 +103,36 @@ async fn unexpected_change<'a>(testbed: &'a Testbed, known: &mut Known<'a>) -> O
 
 /// Reports etcd members that stop although no fault affects their machine.
 async fn report_stopped_members(testbed: &Testbed) -> Infallible {
-    let Testbed { fleet, active, recorder, .. } = testbed;
+    let Testbed {
+        fleet,
+        active,
+        recorder,
+        ..
+    } = testbed;
     let (mut events, started) = (recorder.follow(), Instant::now());
     // Observers repeat what they see, but only the moment when a member stops is news.
     let mut stopped = BTreeSet::new();
     while let Some(event) = events.recv().await {
-        let What::Etcd(Etcd { machine, error, silence, .. }) = event.what else { continue };
-        let (Some(silence @ (Silence::Down | Silence::Mute)), Some(error)) = (silence, error) else {
+        let What::Etcd(Etcd {
+            machine,
+            error,
+            silence,
+            ..
+        }) = event.what
+        else {
+            continue;
+        };
+        let (Some(silence @ (Silence::Down | Silence::Mute)), Some(error)) = (silence, error)
+        else {
             stopped.remove(&machine);
             continue;
         };
-        let Some(name) = testbed.machine(&machine).filter(|_| stopped.insert(machine.clone())) else { continue };
+        let Some(name) = testbed
+            .machine(&machine)
+            .filter(|_| stopped.insert(machine.clone()))
+        else {
+            continue;
+        };
         let aftermath = fleet.timeout(AFTERMATH).min(started.elapsed());
         // A member that does not answer may be waiting for others with a fault.
         let expected = match silence {
@@ -101,7 +140,9 @@ async fn report_stopped_members(testbed: &Testbed) -> Infallible {
             _ => !active.quiet(aftermath),
         };
         if !expected {
-            let message = format!("the etcd member on {machine} stopped, but this scenario did not stop it: {error}");
+            let message = format!(
+                "the etcd member on {machine} stopped, but this scenario did not stop it: {error}"
+            );
             recorder.record(What::Unexplained { machine, message });
         }
     }

@@ -25,7 +25,8 @@ use crate::scenario::{Procedure, Snapshot};
 pub(super) struct RealWorld<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) observers: &'a Observers,
-    /// How many writes had been acknowledged before and after the latest snapshot of etcd was saved.
+    /// How many writes had been acknowledged before and after the latest snapshot of etcd was
+    /// saved.
     pub(super) saved: Cell<(usize, usize)>,
 }
 
@@ -36,11 +37,18 @@ impl World for RealWorld<'_> {
     }
 
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
-        self.testbed.faults(Some(step), &self.testbed.cancel).inject(verb, on).await.map_err(broken)
+        self.testbed
+            .faults(Some(step), &self.testbed.cancel)
+            .inject(verb, on)
+            .await
+            .map_err(broken)
     }
 
     async fn revert(&self, on: &[MachineName]) -> Ended {
-        self.testbed.faults(None, &self.testbed.cancel).end_all(|machine| on.contains(machine)).await
+        self.testbed
+            .faults(None, &self.testbed.cancel)
+            .end_all(|machine| on.contains(machine))
+            .await
     }
 
     async fn run(
@@ -51,7 +59,14 @@ impl World for RealWorld<'_> {
         cancel: &CancellationToken,
     ) -> Result<()> {
         let before = self.observers.acknowledged();
-        procedure::run(self.testbed, &format!("step-{}", step + 1), procedure, on, cancel).await?;
+        procedure::run(
+            self.testbed,
+            &format!("step-{}", step + 1),
+            procedure,
+            on,
+            cancel,
+        )
+        .await?;
         let acknowledged = (before, self.observers.acknowledged());
         match procedure.snapshot {
             Some(Snapshot::Saved) => self.saved.set(acknowledged),
@@ -70,27 +85,62 @@ impl World for RealWorld<'_> {
     }
 
     async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested {
-        let Testbed { scenario, fleet, access, .. } = self.testbed;
+        let Testbed {
+            scenario,
+            fleet,
+            access,
+            ..
+        } = self.testbed;
         let topology = &scenario.topology;
-        check.test(&TestContext { topology, fleet, access, observers: self.observers, history, cancel }).await
+        check
+            .test(&TestContext {
+                topology,
+                fleet,
+                access,
+                observers: self.observers,
+                history,
+                cancel,
+            })
+            .await
     }
 
     async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>> {
         let is_meant = |pod: &&Pod| match workload {
             Some(name) => probe::workload(pod).is_some_and(|(_, owner)| owner == name),
             // Whatever the distribution, these pods have this label.
-            None => pod.labels().get("k8s-app").is_some_and(|app| app == "kube-dns"),
+            None => pod
+                .labels()
+                .get("k8s-app")
+                .is_some_and(|app| app == "kube-dns"),
         };
         let pods: Api<Pod> = Api::all(self.observers.balancer().clone());
-        let pods = pods.list(&ListParams::default().fields("status.phase=Running")).await.map_err(broken)?;
-        let pods = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).filter(is_meant);
-        Ok(pods.filter_map(|pod| Some(probe::machine(pod.spec.as_ref()?.node_name.as_ref()?))).collect())
+        let pods = pods
+            .list(&ListParams::default().fields("status.phase=Running"))
+            .await
+            .map_err(broken)?;
+        let pods = pods
+            .iter()
+            .filter(|pod| pod.metadata.deletion_timestamp.is_none())
+            .filter(is_meant);
+        Ok(pods
+            .filter_map(|pod| Some(probe::machine(pod.spec.as_ref()?.node_name.as_ref()?)))
+            .collect())
     }
 
     async fn inspections(&self) -> Vec<Inspection> {
         let fleet = &self.testbed.fleet;
-        let mut inspections = vec![Inspection::Runtimes, Inspection::ControlPlanes, Inspection::Peers];
-        if fleet.can(fleet.machines().map(|machine| &machine.name), Capability::OwnClock).await {
+        let mut inspections = vec![
+            Inspection::Runtimes,
+            Inspection::ControlPlanes,
+            Inspection::Peers,
+        ];
+        if fleet
+            .can(
+                fleet.machines().map(|machine| &machine.name),
+                Capability::OwnClock,
+            )
+            .await
+        {
             inspections.push(Inspection::Clocks);
         }
         if fleet.is_built() {
@@ -106,12 +156,17 @@ impl World for RealWorld<'_> {
             Inspection::Runtimes => inspect::runtimes(self.testbed).await,
             Inspection::Peers => inspect::peers(self.testbed).await,
             Inspection::Dns => inspect::dns(self.testbed, self.observers.balancer(), self).await,
-            Inspection::Workload => super::workload::inspect(self.testbed, self.observers.balancer()).await,
+            Inspection::Workload => {
+                super::workload::inspect(self.testbed, self.observers.balancer()).await
+            }
         }
     }
 
     async fn stop_writing(&self) -> Result<()> {
-        self.observers.settle().await.map_err(|panic| broken(format!("an observer failed: {panic}")))
+        self.observers
+            .settle()
+            .await
+            .map_err(|panic| broken(format!("an observer failed: {panic}")))
     }
 
     async fn audit(&self) -> Result<(), Doubt> {

@@ -1,7 +1,9 @@
 //! `load`: what keeps the cluster busy while the steps run.
 
 use super::Load;
-use crate::syntax::{Field, Node, Problems, Scope, Table, format_size, number, number_schema, size};
+use crate::syntax::{
+    Field, Node, Problems, Scope, Table, format_size, number, number_schema, size,
+};
 
 pub(super) static LOAD: Table = Table {
     what: "`load`",
@@ -31,11 +33,19 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
         let size = size::decode(node, problems)?;
         if scope.attached {
             let problem = "Quorate does not fill the database of a cluster that it has not built";
-            problems.error(&node.place, problem).fix("remove `database`");
+            problems
+                .error(&node.place, problem)
+                .fix("remove `database`");
         }
         if size > LARGEST {
-            let problem = format!("a database of {} leaves no room for the scenario", format_size(size));
-            problems.error(&node.place, problem).fix(format!("write at most `database: {}`", format_size(LARGEST)));
+            let problem = format!(
+                "a database of {} leaves no room for the scenario",
+                format_size(size)
+            );
+            problems.error(&node.place, problem).fix(format!(
+                "write at most `database: {}`",
+                format_size(LARGEST)
+            ));
         }
         Some(size)
     });

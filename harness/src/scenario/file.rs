@@ -7,13 +7,17 @@ use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 
-use super::{Action, Procedure, Scenario, background, cluster, library, shipped, step, topology, upgrade};
+use super::{
+    Action, Procedure, Scenario, background, cluster, library, shipped, step, topology, upgrade,
+};
 use crate::check::invariant;
 use crate::model::{
-    DEFAULT_NETWORK, KubernetesVersion, Machine, NetworkPlugin, Origin, Role, Topology, Workload, relocate,
+    DEFAULT_NETWORK, KubernetesVersion, Machine, NetworkPlugin, Origin, Role, Topology, Workload,
+    relocate,
 };
 use crate::syntax::{
-    Field, Node, Place, Problems, Scope, Source, Table, at_most, name, target, text, text_schema, yaml,
+    Field, Node, Place, Problems, Scope, Source, Table, at_most, name, target, text, text_schema,
+    yaml,
 };
 
 const MOST_INVARIANTS: usize = 100;
@@ -42,7 +46,11 @@ pub(crate) static SCENARIO: Table = Table {
             "Invariants, which must hold from the first step to the end",
             invariant::schema,
         ),
-        Field::required("steps: [{ expect: { nodes: ready, within: 5m } }]", "What happens, in order", step::schema),
+        Field::required(
+            "steps: [{ expect: { nodes: ready, within: 5m } }]",
+            "What happens, in order",
+            step::schema,
+        ),
         Field::optional(
             "load: { writes: 200 }",
             "What keeps the cluster busy while the steps run. Default: only what Quorate checks",
@@ -101,14 +109,18 @@ pub fn load_topology(path: Option<&Path>, options: &LoadOptions) -> Result<Topol
         Some(path) => shipped::read(path, problems),
         None => library::default(),
     };
-    finish(|problems| decode(&read(problems)?, options, problems)).map(|((_, topology), _)| topology)
+    finish(|problems| decode(&read(problems)?, options, problems))
+        .map(|((_, topology), _)| topology)
 }
 
 /// Checks a scenario or a topology. Returns the scenario, if it is one, and the warnings.
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn validate(path: &Path, options: &LoadOptions) -> Result<(Option<Scenario>, Problems), Problems> {
+pub fn validate(
+    path: &Path,
+    options: &LoadOptions,
+) -> Result<(Option<Scenario>, Problems), Problems> {
     let decoded = finish(|problems| decode(&shipped::read(path, problems)?, options, problems));
     decoded.map(|((scenario, _), warnings)| (scenario, warnings))
 }
@@ -126,9 +138,15 @@ fn decode(
             .fix("use it as the `workload` of a topology; `quorate scenarios kill-one-master` prints a scenario");
         None
     } else if cluster::is_cluster(&node) {
-        Some((None, cluster::decode(&node, &mut Scope::default(), problems)?))
+        Some((
+            None,
+            cluster::decode(&node, &mut Scope::default(), problems)?,
+        ))
     } else if topology::is_topology(&node) {
-        Some((None, topology::decode(&node, options, &mut Scope::default(), problems)?))
+        Some((
+            None,
+            topology::decode(&node, options, &mut Scope::default(), problems)?,
+        ))
     } else {
         let scenario = decode_scenario(&node, options, problems)?;
         let topology = scenario.topology.clone();
@@ -136,9 +154,11 @@ fn decode(
     }
 }
 
-/// Runs `decode`. Returns the result and its warnings, or all problems if one of them is an error. So after an error, it does not matter
-/// what a decoder returns.
-pub(super) fn finish<T>(decode: impl FnOnce(&mut Problems) -> Option<T>) -> Result<(T, Problems), Problems> {
+/// Runs `decode`. Returns the result and its warnings, or all problems if one of them is an error.
+/// So after an error, it does not matter what a decoder returns.
+pub(super) fn finish<T>(
+    decode: impl FnOnce(&mut Problems) -> Option<T>,
+) -> Result<(T, Problems), Problems> {
     let mut problems = Problems::default();
     let value = decode(&mut problems);
     problems.sort();
@@ -148,9 +168,15 @@ pub(super) fn finish<T>(decode: impl FnOnce(&mut Problems) -> Option<T>) -> Resu
     }
 }
 
-fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) -> Option<Scenario> {
+fn decode_scenario(
+    node: &Node,
+    options: &LoadOptions,
+    problems: &mut Problems,
+) -> Option<Scenario> {
     let fields = SCENARIO.open(node, problems)?;
-    let name = fields.read("name", problems, |n, p| name::decode_label(n, "a scenario", p));
+    let name = fields.read("name", problems, |n, p| {
+        name::decode_label(n, "a scenario", p)
+    });
     fields.read("description", problems, text);
     let mut scope = Scope::default();
     let mut topology = fields.read("topology", problems, |node, problems| {
@@ -164,12 +190,16 @@ fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) 
         scope = Scope::default();
         let found = cluster::decode_file(cluster, &mut scope, problems);
         // The topology says what the scenario needs.
-        if let (Some(wanted), Some(found), Some(node)) = (&topology, &found, fields.get("topology")) {
+        if let (Some(wanted), Some(found), Some(node)) = (&topology, &found, fields.get("topology"))
+        {
             check_size(wanted, found, &node.place, problems)?;
         }
         topology = found;
     }
-    let steps = fields.get("steps").and_then(Node::items).unwrap_or_default();
+    let steps = fields
+        .get("steps")
+        .and_then(Node::items)
+        .unwrap_or_default();
     scope.choices = steps.iter().flat_map(target::choices).collect();
     scope.runs = steps.iter().any(|step| step.get("run").is_some());
     let load = fields.read("load", problems, |n, p| background::decode(n, &scope, p));
@@ -178,7 +208,9 @@ fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) 
         invariant::decode(node, &scope, problems)
     });
     let steps = fields.read("steps", problems, |n, p| step::decode(n, &scope, p));
-    let finally = fields.read("finally", problems, |n, p| step::decode_finally(n, &scope, p));
+    let finally = fields.read("finally", problems, |n, p| {
+        step::decode_finally(n, &scope, p)
+    });
     let source = &node.place.source;
     let mut scenario = Scenario {
         name: name?,
@@ -205,16 +237,29 @@ fn decode_scenario(node: &Node, options: &LoadOptions, problems: &mut Problems) 
     Some(scenario)
 }
 
-/// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command, a template or a manifest.
+/// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command,
+/// a template or a manifest.
 fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
     let (topology, recipe) = (&scenario.topology, scenario.topology.recipe()?);
-    let mut addresses: BTreeSet<_> = scenario.apps().iter().flat_map(|app| addresses_in(app.address())).collect();
+    let mut addresses: BTreeSet<_> = scenario
+        .apps()
+        .iter()
+        .flat_map(|app| addresses_in(app.address()))
+        .collect();
     let mut scripts = BTreeSet::new();
     for step in scenario.steps.iter().chain(&scenario.finally) {
-        let Action::Run(Procedure { command, .. }) = &step.action else { continue };
+        let Action::Run(Procedure { command, .. }) = &step.action else {
+            continue;
+        };
         addresses.extend(addresses_in(command));
-        let script = step.place.source.folder().join(command.split_whitespace().next().unwrap_or_default());
-        let is_new = script.canonicalize().is_ok_and(|script| scripts.insert(script));
+        let script = step
+            .place
+            .source
+            .folder()
+            .join(command.split_whitespace().next().unwrap_or_default());
+        let is_new = script
+            .canonicalize()
+            .is_ok_and(|script| scripts.insert(script));
         if is_new && let Ok(script) = Source::open(&script, step.place.source.folder()) {
             addresses.extend(addresses_in(&script.text));
         }
@@ -225,22 +270,33 @@ fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
     if let Workload::Manifest { text, .. } = &recipe.workload {
         addresses.extend(addresses_in(text));
     }
-    let mut machines = topology.machines.values().map(|machine| (machine, relocate(machine.ip, DEFAULT_NETWORK)));
+    let mut machines = topology
+        .machines
+        .values()
+        .map(|machine| (machine, relocate(machine.ip, DEFAULT_NETWORK)));
     machines.find(|(_, address)| addresses.contains(address))
 }
 
 fn addresses_in(text: &str) -> impl Iterator<Item = Ipv4Addr> {
-    text.split(|c: char| !c.is_ascii_digit() && c != '.').filter_map(|word| word.parse().ok())
+    text.split(|c: char| !c.is_ascii_digit() && c != '.')
+        .filter_map(|word| word.parse().ok())
 }
 
 /// Reports a cluster that is too small for a scenario.
-fn check_size(wanted: &Topology, found: &Topology, place: &Place, problems: &mut Problems) -> Option<()> {
+fn check_size(
+    wanted: &Topology,
+    found: &Topology,
+    place: &Place,
+    problems: &mut Problems,
+) -> Option<()> {
     for role in [Role::Master, Role::Worker, Role::Etcd] {
         let [wanted, found] = [wanted, found].map(|topology| topology.of_role(role).count());
         if found < wanted {
-            let problem = format!("this scenario needs {wanted} {}, but the cluster has {found}", role.plural());
-            let fix =
-                "name a smaller topology, such as `stacked-3`, or run `kill-one-master`, which fits every cluster";
+            let problem = format!(
+                "this scenario needs {wanted} {}, but the cluster has {found}",
+                role.plural()
+            );
+            let fix = "name a smaller topology, such as `stacked-3`, or run `kill-one-master`, which fits every cluster";
             problems.error(place, problem).fix(fix);
             return None;
         }

@@ -34,17 +34,25 @@ pub(super) static KUBERNETES: Table = Table {
 };
 
 /// Reads `kubernetes`. Options of the command line override it.
-pub(super) fn decode(node: &Node, options: &LoadOptions, problems: &mut Problems) -> Option<Kubernetes> {
+pub(super) fn decode(
+    node: &Node,
+    options: &LoadOptions,
+    problems: &mut Problems,
+) -> Option<Kubernetes> {
     let fields = KUBERNETES.open(node, problems)?;
     let version = match &options.kubernetes_version {
         Some(version) => Some(version.clone()),
         None => fields.read("version", problems, decode_version),
     };
     let default = Ipv4Net::new_assert(Ipv4Addr::new(10, 244, 0, 0), 16);
-    let pod_subnet = fields.read("pod-subnet", problems, |n, p| network::decode(n, 24, p)).unwrap_or(default);
+    let pod_subnet = fields
+        .read("pod-subnet", problems, |n, p| network::decode(n, 24, p))
+        .unwrap_or(default);
     let network_plugin = match &options.network_plugin {
         Some(plugin) => plugin.clone(),
-        None => fields.read("network-plugin", problems, network_plugin::decode).unwrap_or(NetworkPlugin::Bridge),
+        None => fields
+            .read("network-plugin", problems, network_plugin::decode)
+            .unwrap_or(NetworkPlugin::Bridge),
     };
     if let Some(version) = &version
         && !version.release.calico
@@ -57,7 +65,12 @@ pub(super) fn decode(node: &Node, options: &LoadOptions, problems: &mut Problems
         }
         .fix("use a newer one, or the network plugin `bridge`");
     }
-    Some(Kubernetes { version, upgraded_from: None, pod_subnet, network_plugin })
+    Some(Kubernetes {
+        version,
+        upgraded_from: None,
+        pod_subnet,
+        network_plugin,
+    })
 }
 
 /// Without quotes, 1.20 is a number in YAML.
@@ -67,5 +80,7 @@ pub(super) fn version_schema() -> Json {
 
 pub(super) fn decode_version(node: &Node, problems: &mut Problems) -> Option<KubernetesVersion> {
     let version = node.scalar().unwrap_or_default().parse();
-    version.map_err(|Problem { what, fix }| _ = problems.error(&node.place, what).fix(fix)).ok()
+    version
+        .map_err(|Problem { what, fix }| _ = problems.error(&node.place, what).fix(fix))
+        .ok()
 }

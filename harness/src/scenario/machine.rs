@@ -9,8 +9,8 @@ use serde_json::{Value as Json, json};
 use super::{cluster, network};
 use crate::model::{Machine, MachineName, Role};
 use crate::syntax::{
-    Entry, Field, Node, Problems, Scope, Table, Words, at_most, format_size, name, number, number_schema, quoted, size,
-    target,
+    Entry, Field, Node, Problems, Scope, Table, Words, at_most, format_size, name, number,
+    number_schema, quoted, size, target,
 };
 
 const MOST_MACHINES: usize = 250;
@@ -26,12 +26,16 @@ static ROLE: Words<Role> = Words {
     ],
 };
 
-pub(super) const ROLE_KEY: Field =
-    Field::required("role: master", "Role of the machine; `control-plane` is another word for `master`", || {
-        ROLE.schema()
-    });
-pub(super) const IP_KEY: Field =
-    Field::required("ip: 172.27.11.50", "Address on the private network", network::address_schema);
+pub(super) const ROLE_KEY: Field = Field::required(
+    "role: master",
+    "Role of the machine; `control-plane` is another word for `master`",
+    || ROLE.schema(),
+);
+pub(super) const IP_KEY: Field = Field::required(
+    "ip: 172.27.11.50",
+    "Address on the private network",
+    network::address_schema,
+);
 
 pub(super) static MACHINE: Table = Table {
     what: "a machine",
@@ -43,7 +47,8 @@ pub(super) static MACHINE: Table = Table {
     ],
 };
 
-/// The JSON Schema of `machines`. In a topology that extends another, no key of a machine is required.
+/// The JSON Schema of `machines`. In a topology that extends another, no key of a machine is
+/// required.
 pub(super) fn schema(extending: bool) -> Json {
     let mut machine = MACHINE.schema();
     if extending {
@@ -71,16 +76,33 @@ pub(super) fn decode(
     let mut machines: IndexMap<MachineName, Machine> = IndexMap::new();
     for Entry { key, place, value } in entries {
         if target::is_reserved(key) {
-            let problem = format!("{} cannot be the name of a machine: it is a target", quoted(key));
-            problems.error(place, problem).fix(format!("use another name, for example `{key}-1`"));
+            let problem = format!(
+                "{} cannot be the name of a machine: it is a target",
+                quoted(key)
+            );
+            problems
+                .error(place, problem)
+                .fix(format!("use another name, for example `{key}-1`"));
             scope.complete = false;
         } else if !name::check_label(key, "a machine", place, problems) {
             scope.complete = false;
-        } else if let Some(machine) = decode_one(MachineName(key.clone()), value, net, complete, scope, problems) {
+        } else if let Some(machine) = decode_one(
+            MachineName(key.clone()),
+            value,
+            net,
+            complete,
+            scope,
+            problems,
+        ) {
             if let Some(other) = machines.values().find(|other| other.ip == machine.ip) {
                 let place = value.get("ip").map_or(place, |ip| &ip.place);
-                let problem = format!("the address {} is already used by `{}`", machine.ip, other.name);
-                problems.error(place, problem).fix("give each machine its own address");
+                let problem = format!(
+                    "the address {} is already used by `{}`",
+                    machine.ip, other.name
+                );
+                problems
+                    .error(place, problem)
+                    .fix("give each machine its own address");
             }
             machines.insert(machine.name.clone(), machine);
         }
@@ -98,7 +120,12 @@ fn decode_one(
 ) -> Option<Machine> {
     let attached = scope.attached;
     let role = scope.machines.entry(name.clone()).or_default();
-    let fields = if attached { &cluster::MACHINE } else { &MACHINE }.open_part(node, complete, problems)?;
+    let fields = if attached {
+        &cluster::MACHINE
+    } else {
+        &MACHINE
+    }
+    .open_part(node, complete, problems)?;
     *role = fields.read("role", problems, |n, p| ROLE.decode(n, p));
     let ip = fields.read("ip", problems, |node, problems| {
         let ip = network::decode_address(node, problems)?;
@@ -107,7 +134,13 @@ fn decode_one(
     });
     if attached {
         // Only machines that Quorate creates have a size.
-        return Some(Machine { name, role: (*role)?, ip: ip?, memory: 0, cpus: 0 });
+        return Some(Machine {
+            name,
+            role: (*role)?,
+            ip: ip?,
+            memory: 0,
+            cpus: 0,
+        });
     }
     let memory = fields.read("memory", problems, |node, problems| {
         let memory = size::decode(node, problems)?;
@@ -118,22 +151,36 @@ fn decode_one(
             Role::Balancer => 64 << 20,
         };
         if memory < least {
-            let problem = format!("{} of memory may not be enough for this machine", format_size(memory));
-            problems.warning(&node.place, problem).fix(format!("write at least `memory: {}`", format_size(least)));
+            let problem = format!(
+                "{} of memory may not be enough for this machine",
+                format_size(memory)
+            );
+            problems
+                .warning(&node.place, problem)
+                .fix(format!("write at least `memory: {}`", format_size(least)));
         }
         Some(memory)
     });
     let cpus = fields.read("cpus", problems, |node, problems| {
         let cpus = number(node, 1, 256, problems)?;
         if *role == Some(Role::Master) && cpus == 1 {
-            problems.warning(&node.place, "kubeadm needs 2 CPUs on a master").fix("write `cpus: 2`");
+            problems
+                .warning(&node.place, "kubeadm needs 2 CPUs on a master")
+                .fix("write `cpus: 2`");
         }
         Some(cpus)
     });
-    Some(Machine { name, role: (*role)?, ip: ip?, memory: memory?, cpus: cpus? })
+    Some(Machine {
+        name,
+        role: (*role)?,
+        ip: ip?,
+        memory: memory?,
+        cpus: cpus?,
+    })
 }
 
-/// Reports missing or extra machines, an even number of etcd members, and a virtual address that cannot move.
+/// Reports missing or extra machines, an even number of etcd members, and a virtual address that
+/// cannot move.
 pub(super) fn check_roles(
     node: &Node,
     scope: &Scope,
@@ -145,35 +192,61 @@ pub(super) fn check_roles(
     let balancers = scope.of(&[Role::Balancer]);
     if let Some((address, own)) = virtual_address {
         network::check_address(address, net, true, &own.place, problems);
-        if let Some(machine) = machines.into_iter().flat_map(IndexMap::values).find(|machine| machine.ip == address) {
+        if let Some(machine) = machines
+            .into_iter()
+            .flat_map(IndexMap::values)
+            .find(|machine| machine.ip == address)
+        {
             let problem = format!("{} already has the address {address}", machine.name);
-            problems.error(&own.place, problem).fix("use a free address");
+            problems
+                .error(&own.place, problem)
+                .fix("use a free address");
         }
         let role = scope.roles().balancer;
         if scope.knows_roles() && scope.of(&[role]).len() < 2 {
-            let problem = format!("the virtual address cannot move: there are fewer than two {}", role.plural());
-            problems.error(&own.place, problem).fix("extend `stacked-3-vip` or `stacked-3-vip-on-masters`");
+            let problem = format!(
+                "the virtual address cannot move: there are fewer than two {}",
+                role.plural()
+            );
+            problems
+                .error(&own.place, problem)
+                .fix("extend `stacked-3-vip` or `stacked-3-vip-on-masters`");
         }
     } else if let [first, second, ..] = &balancers[..] {
-        let place = node.get(second.as_str()).map_or(&node.place, |second| &second.place);
+        let place = node
+            .get(second.as_str())
+            .map_or(&node.place, |second| &second.place);
         let address = network::address(net, 200);
         problems
             .error(place, format!("there is already a balancer: {first}"))
-            .fix(format!("keep one of them, or add `virtual-address: {address}`, which moves between them"));
+            .fix(format!(
+                "keep one of them, or add `virtual-address: {address}`, which moves between them"
+            ));
     }
-    for (role, number, size) in
-        [(Role::Balancer, 200, "memory: 256MiB, cpus: 1"), (Role::Master, 10, "memory: 2GiB, cpus: 2")]
-    {
+    for (role, number, size) in [
+        (Role::Balancer, 200, "memory: 256MiB, cpus: 1"),
+        (Role::Master, 10, "memory: 2GiB, cpus: 2"),
+    ] {
         // With a virtual address, the masters can be their own balancers.
         let is_needed = role == Role::Master || virtual_address.is_none();
         if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
             let ip = network::address(net, number);
             let problem = format!("the topology has no {role}");
-            problems.error(&node.place, problem).fix(format!("add `{role}1: {{ role: {role}, ip: {ip}, {size} }}`"));
+            problems.error(&node.place, problem).fix(format!(
+                "add `{role}1: {{ role: {role}, ip: {ip}, {size} }}`"
+            ));
         }
     }
-    if let Some(members) = scope.members().filter(|members| *members > 0 && members.is_multiple_of(2)) {
-        let problem = format!("{members} etcd members tolerate no more failures than {}", members - 1);
-        problems.warning(&node.place, problem).fix("use an odd number of members");
+    if let Some(members) = scope
+        .members()
+        .filter(|members| *members > 0 && members.is_multiple_of(2))
+    {
+        let problem = format!(
+            "{members} etcd members tolerate no more failures than {}",
+            members - 1
+        );
+        problems
+            .warning(&node.place, problem)
+            .fix("use an odd number of members");
     }
 }

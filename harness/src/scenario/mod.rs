@@ -1,4 +1,5 @@
-//! Reads scenario and topology files. Each part of their format has a module with its keys and its decoder.
+//! Reads scenario and topology files. Each part of their format has a module with its keys and its
+//! decoder.
 //!
 //! [`crate::plan`] checks afterwards whether the steps make sense in their order.
 
@@ -75,44 +76,80 @@ pub struct Load {
 impl Scenario {
     /// The invariants without their positions.
     pub fn invariants(&self) -> Vec<Invariant> {
-        self.always.iter().map(|always| always.invariant.clone()).collect()
+        self.always
+            .iter()
+            .map(|always| always.invariant.clone())
+            .collect()
     }
 
     /// All checks, each with its step. Invariants belong to the first one.
     pub(crate) fn checks(&self) -> impl Iterator<Item = (&Step, &Check)> {
         let in_steps = self.steps.iter().filter_map(|step| match &step.action {
-            Action::Expect { check, .. } | Action::Hold { check: Some(check), .. } => Some((step, check)),
+            Action::Expect { check, .. }
+            | Action::Hold {
+                check: Some(check), ..
+            } => Some((step, check)),
             _ => None,
         });
-        let in_invariants = self.always.iter().filter_map(|always| Some((&self.steps[0], always.invariant.check()?)));
+        let in_invariants = self
+            .always
+            .iter()
+            .filter_map(|always| Some((&self.steps[0], always.invariant.check()?)));
         in_steps.chain(in_invariants)
     }
 
-    /// Whether a check of the steps, the invariants or the gate is about an object outside the `default` namespace.
+    /// Whether a check of the steps, the invariants or the gate is about an object outside the
+    /// `default` namespace.
     pub(crate) fn needs_all_namespaces(&self) -> bool {
         let checks = self.checks().map(|(_, check)| check);
-        checks.chain(&self.topology.calico_check()).any(Check::needs_all_namespaces)
+        checks
+            .chain(&self.topology.calico_check())
+            .any(Check::needs_all_namespaces)
     }
 
     /// Whether it makes no sense on a cluster without DNS.
     pub fn needs_dns(&self) -> bool {
-        let is_machine = |host: &str| self.topology.machines.keys().any(|machine| machine.as_str() == host);
+        let is_machine = |host: &str| {
+            self.topology
+                .machines
+                .keys()
+                .any(|machine| machine.as_str() == host)
+        };
         let is_name = |host: &str| host.parse::<IpAddr>().is_err() && !is_machine(host);
-        let is_chosen =
-            |step: &Step| matches!(step.fault(), Some(Fault { on: Target::Part { part: Part::DnsMaster, .. }, .. }));
-        self.checks().any(|(_, check)| *check.inner() == Check::DnsResolves)
+        let is_chosen = |step: &Step| {
+            matches!(
+                step.fault(),
+                Some(Fault {
+                    on: Target::Part {
+                        part: Part::DnsMaster,
+                        ..
+                    },
+                    ..
+                })
+            )
+        };
+        self.checks()
+            .any(|(_, check)| *check.inner() == Check::DnsResolves)
             || self.steps.iter().any(is_chosen)
-            || self.apps().iter().any(|app| matches!(app, App::FromPod(..)) && is_name(&app.host()))
+            || self
+                .apps()
+                .iter()
+                .any(|app| matches!(app, App::FromPod(..)) && is_name(&app.host()))
     }
 
     /// The applications that must keep working, without duplicates.
     pub fn apps(&self) -> BTreeSet<&App> {
-        self.always.iter().filter_map(|always| always.invariant.app()).collect()
+        self.always
+            .iter()
+            .filter_map(|always| always.invariant.app())
+            .collect()
     }
 
     /// Whether a step runs a command of the user's, or upgrades Kubernetes.
     pub(crate) fn has_procedure(&self) -> bool {
-        self.steps.iter().any(|step| matches!(step.action, Action::Run(_)))
+        self.steps
+            .iter()
+            .any(|step| matches!(step.action, Action::Run(_)))
     }
 
     /// Whether a step upgrades Kubernetes.
@@ -122,7 +159,8 @@ impl Scenario {
 
     /// Whether a step fills the disk of etcd, which then needs its own file system.
     pub(crate) fn fills_disk(&self) -> bool {
-        let needs_disk = |fault: &Fault| fault.verb.facts().requires == Some(Capability::SeparateDisk);
+        let needs_disk =
+            |fault: &Fault| fault.verb.facts().requires == Some(Capability::SeparateDisk);
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
 }
@@ -144,13 +182,21 @@ impl Step {
 
     /// How it upgrades Kubernetes, if it does.
     pub(crate) fn upgrade(&self) -> Option<&Upgrade> {
-        if let Action::Run(procedure) = &self.action { procedure.upgrade.as_deref() } else { None }
+        if let Action::Run(procedure) = &self.action {
+            procedure.upgrade.as_deref()
+        } else {
+            None
+        }
     }
 
     /// The fault that it injects or reverts.
     pub fn fault(&self) -> Option<&Fault> {
         match &self.action {
-            Action::Fault(fault) | Action::Run(Procedure { during: Some(fault), .. }) => Some(fault),
+            Action::Fault(fault)
+            | Action::Run(Procedure {
+                during: Some(fault),
+                ..
+            }) => Some(fault),
             _ => None,
         }
     }

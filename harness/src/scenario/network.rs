@@ -12,10 +12,20 @@ pub(super) fn decode(node: &Node, longest: u8, problems: &mut Problems) -> Optio
     let fix = "write an address and a prefix length, such as `172.27.11.0/24`";
     let net: Ipv4Net = node.parse("an IPv4 network", fix, problems, |text| text.parse().ok())?;
     let (problem, fix) = if net.trunc() != net {
-        (format!("{net} is an address in a network, not a network"), format!("write `{}`", net.trunc()))
+        (
+            format!("{net} is an address in a network, not a network"),
+            format!("write `{}`", net.trunc()),
+        )
     } else if !(8..=longest).contains(&net.prefix_len()) {
-        let size = if net.prefix_len() < 8 { "large" } else { "small" };
-        (format!("the network {net} is too {size}"), format!("use a prefix length from /8 to /{longest}"))
+        let size = if net.prefix_len() < 8 {
+            "large"
+        } else {
+            "small"
+        };
+        (
+            format!("the network {net} is too {size}"),
+            format!("use a prefix length from /8 to /{longest}"),
+        )
     } else {
         return Some(net);
     };
@@ -24,11 +34,23 @@ pub(super) fn decode(node: &Node, longest: u8, problems: &mut Problems) -> Optio
 }
 
 pub(super) fn decode_address(node: &Node, problems: &mut Problems) -> Option<Ipv4Addr> {
-    node.parse("an IPv4 address", "write an address such as `172.27.11.10`", problems, |text| text.parse().ok())
+    node.parse(
+        "an IPv4 address",
+        "write an address such as `172.27.11.10`",
+        problems,
+        |text| text.parse().ok(),
+    )
 }
 
-/// Reports an address that a machine on the network cannot have. `with_host`: this host is on the network, too.
-pub(super) fn check_address(ip: Ipv4Addr, net: Ipv4Net, with_host: bool, place: &Place, problems: &mut Problems) {
+/// Reports an address that a machine on the network cannot have. `with_host`: this host is on the
+/// network, too.
+pub(super) fn check_address(
+    ip: Ipv4Addr,
+    net: Ipv4Net,
+    with_host: bool,
+    place: &Place,
+    problems: &mut Problems,
+) {
     let problem = if !net.contains(&ip) {
         format!("{ip} is not in the network {net}")
     } else if ip == net.network() || ip == net.broadcast() {
@@ -38,12 +60,18 @@ pub(super) fn check_address(ip: Ipv4Addr, net: Ipv4Net, with_host: bool, place: 
     } else {
         return;
     };
-    problems.error(place, problem).fix(format!("use an address such as `{}`, or correct `network`", address(net, 50)));
+    problems.error(place, problem).fix(format!(
+        "use an address such as `{}`, or correct `network`",
+        address(net, 50)
+    ));
 }
 
 /// The address with this number in a network, or the second address if the network is too small.
 pub(super) fn address(net: Ipv4Net, number: usize) -> Ipv4Addr {
-    net.hosts().nth(number - 1).or_else(|| net.hosts().nth(1)).unwrap_or_else(|| net.addr())
+    net.hosts()
+        .nth(number - 1)
+        .or_else(|| net.hosts().nth(1))
+        .unwrap_or_else(|| net.addr())
 }
 
 /// Whether networks share addresses.
@@ -70,7 +98,11 @@ mod tests {
             ("10.244.3.0/24", "10.0.0.0/8", true),
             ("10.244.0.0/16", "172.27.11.0/24", false),
         ] {
-            assert_eq!(overlap(a.parse().unwrap(), b.parse().unwrap()), expected, "{a} {b}");
+            assert_eq!(
+                overlap(a.parse().unwrap(), b.parse().unwrap()),
+                expected,
+                "{a} {b}"
+            );
         }
     }
 }

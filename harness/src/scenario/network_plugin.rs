@@ -28,21 +28,33 @@ impl FromStr for NetworkPlugin {
         }
         let rest = text.strip_prefix("calico").ok_or(NotAPlugin)?;
         let (version, sha256) = match rest.split_once('@') {
-            Some((version, digest)) => (version, Some(digest.strip_prefix("sha256:").ok_or(NotAPlugin)?)),
+            Some((version, digest)) => (
+                version,
+                Some(digest.strip_prefix("sha256:").ok_or(NotAPlugin)?),
+            ),
             None => (rest, None),
         };
-        let version = if version.is_empty() { CALICO } else { version.strip_prefix(':').ok_or(NotAPlugin)? };
+        let version = if version.is_empty() {
+            CALICO
+        } else {
+            version.strip_prefix(':').ok_or(NotAPlugin)?
+        };
         let version = version.strip_prefix('v').unwrap_or(version);
         if !is_release(version) || !sha256.is_none_or(is_sha256) {
             return Err(NotAPlugin);
         }
-        Ok(Self::Calico(CalicoRelease { version: version.to_owned(), sha256: sha256.map(str::to_owned) }))
+        Ok(Self::Calico(CalicoRelease {
+            version: version.to_owned(),
+            sha256: sha256.map(str::to_owned),
+        }))
     }
 }
 
 impl fmt::Display for NetworkPlugin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self::Calico(CalicoRelease { version, sha256 }) = self else { return f.write_str("bridge") };
+        let Self::Calico(CalicoRelease { version, sha256 }) = self else {
+            return f.write_str("bridge");
+        };
         write!(f, "calico:{version}")?;
         sha256.iter().try_for_each(|sum| write!(f, "@sha256:{sum}"))
     }
@@ -53,11 +65,17 @@ fn is_release(version: &str) -> bool {
 }
 
 fn is_sha256(sum: &str) -> bool {
-    sum.len() == 64 && sum.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+    sum.len() == 64
+        && sum
+            .bytes()
+            .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<NetworkPlugin> {
-    let (what, fix) = ("a network plugin that Quorate installs", NotAPlugin.to_string());
+    let (what, fix) = (
+        "a network plugin that Quorate installs",
+        NotAPlugin.to_string(),
+    );
     node.parse(what, &fix, problems, |text| text.parse().ok())
 }
 
@@ -76,18 +94,38 @@ mod tests {
     #[test]
     fn a_plugin_may_have_a_version_and_a_checksum() {
         let sum = "0123456789abcdef".repeat(4);
-        for text in ["bridge", "calico:3.31.2", &format!("calico:3.31.2@sha256:{sum}")] {
+        for text in [
+            "bridge",
+            "calico:3.31.2",
+            &format!("calico:3.31.2@sha256:{sum}"),
+        ] {
             assert_eq!(text.parse::<NetworkPlugin>().unwrap().to_string(), text);
         }
-        assert_eq!("calico".parse::<NetworkPlugin>().unwrap().to_string(), format!("calico:{CALICO}"));
-        assert_eq!("calico:v3.30.0".parse::<NetworkPlugin>().unwrap().to_string(), "calico:3.30.0");
+        assert_eq!(
+            "calico".parse::<NetworkPlugin>().unwrap().to_string(),
+            format!("calico:{CALICO}")
+        );
+        assert_eq!(
+            "calico:v3.30.0"
+                .parse::<NetworkPlugin>()
+                .unwrap()
+                .to_string(),
+            "calico:3.30.0"
+        );
     }
 
     #[test]
     fn other_texts_are_rejected() {
-        for text in
-            ["", "Calico", "bridge:1.0.0", "calico:", "calico:3.32", "calico:3.../", "calico@sha256:AB", "calicos"]
-        {
+        for text in [
+            "",
+            "Calico",
+            "bridge:1.0.0",
+            "calico:",
+            "calico:3.32",
+            "calico:3.../",
+            "calico@sha256:AB",
+            "calicos",
+        ] {
             assert!(text.parse::<NetworkPlugin>().is_err(), "{text}");
         }
     }

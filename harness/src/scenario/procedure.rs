@@ -11,8 +11,8 @@ use crate::fault::Fault;
 use crate::model::Target;
 use crate::syntax::table::Fields;
 use crate::syntax::{
-    Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, duration, quoted, target, text,
-    text_schema,
+    Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, duration, quoted,
+    target, text, text_schema,
 };
 
 /// A command of the user's that runs while the cluster is observed.
@@ -49,13 +49,17 @@ pub enum Snapshot {
     Restored,
 }
 
-static SNAPSHOTS: Words<Snapshot> =
-    Words { what: "`saved` or `restored`", words: &[("saved", Snapshot::Saved), ("restored", Snapshot::Restored)] };
+static SNAPSHOTS: Words<Snapshot> = Words {
+    what: "`saved` or `restored`",
+    words: &[("saved", Snapshot::Saved), ("restored", Snapshot::Restored)],
+};
 
 impl Procedure {
     /// The first line of the command after `#!` and `set`. If that is a comment, its text.
     pub fn title(&self) -> &str {
-        let is_title = |line: &&str| !line.starts_with("#!") && (!line.starts_with("set -") || line.contains(';'));
+        let is_title = |line: &&str| {
+            !line.starts_with("#!") && (!line.starts_with("set -") || line.contains(';'))
+        };
         let line = self.command.lines().find(is_title).unwrap_or_default();
         line.strip_prefix("# ").unwrap_or(line)
     }
@@ -94,8 +98,11 @@ pub(super) static PROCEDURE: Table = Table {
     ],
 };
 
-pub(super) const AT_ONCE: Field =
-    Field::optional("at-once: true", "Begin on all machines at the same time. Default: false", boolean_schema);
+pub(super) const AT_ONCE: Field = Field::optional(
+    "at-once: true",
+    "Begin on all machines at the same time. Default: false",
+    boolean_schema,
+);
 pub(super) const FAILS_WITH: Field = Field::optional(
     "fails-with: no space left",
     "Expect an error with this text in the last lines of the output, and go on with the next step",
@@ -109,7 +116,11 @@ pub(super) const WHILE: Field = Field::optional(
 
 static FAULTS: LazyLock<Choice> = LazyLock::new(|| {
     let tables = fault::KEYS.iter().map(|key| key.table()).collect();
-    Choice { what: "a fault", example: "isolate: master2", tables }
+    Choice {
+        what: "a fault",
+        example: "isolate: master2",
+        tables,
+    }
 });
 
 /// Reads a fault that lasts until it is reverted.
@@ -119,17 +130,24 @@ fn decode_lasting(node: &Node, scope: &Scope, problems: &mut Problems) -> Option
     let lasts = fault::inverse(&fault.verb).is_some();
     if !lasts {
         let problem = format!("`{key}` does not last, so nothing can run during it");
-        problems.error(&node.place, problem).fix("write a fault such as `isolate`, or make it a step of its own");
+        problems
+            .error(&node.place, problem)
+            .fix("write a fault such as `isolate`, or make it a step of its own");
     }
     lasts.then_some(fault)
 }
 
 /// Warns if the command is a script that does not exist.
 fn check_script(node: &Node, problems: &mut Problems) {
-    let script = node.scalar().and_then(|command| command.split_whitespace().next()).unwrap_or_default();
+    let script = node
+        .scalar()
+        .and_then(|command| command.split_whitespace().next())
+        .unwrap_or_default();
     if script.starts_with("./") && !node.place.source.folder().join(script).exists() {
         let problem = format!("there is no file {} next to this one", quoted(script));
-        problems.warning(&node.place, problem).fix("create it, or correct its path, which is relative to this file");
+        problems
+            .warning(&node.place, problem)
+            .fix("create it, or correct its path, which is relative to this file");
     }
 }
 
@@ -145,13 +163,26 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     let repairs = fields.read("repairs", problems, |n, p| target::decode(n, scope, p));
     let snapshot = fields.read("snapshot", problems, |n, p| SNAPSHOTS.decode(n, p));
     let common = decode_common(&fields, scope, problems);
-    Some(Procedure { command: command?, on, within: within?, repairs, snapshot, ..common })
+    Some(Procedure {
+        command: command?,
+        on,
+        within: within?,
+        repairs,
+        snapshot,
+        ..common
+    })
 }
 
 /// Reads the keys that `run` and `upgrade` have in common.
-pub(super) fn decode_common(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Procedure {
+pub(super) fn decode_common(
+    fields: &Fields<'_>,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Procedure {
     Procedure {
-        at_once: fields.read("at-once", problems, boolean).unwrap_or_default(),
+        at_once: fields
+            .read("at-once", problems, boolean)
+            .unwrap_or_default(),
         fails_with: fields.read("fails-with", problems, |n, p| text(n, p).map(str::to_owned)),
         during: fields.read("while", problems, |n, p| decode_lasting(n, scope, p)),
         ..Procedure::default()

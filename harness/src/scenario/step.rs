@@ -20,47 +20,98 @@ const RUN: Field = Field::required(
 );
 
 static OWN: [Field; 4] = [
-    Field::required("expect: { nodes: ready, within: 2m }", "Wait until a check is true", || check::EXPECTED.schema()),
-    Field::required("hold: 30s", "Let time pass. With a check, the check must stay true for that time", hold_schema),
+    Field::required(
+        "expect: { nodes: ready, within: 2m }",
+        "Wait until a check is true",
+        || check::EXPECTED.schema(),
+    ),
+    Field::required(
+        "hold: 30s",
+        "Let time pass. With a check, the check must stay true for that time",
+        hold_schema,
+    ),
     RUN,
-    Field::required("upgrade: next-master", "Upgrade Kubernetes on masters or workers with kubeadm", upgrade::schema),
+    Field::required(
+        "upgrade: next-master",
+        "Upgrade Kubernetes on masters or workers with kubeadm",
+        upgrade::schema,
+    ),
 ];
 
-static LAST: Table = Table { what: "a step of `finally`", fields: &[RUN] };
+static LAST: Table = Table {
+    what: "a step of `finally`",
+    fields: &[RUN],
+};
 
 static STEPS: LazyLock<Choice> = LazyLock::new(|| {
-    let own = OWN.iter().map(|key| Table { what: "a step", fields: std::slice::from_ref(key) });
+    let own = OWN.iter().map(|key| Table {
+        what: "a step",
+        fields: std::slice::from_ref(key),
+    });
     let faults = fault::KEYS.iter().map(|key| key.table());
-    Choice { what: "a step", example: "- kill: master2", tables: own.chain(faults).collect() }
+    Choice {
+        what: "a step",
+        example: "- kill: master2",
+        tables: own.chain(faults).collect(),
+    }
 });
 
 pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Step>> {
     at_most(node, MOST_STEPS, "steps", problems)?;
     let items = list(node, problems)?;
     if items.is_empty() {
-        problems.error(&node.place, "there are no steps").fix("add a step: `- expect: { nodes: ready, within: 5m }`");
+        problems
+            .error(&node.place, "there are no steps")
+            .fix("add a step: `- expect: { nodes: ready, within: 5m }`");
         return None;
     }
-    let steps: Vec<_> = items.iter().map(|item| decode_one(item, scope, problems)).collect();
+    let steps: Vec<_> = items
+        .iter()
+        .map(|item| decode_one(item, scope, problems))
+        .collect();
     steps.into_iter().collect()
 }
 
 /// Reads the steps that run at the end.
-pub(super) fn decode_finally(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Step>> {
+pub(super) fn decode_finally(
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Vec<Step>> {
     at_most(node, MOST_STEPS, "steps", problems)?;
-    Some(list(node, problems)?.iter().filter_map(|item| decode_last(item, scope, problems)).collect())
+    Some(
+        list(node, problems)?
+            .iter()
+            .filter_map(|item| decode_last(item, scope, problems))
+            .collect(),
+    )
 }
 
 fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
     let procedure = procedure::decode(LAST.open(node, problems)?.get("run")?, scope, problems)?;
-    let Procedure { on, repairs, snapshot, during, .. } = &procedure;
+    let Procedure {
+        on,
+        repairs,
+        snapshot,
+        during,
+        ..
+    } = &procedure;
     let is_part = matches!(on, Some(Target::Part { .. }));
     if is_part || repairs.is_some() || snapshot.is_some() || during.is_some() {
-        let problem = "a step of `finally` cannot choose machines, act on faults or have a `snapshot`";
-        problems.error(&node.place, problem).fix("use only `command`, `within`, and `on` with names or `chosen`");
+        let problem =
+            "a step of `finally` cannot choose machines, act on faults or have a `snapshot`";
+        problems
+            .error(&node.place, problem)
+            .fix("use only `command`, `within`, and `on` with names or `chosen`");
         return None;
     }
-    Some(Step { action: Action::Run(Procedure { cleans_up: true, ..procedure }), place: node.place.clone() })
+    Some(Step {
+        action: Action::Run(Procedure {
+            cleans_up: true,
+            ..procedure
+        }),
+        place: node.place.clone(),
+    })
 }
 
 fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
@@ -68,19 +119,29 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Ste
     let value = fields.get(key)?;
     let action = match key {
         "expect" => {
-            let (check, within) = check::decode_timed(&check::EXPECTED, "within", value, scope, problems)?;
+            let (check, within) =
+                check::decode_timed(&check::EXPECTED, "within", value, scope, problems)?;
             Action::Expect { check, within }
         }
         "hold" if value.entries().is_some() => {
             let (check, time) = check::decode_timed(&check::HELD, "for", value, scope, problems)?;
-            Action::Hold { check: Some(check), time }
+            Action::Hold {
+                check: Some(check),
+                time,
+            }
         }
-        "hold" => Action::Hold { check: None, time: duration::decode(value, problems)? },
+        "hold" => Action::Hold {
+            check: None,
+            time: duration::decode(value, problems)?,
+        },
         "run" => Action::Run(procedure::decode(value, scope, problems)?),
         "upgrade" => Action::Run(upgrade::decode(value, scope, problems)?),
         _ => Action::Fault(fault::key::decode(key, value, scope, problems)?),
     };
-    Some(Step { action, place: node.place.clone() })
+    Some(Step {
+        action,
+        place: node.place.clone(),
+    })
 }
 
 fn hold_schema() -> Json {
@@ -97,9 +158,19 @@ pub(super) fn finally_schema() -> Json {
 
 impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let writes = self.writes.map(|writes| format!("{writes} writes to the API per second"));
-        let database = self.database.map(|size| format!("a database of {}", format_size(size)));
-        f.write_str(&writes.into_iter().chain(database).collect::<Vec<_>>().join(", "))
+        let writes = self
+            .writes
+            .map(|writes| format!("{writes} writes to the API per second"));
+        let database = self
+            .database
+            .map(|size| format!("a database of {}", format_size(size)));
+        f.write_str(
+            &writes
+                .into_iter()
+                .chain(database)
+                .collect::<Vec<_>>()
+                .join(", "),
+        )
     }
 }
 
@@ -107,8 +178,13 @@ impl Step {
     /// Its check and its time, if it has a check.
     pub(crate) fn expects(&self) -> Option<String> {
         match &self.action {
-            Action::Expect { check, within } => Some(format!("{check} within {}", format_duration(*within))),
-            Action::Hold { check: Some(check), time } => Some(format!("{check} for {}", format_duration(*time))),
+            Action::Expect { check, within } => {
+                Some(format!("{check} within {}", format_duration(*within)))
+            }
+            Action::Hold {
+                check: Some(check),
+                time,
+            } => Some(format!("{check} for {}", format_duration(*time))),
             _ => None,
         }
     }
@@ -120,7 +196,14 @@ impl fmt::Display for Step {
             Action::Expect { .. } => write!(f, "expect {}", self.expects().unwrap_or_default()),
             Action::Hold { check: None, time } => write!(f, "hold for {}", format_duration(*time)),
             Action::Hold { .. } => write!(f, "hold {}", self.expects().unwrap_or_default()),
-            Action::Run(procedure @ Procedure { on, during, repairs, .. }) => {
+            Action::Run(
+                procedure @ Procedure {
+                    on,
+                    during,
+                    repairs,
+                    ..
+                },
+            ) => {
                 if let (Some(_), Some(on)) = (&procedure.upgrade, on) {
                     write!(f, "upgrade {on}")?;
                 } else {
@@ -128,9 +211,17 @@ impl fmt::Display for Step {
                     on.iter().try_for_each(|on| write!(f, " on {on}"))?;
                 }
                 f.write_str(if procedure.at_once { " at once" } else { "" })?;
-                during.iter().try_for_each(|fault| write!(f, " during `{fault}`"))?;
-                repairs.iter().try_for_each(|on| write!(f, " to repair {on}"))?;
-                f.write_str(if procedure.fails_with.is_some() { ", which must fail" } else { "" })
+                during
+                    .iter()
+                    .try_for_each(|fault| write!(f, " during `{fault}`"))?;
+                repairs
+                    .iter()
+                    .try_for_each(|on| write!(f, " to repair {on}"))?;
+                f.write_str(if procedure.fails_with.is_some() {
+                    ", which must fail"
+                } else {
+                    ""
+                })
             }
             Action::Fault(fault) => write!(f, "{fault}"),
         }

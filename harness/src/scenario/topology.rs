@@ -37,17 +37,21 @@ static TOPOLOGY: Table = Table {
             "Machines by name: masters, balancers, workers and etcd machines",
             || machine::schema(true),
         ),
-        Field::optional("kubernetes: { pod-subnet: 10.244.0.0/16 }", "Kubernetes version and settings", || {
-            kubernetes::KUBERNETES.schema()
-        }),
+        Field::optional(
+            "kubernetes: { pod-subnet: 10.244.0.0/16 }",
+            "Kubernetes version and settings",
+            || kubernetes::KUBERNETES.schema(),
+        ),
         Field::optional(
             "virtual-address: 172.27.11.200",
             "Address of the API that keepalived moves between several balancers. Without balancers, HAProxy and keepalived run on the masters",
             network::address_schema,
         ),
-        Field::optional("load-balancer: { check: tcp }", "Configures HAProxy, or replaces it with kube-vip", || {
-            load_balancer::LOAD_BALANCER.schema()
-        }),
+        Field::optional(
+            "load-balancer: { check: tcp }",
+            "Configures HAProxy, or replaces it with kube-vip",
+            || load_balancer::LOAD_BALANCER.schema(),
+        ),
         Field::optional(
             "workload: sh-cgi.yaml",
             "Manifest to apply to the cluster: its path relative to this file, or `web` for four pods on workers. Default: the \
@@ -69,22 +73,46 @@ pub(super) fn decode(
         None => library::find(node, &mut Vec::new(), problems)?,
     };
     let fields = TOPOLOGY.open_part(node, *complete, problems)?;
-    let name = fields.read("name", problems, |n, p| name::decode_label(n, "a topology", p));
+    let name = fields.read("name", problems, |n, p| {
+        name::decode_label(n, "a topology", p)
+    });
     let network = match fields.get("network") {
         Some(node) => network::decode(node, 29, problems),
         // A base that was not found may have another network.
         None => complete.then_some(DEFAULT_NETWORK),
     };
-    let domain = fields.read("domain", problems, name::decode_domain).unwrap_or("example.com".to_owned());
-    let virtual_address = fields.read("virtual-address", problems, |n, p| Some((network::decode_address(n, p)?, n)));
+    let domain = fields
+        .read("domain", problems, name::decode_domain)
+        .unwrap_or("example.com".to_owned());
+    let virtual_address = fields.read("virtual-address", problems, |n, p| {
+        Some((network::decode_address(n, p)?, n))
+    });
     let machines = fields.read("machines", problems, |node, problems| {
         let machines = machine::decode(node, network, *complete, scope, problems);
-        machine::check_roles(node, scope, machines.as_ref(), virtual_address, network?, problems);
+        machine::check_roles(
+            node,
+            scope,
+            machines.as_ref(),
+            virtual_address,
+            network?,
+            problems,
+        );
         machines
     });
-    let defaults = &Node { place: node.place.clone(), value: Value::Map(Vec::new()) };
-    let kubernetes = kubernetes::decode(fields.get("kubernetes").unwrap_or(defaults), options, problems);
-    let load_balancer = load_balancer::decode(fields.get("load-balancer").unwrap_or(defaults), scope, problems);
+    let defaults = &Node {
+        place: node.place.clone(),
+        value: Value::Map(Vec::new()),
+    };
+    let kubernetes = kubernetes::decode(
+        fields.get("kubernetes").unwrap_or(defaults),
+        options,
+        problems,
+    );
+    let load_balancer = load_balancer::decode(
+        fields.get("load-balancer").unwrap_or(defaults),
+        scope,
+        problems,
+    );
     let workload = match fields.get("workload") {
         Some(node) => workload::decode(node, options, problems),
         None => Some(Workload::ShCgi),
@@ -99,7 +127,15 @@ pub(super) fn decode(
         virtual_address: virtual_address.map(|(address, _)| address),
         workload: workload?,
     };
-    let file = || node.place.source.path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    let file = || {
+        node.place
+            .source
+            .path
+            .file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned()
+    };
     let mut topology = Topology {
         name: name.unwrap_or_else(file),
         network: network?,
@@ -109,33 +145,63 @@ pub(super) fn decode(
     };
     relocate(&mut topology, options, problems);
     let recipe = topology.recipe()?;
-    let subnet = fields.get("kubernetes").and_then(|node| node.get("pod-subnet"));
-    check_pod_subnet(&topology, recipe.kubernetes.pod_subnet, &subnet.unwrap_or(node).place, problems);
+    let subnet = fields
+        .get("kubernetes")
+        .and_then(|node| node.get("pod-subnet"));
+    check_pod_subnet(
+        &topology,
+        recipe.kubernetes.pod_subnet,
+        &subnet.unwrap_or(node).place,
+        problems,
+    );
     load_balancer::check_template(&topology, &recipe.load_balancer, problems);
     Some(topology)
 }
 
 /// Moves all machines to the network from the command line.
 fn relocate(topology: &mut Topology, options: &LoadOptions, problems: &mut Problems) {
-    let Some(network) = options.network.map(|network| network.trunc()) else { return };
+    let Some(network) = options.network.map(|network| network.trunc()) else {
+        return;
+    };
     let old = topology.network;
     if network.prefix_len() == old.prefix_len() {
         topology.move_to(network);
     } else {
         problems
-            .option_error(format!("the network {network} does not have the size of {old}"))
-            .fix(format!("use a network with the prefix length /{}", old.prefix_len()));
+            .option_error(format!(
+                "the network {network} does not have the size of {old}"
+            ))
+            .fix(format!(
+                "use a network with the prefix length /{}",
+                old.prefix_len()
+            ));
     }
 }
 
 fn check_pod_subnet(topology: &Topology, subnet: Ipv4Net, place: &Place, problems: &mut Problems) {
     const FIX: &str = "use another `pod-subnet`, for example `10.244.0.0/16`";
     if network::overlap(subnet, topology.network) {
-        problems.error(place, format!("the pod subnet {subnet} overlaps the network {}", topology.network)).fix(FIX);
+        problems
+            .error(
+                place,
+                format!(
+                    "the pod subnet {subnet} overlaps the network {}",
+                    topology.network
+                ),
+            )
+            .fix(FIX);
     }
-    let (nodes, room) = (topology.nodes().count(), 1usize << (24 - subnet.prefix_len()));
+    let (nodes, room) = (
+        topology.nodes().count(),
+        1usize << (24 - subnet.prefix_len()),
+    );
     if nodes > room {
-        problems.error(place, format!("the pod subnet {subnet} is too small for {nodes} nodes")).fix(FIX);
+        problems
+            .error(
+                place,
+                format!("the pod subnet {subnet} is too small for {nodes} nodes"),
+            )
+            .fix(FIX);
     }
 }
 
@@ -150,7 +216,8 @@ pub(crate) fn schema() -> Json {
     let mut schema = TOPOLOGY.schema();
     let required = std::mem::replace(&mut schema["required"], json!([]));
     schema["if"] = json!({ "required": ["extends"] });
-    schema["else"] = json!({ "required": required, "properties": { "machines": machine::schema(false) } });
+    schema["else"] =
+        json!({ "required": required, "properties": { "machines": machine::schema(false) } });
     schema
 }
 

@@ -10,7 +10,8 @@ use crate::model::{KubernetesVersion, Origin};
 use crate::problem::Problem;
 use crate::syntax::{Field, Node, Problems, Scope, Table, target};
 
-/// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run a second time.
+/// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run
+/// a second time.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// What only the step `upgrade` has.
@@ -23,7 +24,11 @@ pub struct Upgrade {
 pub(super) static UPGRADE: Table = Table {
     what: "`upgrade`",
     fields: &[
-        Field::required("on: master1", "Masters or workers to upgrade, one after the other", target::schema),
+        Field::required(
+            "on: master1",
+            "Masters or workers to upgrade, one after the other",
+            target::schema,
+        ),
         Field::optional(
             "to: 1.34",
             "New version, the same in all steps. Default: `kubernetes.version` of the topology, or else Quorate's default",
@@ -46,33 +51,77 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
         Some(_) => {
             let fields = UPGRADE.open(node, problems)?;
             let to = fields.read("to", problems, kubernetes::decode_version);
-            (fields.get("on")?, to, decode_common(&fields, scope, problems))
+            (
+                fields.get("on")?,
+                to,
+                decode_common(&fields, scope, problems),
+            )
         }
     };
     let attempts = if common.fails_with.is_some() { 1 } else { 2 };
-    let command = format!("set -- {attempts}\n{}", include_str!("../provision/upgrade.sh"));
+    let command = format!(
+        "set -- {attempts}\n{}",
+        include_str!("../provision/upgrade.sh")
+    );
     let on = Some(target::decode(on, scope, problems)?);
-    Some(Procedure { command, on, within: LIMIT, upgrade: Some(Box::new(Upgrade { to })), ..common })
+    Some(Procedure {
+        command,
+        on,
+        within: LIMIT,
+        upgrade: Some(Box::new(Upgrade { to })),
+        ..common
+    })
 }
 
-/// Writes both versions into the topology, as far as they are known before a run. Options of the command line override the file.
-pub(super) fn choose_versions(scenario: &mut Scenario, options: &LoadOptions, problems: &mut Problems) {
+/// Writes both versions into the topology, as far as they are known before a run. Options of the
+/// command line override the file.
+pub(super) fn choose_versions(
+    scenario: &mut Scenario,
+    options: &LoadOptions,
+    problems: &mut Problems,
+) {
     if options.upgraded_from.is_some() && !scenario.upgrades() {
-        let problem = format!("`--from` is for upgrades, but {} has no step `upgrade`", scenario.name);
-        problems.option_error(problem).fix("use `--kubernetes-version`");
+        let problem = format!(
+            "`--from` is for upgrades, but {} has no step `upgrade`",
+            scenario.name
+        );
+        problems
+            .option_error(problem)
+            .fix("use `--kubernetes-version`");
     }
-    let Origin::Built(recipe) = &mut scenario.topology.origin else { return };
+    let Origin::Built(recipe) = &mut scenario.topology.origin else {
+        return;
+    };
     let kubernetes = &mut recipe.kubernetes;
-    let mut named = scenario.steps.iter().filter_map(|step| Some((step, step.upgrade()?.to.as_ref()?)));
-    let first = named.next().filter(|_| options.kubernetes_version.is_none());
+    let mut named = scenario
+        .steps
+        .iter()
+        .filter_map(|step| Some((step, step.upgrade()?.to.as_ref()?)));
+    let first = named
+        .next()
+        .filter(|_| options.kubernetes_version.is_none());
     if let Some((step, to)) = first {
         if let Some((other, _)) = named.find(|(_, version)| *version != to) {
-            let problem = format!("a scenario can only upgrade to one version, and line {} names {to}", step.line());
-            problems.error(&other.place, problem).fix(format!("write `to: {to}`, or use another scenario"));
+            let problem = format!(
+                "a scenario can only upgrade to one version, and line {} names {to}",
+                step.line()
+            );
+            problems
+                .error(&other.place, problem)
+                .fix(format!("write `to: {to}`, or use another scenario"));
         }
-        kubernetes.upgraded_from = kubernetes.version.replace(to.clone()).filter(|from| from != to);
+        kubernetes.upgraded_from = kubernetes
+            .version
+            .replace(to.clone())
+            .filter(|from| from != to);
     }
-    let Some(from) = options.upgraded_from.clone().or(kubernetes.upgraded_from.take()) else { return };
+    let Some(from) = options
+        .upgraded_from
+        .clone()
+        .or(kubernetes.upgraded_from.take())
+    else {
+        return;
+    };
     match from.upgrade(kubernetes.version.as_ref()) {
         Ok(to) => kubernetes.version = Some(to),
         Err(Problem { what, fix }) => match first {
@@ -98,30 +147,70 @@ mod tests {
             (["1.32", "1.33", "", "", "1.31"], " to 1.31"),
             (["", "", "", "1.30", ""], "1.30 to 1.31"),
             (["", "", "", "1.34.1", "1.34.3"], "1.34.1 to 1.34.3"),
-            (["", "1.33", "1.34", "", ""], "a scenario can only upgrade to one version, and line 4 names 1.33"),
-            (["1.31", "1.33", "", "", ""], "cannot upgrade Kubernetes from 1.31 to 1.33"),
-            (["", "", "", "1.34", "1.34"], "cannot upgrade Kubernetes from 1.34 to 1.34"),
-            (["", "", "", "1.34.3", "1.34.1"], "cannot upgrade Kubernetes from 1.34.3 to 1.34.1"),
-            (["", "", "", "1.20", ""], "Quorate does not support Kubernetes 1.21"),
+            (
+                ["", "1.33", "1.34", "", ""],
+                "a scenario can only upgrade to one version, and line 4 names 1.33",
+            ),
+            (
+                ["1.31", "1.33", "", "", ""],
+                "cannot upgrade Kubernetes from 1.31 to 1.33",
+            ),
+            (
+                ["", "", "", "1.34", "1.34"],
+                "cannot upgrade Kubernetes from 1.34 to 1.34",
+            ),
+            (
+                ["", "", "", "1.34.3", "1.34.1"],
+                "cannot upgrade Kubernetes from 1.34.3 to 1.34.1",
+            ),
+            (
+                ["", "", "", "1.20", ""],
+                "Quorate does not support Kubernetes 1.21",
+            ),
         ] {
             let key = |key: &str, at: usize| {
-                if given[at].is_empty() { String::new() } else { format!("{key}: {}", given[at]) }
+                if given[at].is_empty() {
+                    String::new()
+                } else {
+                    format!("{key}: {}", given[at])
+                }
             };
-            let topology = format!("{{ extends: single, kubernetes: {{ {} }} }}", key("version", 0));
-            let steps = [1, 2].map(|at| format!("- upgrade: {{ on: master1, {} }}\n", key("to", at))).concat();
+            let topology = format!(
+                "{{ extends: single, kubernetes: {{ {} }} }}",
+                key("version", 0)
+            );
+            let steps = [1, 2]
+                .map(|at| format!("- upgrade: {{ on: master1, {} }}\n", key("to", at)))
+                .concat();
             let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
-            std::fs::write(&file, format!("name: up\ntopology: {topology}\nsteps:\n{steps}")).unwrap();
+            std::fs::write(
+                &file,
+                format!("name: up\ntopology: {topology}\nsteps:\n{steps}"),
+            )
+            .unwrap();
             let [upgraded_from, kubernetes_version] = [3, 4].map(|at| given[at].parse().ok());
-            let found =
-                match load(file.path(), &LoadOptions { upgraded_from, kubernetes_version, ..LoadOptions::default() }) {
-                    Ok(loaded) => {
-                        let chosen = loaded.scenario.topology.recipe().unwrap().kubernetes.clone();
-                        [chosen.upgraded_from, chosen.version]
-                            .map(|it| it.map(|it| it.to_string()).unwrap_or_default())
-                            .join(" to ")
-                    }
-                    Err(problems) => problems.iter().next().unwrap().message().to_owned(),
-                };
+            let found = match load(
+                file.path(),
+                &LoadOptions {
+                    upgraded_from,
+                    kubernetes_version,
+                    ..LoadOptions::default()
+                },
+            ) {
+                Ok(loaded) => {
+                    let chosen = loaded
+                        .scenario
+                        .topology
+                        .recipe()
+                        .unwrap()
+                        .kubernetes
+                        .clone();
+                    [chosen.upgraded_from, chosen.version]
+                        .map(|it| it.map(|it| it.to_string()).unwrap_or_default())
+                        .join(" to ")
+                }
+                Err(problems) => problems.iter().next().unwrap().message().to_owned(),
+            };
             assert_eq!(found, expected, "{given:?}");
         }
     }

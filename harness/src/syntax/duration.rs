@@ -18,19 +18,30 @@ pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<Duration> {
 
 /// Reads a number of days, for what takes longer than a run.
 pub(crate) fn decode_days(node: &Node, problems: &mut Problems) -> Option<u32> {
-    node.parse("a number of days from `1d` to `36500d`", "write it as in `300d`", problems, parse_days)
+    node.parse(
+        "a number of days from `1d` to `36500d`",
+        "write it as in `300d`",
+        problems,
+        parse_days,
+    )
 }
 
 fn parse_days(text: &str) -> Option<u32> {
-    let days = text.strip_suffix('d').filter(|days| days.starts_with(|first: char| first.is_ascii_digit()))?;
+    let days = text
+        .strip_suffix('d')
+        .filter(|days| days.starts_with(|first: char| first.is_ascii_digit()))?;
     days.parse().ok().filter(|days| (1..=36_500).contains(days))
 }
 
 /// Reads a duration that may be negative.
 pub(crate) fn decode_signed(node: &Node, problems: &mut Problems) -> Option<SignedDuration> {
-    let negative = node.scalar().and_then(|text| parse(text.strip_prefix('-')?));
+    let negative = node
+        .scalar()
+        .and_then(|text| parse(text.strip_prefix('-')?));
     match negative {
-        Some(duration) => SignedDuration::try_from(duration).ok().map(|duration| -duration),
+        Some(duration) => SignedDuration::try_from(duration)
+            .ok()
+            .map(|duration| -duration),
         None => SignedDuration::try_from(decode(node, problems)?).ok(),
     }
 }
@@ -48,7 +59,9 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, &'static str> {
 /// Writes a duration as in scenario files, rounded down to milliseconds.
 pub(crate) fn format_duration(duration: Duration) -> String {
     let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    SpanPrinter::new().spacing(Spacing::None).unsigned_duration_to_string(&Duration::from_millis(millis))
+    SpanPrinter::new()
+        .spacing(Spacing::None)
+        .unsigned_duration_to_string(&Duration::from_millis(millis))
 }
 
 pub(crate) fn schema() -> Json {
@@ -71,19 +84,38 @@ mod tests {
 
     #[test]
     fn a_duration_has_units() {
-        for (text, millis) in
-            [("90s", 90_000), ("250ms", 250), ("1m30s", 90_000), ("24h", 86_400_000), ("1h1m1s1ms", 3_661_001)]
-        {
+        for (text, millis) in [
+            ("90s", 90_000),
+            ("250ms", 250),
+            ("1m30s", 90_000),
+            ("24h", 86_400_000),
+            ("1h1m1s1ms", 3_661_001),
+        ] {
             assert_eq!(parse(text), Some(Duration::from_millis(millis)), "{text}");
         }
-        for text in ["30", "1.5", "-5s", "0s", "", "25h", "99999999999999999999h", "30x", "30s1m", "s", "soon"] {
+        for text in [
+            "30",
+            "1.5",
+            "-5s",
+            "0s",
+            "",
+            "25h",
+            "99999999999999999999h",
+            "30x",
+            "30s1m",
+            "s",
+            "soon",
+        ] {
             assert_eq!(parse(text), None, "{text}");
         }
     }
 
     #[test]
     fn a_number_of_days_has_its_unit() {
-        assert_eq!((parse_days("1d"), parse_days("36500d")), (Some(1), Some(36_500)));
+        assert_eq!(
+            (parse_days("1d"), parse_days("36500d")),
+            (Some(1), Some(36_500))
+        );
         for text in ["0d", "36501d", "300", "+3d", "-3d", "1.5d", "24h", "d", ""] {
             assert_eq!(parse_days(text), None, "{text}");
         }

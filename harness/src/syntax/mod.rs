@@ -1,7 +1,8 @@
 //! The tools for reading scenario and topology files.
 //!
-//! Text becomes a tree in which every value has a position ([`yaml`]). Decoders read the tree with the help of tables ([`table`]),
-//! which also produce the JSON Schemas and the reference. Errors are collected, so that users see all of them at once ([`problem`]).
+//! Text becomes a tree in which every value has a position ([`yaml`]). Decoders read the tree with
+//! the help of tables ([`table`]), which also produce the JSON Schemas and the reference. Errors
+//! are collected, so that users see all of them at once ([`problem`]).
 
 pub(crate) mod duration;
 pub(crate) mod name;
@@ -19,7 +20,8 @@ pub(crate) use problem::{Diagnostic, Problems, did_you_mean, listed, quoted};
 pub(crate) use size::format_size;
 pub(crate) use source::{Place, Source};
 pub(crate) use table::{
-    Choice, Field, Table, Words, at_most, boolean, boolean_schema, list, number, number_schema, text, text_schema,
+    Choice, Field, Table, Words, at_most, boolean, boolean_schema, list, number, number_schema,
+    text, text_schema,
 };
 pub(crate) use target::Scope;
 pub(crate) use yaml::{Entry, Node, Value};

@@ -14,15 +14,23 @@ pub(crate) fn check_label(name: &str, what: &str, place: &Place, problems: &mut 
     let valid = is_label(name);
     if !valid {
         let fix = "use at most 63 lowercase letters, digits and hyphens, without a hyphen at the start or end";
-        problems.error(place, format!("{} is not a valid name for {what}", quoted(name))).fix(fix);
+        problems
+            .error(
+                place,
+                format!("{} is not a valid name for {what}", quoted(name)),
+            )
+            .fix(fix);
     }
     valid
 }
 
 /// Reads the name of a domain.
 pub(crate) fn decode_domain(node: &Node, problems: &mut Problems) -> Option<String> {
-    let fix = "use lowercase letters, digits, hyphens and dots, and start and end with a letter or digit";
-    node.parse("a domain", fix, problems, |name| is_domain(name).then(|| name.to_owned()))
+    let fix =
+        "use lowercase letters, digits, hyphens and dots, and start and end with a letter or digit";
+    node.parse("a domain", fix, problems, |name| {
+        is_domain(name).then(|| name.to_owned())
+    })
 }
 
 /// Reads the name of a Kubernetes object: `NAME`, or `NAMESPACE/NAME` outside of `default`.
@@ -41,7 +49,9 @@ fn is_domain(name: &str) -> bool {
 
 pub(crate) fn is_label(name: &str) -> bool {
     (1..=63).contains(&name.len())
-        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+        && name
+            .bytes()
+            .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
         && !name.starts_with('-')
         && !name.ends_with('-')
 }
@@ -67,7 +77,17 @@ mod tests {
         for good in ["master1", "a", "1", "a-b", &"x".repeat(63)] {
             assert!(is_label(good), "{good}");
         }
-        for bad in ["", "Master1", "mästare", "a_b", "a.b", "-a", "a-", "a b", &"x".repeat(64)] {
+        for bad in [
+            "",
+            "Master1",
+            "mästare",
+            "a_b",
+            "a.b",
+            "-a",
+            "a-",
+            "a b",
+            &"x".repeat(64),
+        ] {
             assert!(!is_label(bad), "{bad}");
         }
     }

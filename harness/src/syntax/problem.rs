@@ -5,7 +5,9 @@ use std::path::Path;
 
 use anstream::stream::RawStream;
 use anstream::{AutoStream, ColorChoice};
-use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, Report, Severity};
+use miette::{
+    GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, Report, Severity,
+};
 
 use super::{Node, Place};
 use crate::output;
@@ -43,7 +45,9 @@ impl Diagnostic {
 
     /// Line and column, both from 1. Columns are counted in characters.
     pub fn position(&self) -> Option<(usize, usize)> {
-        self.place.as_ref().map(|place| (place.line(), place.column()))
+        self.place
+            .as_ref()
+            .map(|place| (place.line(), place.column()))
     }
 
     /// Says how to fix it.
@@ -54,15 +58,29 @@ impl Diagnostic {
 
     /// The message with the place in front.
     fn with_place(&self) -> String {
-        self.place.iter().map(|place| format!("{place}: ")).chain([self.message.clone()]).collect()
+        self.place
+            .iter()
+            .map(|place| format!("{place}: "))
+            .chain([self.message.clone()])
+            .collect()
     }
 
     /// The same for a terminal, with the lines that it is about.
     fn report(&self) -> Report {
-        let is_short = |place: &&Place| place.line_len() <= LONGEST_LINE && place.excerpt_len() <= LONGEST_EXCERPT;
+        let is_short = |place: &&Place| {
+            place.line_len() <= LONGEST_LINE && place.excerpt_len() <= LONGEST_EXCERPT
+        };
         let shown = self.place.as_ref().filter(is_short);
-        let message = if shown.is_some() { self.message.clone() } else { self.with_place() };
-        let severity = if self.is_error { Severity::Error } else { Severity::Warning };
+        let message = if shown.is_some() {
+            self.message.clone()
+        } else {
+            self.with_place()
+        };
+        let severity = if self.is_error {
+            Severity::Error
+        } else {
+            Severity::Warning
+        };
         let diagnostic = MietteDiagnostic::new(message).with_severity(severity);
         let diagnostic = diagnostic.with_help(self.help().unwrap_or_default());
         match shown {
@@ -76,7 +94,12 @@ impl Diagnostic {
 
     /// Errors come first, then problems are sorted by file and position.
     fn order(&self) -> (bool, Option<(&Path, usize)>) {
-        (!self.is_error, self.place.as_ref().map(|place| (place.source.path.as_path(), place.start)))
+        (
+            !self.is_error,
+            self.place
+                .as_ref()
+                .map(|place| (place.source.path.as_path(), place.start)),
+        )
     }
 }
 
@@ -92,7 +115,11 @@ pub enum Rendering {
 impl Rendering {
     /// Fancy on a terminal, unless `NO_COLOR` is set or the terminal is dumb.
     pub(crate) fn for_stream(stream: &impl RawStream) -> Self {
-        if AutoStream::choice(stream) == ColorChoice::Never { Self::Plain } else { Self::Fancy }
+        if AutoStream::choice(stream) == ColorChoice::Never {
+            Self::Plain
+        } else {
+            Self::Fancy
+        }
     }
 
     fn handler(self) -> GraphicalReportHandler {
@@ -140,7 +167,10 @@ impl Problems {
     }
 
     fn count(&self, is_error: bool) -> usize {
-        self.kept.iter().filter(|problem| problem.is_error == is_error).count()
+        self.kept
+            .iter()
+            .filter(|problem| problem.is_error == is_error)
+            .count()
     }
 
     /// All of them, errors first.
@@ -160,7 +190,10 @@ impl Problems {
         let handler = rendering.handler();
         let mut text = String::new();
         for problem in &self.kept {
-            if handler.render_report(&mut text, problem.report().as_ref()).is_err() {
+            if handler
+                .render_report(&mut text, problem.report().as_ref())
+                .is_err()
+            {
                 text.push_str(&problem.with_place());
             }
             text.push('\n');
@@ -174,15 +207,17 @@ impl Problems {
 
     /// Two lines for each, without the lines that they are about.
     pub(crate) fn brief(&self) -> String {
-        let brief =
-            |problem: &Diagnostic| Problem::new(problem.with_place(), problem.help().unwrap_or_default()).to_string();
+        let brief = |problem: &Diagnostic| {
+            Problem::new(problem.with_place(), problem.help().unwrap_or_default()).to_string()
+        };
         self.kept.iter().map(brief).collect::<Vec<_>>().join("\n")
     }
 
     /// Sorts them and removes duplicates: several files may refer to the same bad file.
     pub(crate) fn sort(&mut self) {
         self.kept.sort_by(|a, b| a.order().cmp(&b.order()));
-        self.kept.dedup_by(|a, b| a.order() == b.order() && a.message == b.message);
+        self.kept
+            .dedup_by(|a, b| a.order() == b.order() && a.message == b.message);
     }
 
     pub(crate) fn error(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
@@ -195,7 +230,10 @@ impl Problems {
 
     /// An error about a value of the wrong kind.
     pub(crate) fn expected(&mut self, what: &str, node: &Node) -> &mut Diagnostic {
-        self.error(&node.place, format!("expected {what}, found {}", node.describe()))
+        self.error(
+            &node.place,
+            format!("expected {what}, found {}", node.describe()),
+        )
     }
 
     /// An error about a whole file.
@@ -208,8 +246,18 @@ impl Problems {
         self.push(true, None, message)
     }
 
-    fn push(&mut self, is_error: bool, place: Option<&Place>, message: impl Into<String>) -> &mut Diagnostic {
-        let problem = Diagnostic { is_error, message: shortened(message.into()), help: None, place: place.cloned() };
+    fn push(
+        &mut self,
+        is_error: bool,
+        place: Option<&Place>,
+        message: impl Into<String>,
+    ) -> &mut Diagnostic {
+        let problem = Diagnostic {
+            is_error,
+            message: shortened(message.into()),
+            help: None,
+            place: place.cloned(),
+        };
         if self.count(is_error) >= MOST_PROBLEMS {
             return self.dropped.insert(Box::new(problem));
         }
@@ -223,8 +271,11 @@ impl fmt::Display for Problems {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let counts = [(self.count(true), "error"), (self.count(false), "warning")];
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-        let counts = counts.map(|(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" }));
-        let more = self.is_incomplete().then(|| "and more that are not shown".to_owned());
+        let counts = counts
+            .map(|(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" }));
+        let more = self
+            .is_incomplete()
+            .then(|| "and more that are not shown".to_owned());
         f.write_str(&counts.chain(more).collect::<Vec<_>>().join(", "))
     }
 }
@@ -241,14 +292,23 @@ fn shortened(text: String) -> String {
 /// Text of a user in a message: in backticks, without control characters, and not too long.
 pub(crate) fn quoted(text: &str) -> String {
     const LONGEST: usize = 60;
-    let shown: String = text.chars().take(LONGEST).flat_map(char::escape_debug).collect();
-    let dots = if text.chars().nth(LONGEST).is_some() { "…" } else { "" };
+    let shown: String = text
+        .chars()
+        .take(LONGEST)
+        .flat_map(char::escape_debug)
+        .collect();
+    let dots = if text.chars().nth(LONGEST).is_some() {
+        "…"
+    } else {
+        ""
+    };
     format!("`{shown}{dots}`")
 }
 
 /// The most similar known word, if the difference can be a typo: `unpause` is not `pause`.
 pub(crate) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    // A comparison takes time and memory for each pair of letters, and both words may come from a file.
+    // A comparison takes time and memory for each pair of letters, and both words may come from a
+    // file.
     const LONGEST: usize = 100;
     const MOST_COMPARISONS: usize = 100;
     if word.len() > LONGEST {
@@ -256,10 +316,16 @@ pub(crate) fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) 
     }
     let word = word.to_lowercase().replace(['_', ' '], "-");
     let most_typos = |known: &str| (known.len().max(word.len()) / 4).max(1);
-    let candidates = known.into_iter().filter(|known| known.len().abs_diff(word.len()) <= most_typos(known));
-    let distances = candidates.take(MOST_COMPARISONS).map(|known| (strsim::damerau_levenshtein(&word, known), known));
+    let candidates = known
+        .into_iter()
+        .filter(|known| known.len().abs_diff(word.len()) <= most_typos(known));
+    let distances = candidates
+        .take(MOST_COMPARISONS)
+        .map(|known| (strsim::damerau_levenshtein(&word, known), known));
     let similar = distances.filter(|(distance, known)| *distance <= most_typos(known));
-    similar.min_by_key(|(distance, _)| *distance).map(|(_, known)| known)
+    similar
+        .min_by_key(|(distance, _)| *distance)
+        .map(|(_, known)| known)
 }
 
 /// Suggests the nearest known word, or else names all of them.
@@ -271,13 +337,20 @@ pub(crate) fn suggest<'a>(word: &str, known: impl IntoIterator<Item = &'a str> +
 }
 
 /// Suggests the nearest known word, if there is one.
-pub(crate) fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
+pub(crate) fn did_you_mean<'a>(
+    word: &str,
+    known: impl IntoIterator<Item = &'a str>,
+) -> Option<String> {
     nearest(word, known).map(|nearest| format!("did you mean `{nearest}`?"))
 }
 
 /// Words in backticks, with commas between them.
 pub(crate) fn listed<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
-    words.into_iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ")
+    words
+        .into_iter()
+        .map(|word| format!("`{word}`"))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 #[cfg(test)]
@@ -287,9 +360,12 @@ mod tests {
     #[test]
     fn the_nearest_word_is_similar() {
         let known = ["steps", "pause", "reboot", "restore"];
-        for (word, expected) in
-            [("step", Some("steps")), ("Re_Store", Some("restore")), ("Pauze", Some("pause")), ("unpause", None)]
-        {
+        for (word, expected) in [
+            ("step", Some("steps")),
+            ("Re_Store", Some("restore")),
+            ("Pauze", Some("pause")),
+            ("unpause", None),
+        ] {
             assert_eq!(nearest(word, known), expected, "{word}");
         }
     }

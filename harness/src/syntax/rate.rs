@@ -5,7 +5,11 @@ use serde_json::{Value as Json, json};
 use super::unit::{self, Units};
 use super::{Node, Problems};
 
-const UNITS: &Units = &[("gbit", 1_000_000_000), ("mbit", 1_000_000), ("kbit", 1_000)];
+const UNITS: &Units = &[
+    ("gbit", 1_000_000_000),
+    ("mbit", 1_000_000),
+    ("kbit", 1_000),
+];
 const SLOWEST: u64 = 8_000;
 const FASTEST: u64 = 10_000_000_000;
 
@@ -34,13 +38,23 @@ mod tests {
 
     #[test]
     fn a_bandwidth_is_a_whole_number_with_a_unit() {
-        for (text, rate) in
-            [("8kbit", 8_000), ("1mbit", 1_000_000), ("10gbit", 10_000_000_000), ("1500kbit", 1_500_000)]
-        {
+        for (text, rate) in [
+            ("8kbit", 8_000),
+            ("1mbit", 1_000_000),
+            ("10gbit", 10_000_000_000),
+            ("1500kbit", 1_500_000),
+        ] {
             assert_eq!(parse(text), Some(rate), "{text}");
             assert_eq!(format_rate(rate), text);
         }
-        for text in ["1", "mbit", "1.5mbit", "-1mbit", "1MBit", "99999999999999gbit"] {
+        for text in [
+            "1",
+            "mbit",
+            "1.5mbit",
+            "-1mbit",
+            "1MBit",
+            "99999999999999gbit",
+        ] {
             assert_eq!(parse(text), None, "{text}");
         }
     }

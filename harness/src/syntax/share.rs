@@ -7,15 +7,30 @@ use crate::check::Share;
 
 /// Reads a percentage above 0.
 pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<Share> {
-    let parse = |text: &str| text.strip_suffix('%')?.parse().ok().filter(|share| *share > 0.0 && *share <= 100.0);
+    let parse = |text: &str| {
+        text.strip_suffix('%')?
+            .parse()
+            .ok()
+            .filter(|share| *share > 0.0 && *share <= 100.0)
+    };
     let fix = "write a number above 0 with `%`, such as `5%` or `0.5%`";
     node.parse("a percentage", fix, problems, parse).map(Share)
 }
 
 /// Reads a whole percentage above 0.
 pub(crate) fn decode_whole(node: &Node, problems: &mut Problems) -> Option<u32> {
-    let parse = |text: &str| text.strip_suffix('%')?.parse().ok().filter(|share| (1..=100).contains(share));
-    node.parse("a whole percentage", "write a whole number from 1 to 100 with `%`, such as `5%`", problems, parse)
+    let parse = |text: &str| {
+        text.strip_suffix('%')?
+            .parse()
+            .ok()
+            .filter(|share| (1..=100).contains(share))
+    };
+    node.parse(
+        "a whole percentage",
+        "write a whole number from 1 to 100 with `%`, such as `5%`",
+        problems,
+        parse,
+    )
 }
 
 pub(crate) fn schema() -> Json {

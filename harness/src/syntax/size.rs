@@ -5,9 +5,15 @@ use serde_json::{Value as Json, json};
 use super::unit::{self, Units};
 use super::{Node, Problems};
 
-const UNITS: &Units = &[("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+const UNITS: &Units = &[
+    ("TiB", 1 << 40),
+    ("GiB", 1 << 30),
+    ("MiB", 1 << 20),
+    ("KiB", 1 << 10),
+];
 const LARGEST: u64 = 1 << 40;
-const FIX: &str = "write a whole number with `KiB`, `MiB`, `GiB` or `TiB`, such as `2GiB`; at most `1TiB`";
+const FIX: &str =
+    "write a whole number with `KiB`, `MiB`, `GiB` or `TiB`, such as `2GiB`; at most `1TiB`";
 
 pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
     node.parse("a size", FIX, problems, parse)
@@ -39,10 +45,25 @@ mod tests {
 
     #[test]
     fn a_size_is_a_whole_number_with_a_unit() {
-        for (text, size) in [("256MiB", 256 << 20), ("2GiB", 2 << 30), ("1024KiB", 1 << 20), ("1TiB", 1 << 40)] {
+        for (text, size) in [
+            ("256MiB", 256 << 20),
+            ("2GiB", 2 << 30),
+            ("1024KiB", 1 << 20),
+            ("1TiB", 1 << 40),
+        ] {
             assert_eq!(parse(text), Some(size), "{text}");
         }
-        for text in ["2048", "2GB", "1.5GiB", "-1GiB", "0MiB", "2TiB", "99999999999999999999GiB", "GiB", ""] {
+        for text in [
+            "2048",
+            "2GB",
+            "1.5GiB",
+            "-1GiB",
+            "0MiB",
+            "2TiB",
+            "99999999999999999999GiB",
+            "GiB",
+            "",
+        ] {
             assert_eq!(parse(text), None, "{text}");
         }
     }

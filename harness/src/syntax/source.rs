@@ -26,26 +26,42 @@ pub(crate) struct Source {
 impl Source {
     pub(crate) fn new(path: &Path, text: &str) -> Arc<Self> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_owned();
-        let line_starts = iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
-        Arc::new(Self { path: path.to_owned(), text, line_starts })
+        let line_starts = iter::once(0)
+            .chain(text.match_indices('\n').map(|(at, _)| at + 1))
+            .collect();
+        Arc::new(Self {
+            path: path.to_owned(),
+            text,
+            line_starts,
+        })
     }
 
     /// Reads a file from the command line.
     pub(crate) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Self>> {
         let report = |error: io::Error| {
-            let fix = "use the path of a YAML file in UTF-8, or a name that `quorate scenarios` lists";
+            let fix =
+                "use the path of a YAML file in UTF-8, or a name that `quorate scenarios` lists";
             problems.file_error(path, &error.to_string()).fix(fix);
         };
-        Self::open(path, path.parent().unwrap_or(path)).map_err(report).ok()
+        Self::open(path, path.parent().unwrap_or(path))
+            .map_err(report)
+            .ok()
     }
 
     /// Reads a file that another file refers to. `what` says what kind of file it is, for messages.
-    pub(crate) fn read_named(path: &Path, by: &Place, what: &str, problems: &mut Problems) -> Option<Arc<Self>> {
+    pub(crate) fn read_named(
+        path: &Path,
+        by: &Place,
+        what: &str,
+        problems: &mut Problems,
+    ) -> Option<Arc<Self>> {
         // Without `.` in the middle.
         let path = &path.components().collect::<PathBuf>();
         let report = |error| {
             let problem = format!("cannot read the {what} {}: {error}", path.display());
-            problems.error(by, problem).fix("check the path, which is relative to this file");
+            problems
+                .error(by, problem)
+                .fix("check the path, which is relative to this file");
         };
         Self::open(path, by.source.folder()).map_err(report).ok()
     }
@@ -60,11 +76,17 @@ impl Source {
             "there is no file with this path"
         } else {
             let mut bytes = Vec::new();
-            File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+            File::open(path)?
+                .take(MAX_BYTES + 1)
+                .read_to_end(&mut bytes)?;
             if bytes.len() as u64 > MAX_BYTES {
-                return Err(io::Error::other(format!("larger than {}", format_size(MAX_BYTES))));
+                return Err(io::Error::other(format!(
+                    "larger than {}",
+                    format_size(MAX_BYTES)
+                )));
             }
-            let text = String::from_utf8(bytes).map_err(|_| io::Error::other("not encoded in UTF-8"))?;
+            let text =
+                String::from_utf8(bytes).map_err(|_| io::Error::other("not encoded in UTF-8"))?;
             return Ok(Self::new(path, &text));
         };
         Err(io::Error::other(problem))
@@ -79,12 +101,19 @@ impl Source {
     pub(crate) fn line(self: &Arc<Self>, number: usize) -> Place {
         let start = self.line_start(number);
         let line = self.text[start..].lines().next().unwrap_or_default();
-        Place::new(self, start + line.len() - line.trim_start().len(), start + line.trim_end().len())
+        Place::new(
+            self,
+            start + line.len() - line.trim_start().len(),
+            start + line.trim_end().len(),
+        )
     }
 
     /// The byte offset of a line, counted from 0. After the last line, this is the end of the text.
     fn line_start(&self, number: usize) -> usize {
-        self.line_starts.get(number).copied().unwrap_or(self.text.len())
+        self.line_starts
+            .get(number)
+            .copied()
+            .unwrap_or(self.text.len())
     }
 
     /// The number of the line with this byte offset, counted from 0.
@@ -106,32 +135,53 @@ impl SourceCode for Source {
         let span = SourceSpan::from((span.offset() - start, span.len()));
         let found = self.text[start..].read_span(&span, lines_before, lines_after)?;
         let span = SourceSpan::from((start + found.span().offset(), found.span().len()));
-        let before = &self.text.as_bytes()[self.line_start(self.line_at(span.offset()))..span.offset()];
+        let before =
+            &self.text.as_bytes()[self.line_start(self.line_at(span.offset()))..span.offset()];
         let column = String::from_utf8_lossy(before).chars().count();
         let line = self.line_at(start) + found.line();
         let name = self.path.display().to_string();
-        Ok(Box::new(MietteSpanContents::new_named(name, found.data(), span, line, column, found.line_count())))
+        Ok(Box::new(MietteSpanContents::new_named(
+            name,
+            found.data(),
+            span,
+            line,
+            column,
+            found.line_count(),
+        )))
     }
 }
 
-/// Whether a file in `folder` may refer to the file at `path`: if both are in the same Git repository, or, outside of one, if it is
-/// in that folder or below.
+/// Whether a file in `folder` may refer to the file at `path`: if both are in the same Git
+/// repository, or, outside of one, if it is in that folder or below.
 ///
-/// Scenarios may come from strangers, and messages quote the files that they name. So links are followed first, and `.git`, where CI
-/// systems keep credentials, is excluded. A missing file may be read, which gives the better message.
+/// Scenarios may come from strangers, and messages quote the files that they name. So links are
+/// followed first, and `.git`, where CI systems keep credentials, is excluded. A missing file may
+/// be read, which gives the better message.
 fn may_read(path: &Path, folder: &Path) -> bool {
-    let Ok(folder) = std::path::absolute(Path::new(".").join(folder)) else { return false };
-    let folder = folder.components().fold(PathBuf::new(), |mut folder, part| {
-        if part == Component::ParentDir {
-            _ = folder.pop();
-        } else {
-            folder.push(part);
-        }
-        folder
-    });
-    let root = folder.ancestors().find(|folder| folder.join(".git").exists()).unwrap_or(&folder);
-    let Ok(path) = path.canonicalize() else { return true };
-    let within = |root: PathBuf| path.strip_prefix(root).is_ok_and(|path| path.iter().all(|part| part != ".git"));
+    let Ok(folder) = std::path::absolute(Path::new(".").join(folder)) else {
+        return false;
+    };
+    let folder = folder
+        .components()
+        .fold(PathBuf::new(), |mut folder, part| {
+            if part == Component::ParentDir {
+                _ = folder.pop();
+            } else {
+                folder.push(part);
+            }
+            folder
+        });
+    let root = folder
+        .ancestors()
+        .find(|folder| folder.join(".git").exists())
+        .unwrap_or(&folder);
+    let Ok(path) = path.canonicalize() else {
+        return true;
+    };
+    let within = |root: PathBuf| {
+        path.strip_prefix(root)
+            .is_ok_and(|path| path.iter().all(|part| part != ".git"))
+    };
     root.canonicalize().is_ok_and(within)
 }
 
@@ -146,10 +196,17 @@ pub struct Place {
 impl Place {
     /// The text between two byte offsets, which are rounded down to the start of a character.
     pub(crate) fn new(source: &Arc<Source>, start: usize, end: usize) -> Self {
-        let floor =
-            |at: usize| (0..=at.min(source.text.len())).rfind(|at| source.text.is_char_boundary(*at)).unwrap_or(0);
+        let floor = |at: usize| {
+            (0..=at.min(source.text.len()))
+                .rfind(|at| source.text.is_char_boundary(*at))
+                .unwrap_or(0)
+        };
         let start = floor(start);
-        Self { source: Arc::clone(source), start, end: floor(end).max(start) }
+        Self {
+            source: Arc::clone(source),
+            start,
+            end: floor(end).max(start),
+        }
     }
 
     #[cfg(test)]
@@ -169,7 +226,9 @@ impl Place {
 
     /// The column in characters, from 1.
     pub(crate) fn column(&self) -> usize {
-        1 + self.source.text[self.line_start()..self.start].chars().count()
+        1 + self.source.text[self.line_start()..self.start]
+            .chars()
+            .count()
     }
 
     /// The length of the line in bytes.

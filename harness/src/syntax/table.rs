@@ -1,4 +1,5 @@
-//! Tables of the keys of mappings and of their allowed values. Decoders and JSON Schemas both use them, so they cannot differ.
+//! Tables of the keys of mappings and of their allowed values. Decoders and JSON Schemas both use
+//! them, so they cannot differ.
 
 use serde_json::{Map, Value as Json, json};
 
@@ -21,16 +22,33 @@ pub(crate) struct Field {
 
 impl Field {
     /// A required key. The example begins with its name.
-    pub(crate) const fn required(example: &'static str, doc: &'static str, schema: fn() -> Json) -> Self {
+    pub(crate) const fn required(
+        example: &'static str,
+        doc: &'static str,
+        schema: fn() -> Json,
+    ) -> Self {
         let mut end = 0;
         while example.as_bytes()[end] != b':' {
             end += 1;
         }
-        Self { name: example.split_at(end).0, example, doc, required: true, schema }
+        Self {
+            name: example.split_at(end).0,
+            example,
+            doc,
+            required: true,
+            schema,
+        }
     }
 
-    pub(crate) const fn optional(example: &'static str, doc: &'static str, schema: fn() -> Json) -> Self {
-        Self { required: false, ..Self::required(example, doc, schema) }
+    pub(crate) const fn optional(
+        example: &'static str,
+        doc: &'static str,
+        schema: fn() -> Json,
+    ) -> Self {
+        Self {
+            required: false,
+            ..Self::required(example, doc, schema)
+        }
     }
 }
 
@@ -55,7 +73,12 @@ impl Table {
     }
 
     /// The same for a mapping that may be incomplete: then no key is missing.
-    pub(crate) fn open_part<'a>(&self, node: &'a Node, complete: bool, problems: &mut Problems) -> Option<Fields<'a>> {
+    pub(crate) fn open_part<'a>(
+        &self,
+        node: &'a Node,
+        complete: bool,
+        problems: &mut Problems,
+    ) -> Option<Fields<'a>> {
         if problems.has_too_many_errors() {
             return None;
         }
@@ -65,26 +88,40 @@ impl Table {
             if examples.is_empty() {
                 examples.push(self.fields[0].example);
             }
-            not_a_mapping("a mapping", &format!("{{ {} }}", examples.join(", ")), node, problems);
+            not_a_mapping(
+                "a mapping",
+                &format!("{{ {} }}", examples.join(", ")),
+                node,
+                problems,
+            );
             return None;
         };
-        let unknown: Vec<&Entry> = entries.iter().filter(|entry| !self.has(&entry.key)).collect();
+        let unknown: Vec<&Entry> = entries
+            .iter()
+            .filter(|entry| !self.has(&entry.key))
+            .collect();
         for entry in &unknown {
             unknown_key(entry, self.what, self.fields, problems);
             if problems.has_too_many_errors() {
                 return None;
             }
         }
-        let is_misspelled =
-            |field: &Field| unknown.iter().any(|entry| nearest(&entry.key, self.keys()) == Some(field.name));
-        let is_missing = |field: &&Field| complete && node.get(field.name).is_none() && !is_misspelled(field);
+        let is_misspelled = |field: &Field| {
+            unknown
+                .iter()
+                .any(|entry| nearest(&entry.key, self.keys()) == Some(field.name))
+        };
+        let is_missing =
+            |field: &&Field| complete && node.get(field.name).is_none() && !is_misspelled(field);
         let missing: Vec<&Field> = required.filter(is_missing).collect();
         if !missing.is_empty() {
             let s = if missing.len() == 1 { "" } else { "s" };
             let names = listed(missing.iter().map(|field| field.name));
             let examples = listed(missing.iter().map(|field| field.example));
             let problem = format!("missing key{s} {names} in {}", self.what);
-            problems.error(&node.place, problem).fix(format!("add for example {examples}"));
+            problems
+                .error(&node.place, problem)
+                .fix(format!("add for example {examples}"));
         }
         Some(Fields { table: *self, node })
     }
@@ -104,8 +141,14 @@ impl Table {
             (field.name.to_owned(), schema)
         };
         let properties: Map<_, _> = self.fields.iter().map(describe).collect();
-        let required: Vec<_> = self.fields.iter().filter(|f| f.required).map(|f| f.name).collect();
-        let mut schema = json!({ "type": "object", "properties": properties, "additionalProperties": false });
+        let required: Vec<_> = self
+            .fields
+            .iter()
+            .filter(|f| f.required)
+            .map(|f| f.name)
+            .collect();
+        let mut schema =
+            json!({ "type": "object", "properties": properties, "additionalProperties": false });
         if !required.is_empty() {
             schema["required"] = json!(required);
         }
@@ -116,7 +159,9 @@ impl Table {
 /// Reports another kind of value than a mapping.
 fn not_a_mapping(what: &str, example: &str, node: &Node, problems: &mut Problems) {
     let fix = match node.value {
-        Value::Null => format!("indent the lines that belong to it, or write for example `{example}`"),
+        Value::Null => {
+            format!("indent the lines that belong to it, or write for example `{example}`")
+        }
         _ => format!("for example, write `{example}`"),
     };
     problems.expected(what, node).fix(fix);
@@ -128,10 +173,17 @@ fn unknown_key(entry: &Entry, what: &str, known: &[Field], problems: &mut Proble
     let nearest = nearest(&entry.key, names.clone());
     let fix = match known.iter().find(|field| Some(field.name) == nearest) {
         _ if entry.key.contains(':') => "put a space after the colon".to_owned(),
-        Some(Field { name, example, .. }) => format!("did you mean `{name}`? For example, write `{example}`"),
+        Some(Field { name, example, .. }) => {
+            format!("did you mean `{name}`? For example, write `{example}`")
+        }
         None => suggest(&entry.key, names),
     };
-    problems.error(&entry.place, format!("unknown key {} in {what}", quoted(&entry.key))).fix(fix);
+    problems
+        .error(
+            &entry.place,
+            format!("unknown key {} in {what}", quoted(&entry.key)),
+        )
+        .fix(fix);
 }
 
 impl<'a> Fields<'a> {
@@ -140,11 +192,16 @@ impl<'a> Fields<'a> {
     /// # Panics
     /// If the key is not in the table.
     pub(crate) fn get(&self, name: &'static str) -> Option<&'a Node> {
-        assert!(self.table.has(name), "`{name}` is not a key of {}", self.table.what);
+        assert!(
+            self.table.has(name),
+            "`{name}` is not a key of {}",
+            self.table.what
+        );
         self.node.get(name)
     }
 
-    /// The decoded value of a key, if it is there and valid. If it is not valid, the file is rejected, whatever the caller does.
+    /// The decoded value of a key, if it is there and valid. If it is not valid, the file is
+    /// rejected, whatever the caller does.
     pub(crate) fn read<T>(
         &self,
         name: &'static str,
@@ -164,26 +221,43 @@ pub(crate) struct Choice {
 }
 
 impl Choice {
-    /// Finds the table of a mapping, and checks the mapping against it. Returns the key that tells it from the others.
-    pub(crate) fn open<'a>(&self, node: &'a Node, problems: &mut Problems) -> Option<(&'static str, Fields<'a>)> {
+    /// Finds the table of a mapping, and checks the mapping against it. Returns the key that tells
+    /// it from the others.
+    pub(crate) fn open<'a>(
+        &self,
+        node: &'a Node,
+        problems: &mut Problems,
+    ) -> Option<(&'static str, Fields<'a>)> {
         if problems.has_too_many_errors() {
             return None;
         }
         let entries = node.entries().unwrap_or_default();
         let keys = self.tables.iter().map(|table| table.fields[0].name);
-        let Some((key, table)) = keys.clone().zip(&self.tables).find(|(key, _)| node.get(key).is_some()) else {
+        let Some((key, table)) = keys
+            .clone()
+            .zip(&self.tables)
+            .find(|(key, _)| node.get(key).is_some())
+        else {
             let known: Vec<Field> = self.tables.iter().map(|table| table.fields[0]).collect();
             let is_typo = |entry: &&Entry| nearest(&entry.key, keys.clone()).is_some();
-            match entries.iter().take(MOST_KEYS).find(is_typo).or(entries.first()) {
+            match entries
+                .iter()
+                .take(MOST_KEYS)
+                .find(is_typo)
+                .or(entries.first())
+            {
                 Some(entry) => unknown_key(entry, self.what, &known, problems),
                 None => not_a_mapping(self.what, self.example, node, problems),
             }
             return None;
         };
-        let is_other = |entry: &&Entry| !table.has(&entry.key) && keys.clone().any(|other| other == entry.key);
+        let is_other =
+            |entry: &&Entry| !table.has(&entry.key) && keys.clone().any(|other| other == entry.key);
         if let Some(other) = entries.iter().find(is_other) {
             let problem = format!("{} cannot have both `{key}` and `{}`", self.what, other.key);
-            problems.error(&other.place, problem).fix("split it into two");
+            problems
+                .error(&other.place, problem)
+                .fix("split it into two");
             return None;
         }
         Some((key, table.open(node, problems)?))
@@ -203,11 +277,17 @@ pub(crate) struct Words<T: 'static> {
 
 impl<T: Clone> Words<T> {
     pub(crate) fn get(&self, word: &str) -> Option<T> {
-        self.words.iter().find(|(known, _)| *known == word).map(|(_, value)| value.clone())
+        self.words
+            .iter()
+            .find(|(known, _)| *known == word)
+            .map(|(_, value)| value.clone())
     }
 
     pub(crate) fn decode(&self, node: &Node, problems: &mut Problems) -> Option<T> {
-        let fix = suggest(node.scalar().unwrap_or_default(), self.words.iter().map(|(word, _)| *word));
+        let fix = suggest(
+            node.scalar().unwrap_or_default(),
+            self.words.iter().map(|(word, _)| *word),
+        );
         node.parse(self.what, &fix, problems, |word| self.get(word))
     }
 
@@ -218,13 +298,26 @@ impl<T: Clone> Words<T> {
 
 /// Reads text that is not empty.
 pub(crate) fn text<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a str> {
-    node.parse("text", "write it after the key", problems, |text| Some(text).filter(|text| !text.trim().is_empty()))
+    node.parse("text", "write it after the key", problems, |text| {
+        Some(text).filter(|text| !text.trim().is_empty())
+    })
 }
 
 /// Reads a whole number.
-pub(crate) fn number<T: TryFrom<u32>>(node: &Node, min: u32, max: u32, problems: &mut Problems) -> Option<T> {
+pub(crate) fn number<T: TryFrom<u32>>(
+    node: &Node,
+    min: u32,
+    max: u32,
+    problems: &mut Problems,
+) -> Option<T> {
     let what = format!("a whole number from {min} to {max}");
-    let parse = |text: &str| text.parse().ok().filter(|number| (min..=max).contains(number))?.try_into().ok();
+    let parse = |text: &str| {
+        text.parse()
+            .ok()
+            .filter(|number| (min..=max).contains(number))?
+            .try_into()
+            .ok()
+    };
     node.parse(&what, "write a number in this range", problems, parse)
 }
 
@@ -245,13 +338,19 @@ pub(crate) fn at_most(node: &Node, most: usize, what: &str, problems: &mut Probl
         Value::Null | Value::Scalar(_) => None,
     };
     let Some(place) = extra else { return Some(()) };
-    problems.error(place, format!("there are more than {most} {what}")).fix(format!("remove some {what}"));
+    problems
+        .error(place, format!("there are more than {most} {what}"))
+        .fix(format!("remove some {what}"));
     None
 }
 
 /// Reads `true` or `false`.
 pub(crate) fn boolean(node: &Node, problems: &mut Problems) -> Option<bool> {
-    Words { what: "`true` or `false`", words: &[("true", true), ("false", false)] }.decode(node, problems)
+    Words {
+        what: "`true` or `false`",
+        words: &[("true", true), ("false", false)],
+    }
+    .decode(node, problems)
 }
 
 pub(crate) fn boolean_schema() -> Json {

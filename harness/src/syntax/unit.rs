@@ -4,13 +4,19 @@
 pub(super) type Units = [(&'static str, u64)];
 
 pub(super) fn parse(text: &str, units: &Units) -> Option<u64> {
-    let (number, factor) = units.iter().find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, *factor)))?;
+    let (number, factor) = units
+        .iter()
+        .find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, *factor)))?;
     number.parse::<u64>().ok()?.checked_mul(factor)
 }
 
 /// Writes a number in the largest unit that divides it, or else rounded down in the smallest.
 pub(super) fn format(number: u64, units: &Units) -> String {
     let divides = |(_, factor): &&(&str, u64)| number >= *factor && number.is_multiple_of(*factor);
-    let (unit, factor) = units.iter().find(divides).or(units.last()).unwrap_or(&("", 1));
+    let (unit, factor) = units
+        .iter()
+        .find(divides)
+        .or(units.last())
+        .unwrap_or(&("", 1));
     format!("{}{unit}", number / factor)
 }

@@ -5,7 +5,9 @@ use std::iter;
 use std::sync::Arc;
 
 use indexmap::IndexMap;
-use serde_saphyr::granit_parser::{self, ErrorKind, Event, Parser, ScalarStyle, ScanError, Span, StrInput};
+use serde_saphyr::granit_parser::{
+    self, ErrorKind, Event, Parser, ScalarStyle, ScanError, Span, StrInput,
+};
 
 use super::{Place, Problems, Source, quoted};
 
@@ -48,28 +50,48 @@ impl Node {
 
     /// The entries of a mapping.
     pub(crate) fn entries(&self) -> Option<&[Entry]> {
-        if let Value::Map(entries) = &self.value { Some(entries) } else { None }
+        if let Value::Map(entries) = &self.value {
+            Some(entries)
+        } else {
+            None
+        }
     }
 
     /// The items of a list.
     pub(crate) fn items(&self) -> Option<&[Self]> {
-        if let Value::List(items) = &self.value { Some(items) } else { None }
+        if let Value::List(items) = &self.value {
+            Some(items)
+        } else {
+            None
+        }
     }
 
     /// The value of a key of a mapping.
     pub(crate) fn get(&self, key: &str) -> Option<&Node> {
-        self.entries()?.iter().find(|entry| entry.key == key).map(|entry| &entry.value)
+        self.entries()?
+            .iter()
+            .find(|entry| entry.key == key)
+            .map(|entry| &entry.value)
     }
 
     /// The same, to change it.
     pub(crate) fn get_mut(&mut self, key: &str) -> Option<&mut Node> {
-        let Value::Map(entries) = &mut self.value else { return None };
-        entries.iter_mut().find(|entry| entry.key == key).map(|entry| &mut entry.value)
+        let Value::Map(entries) = &mut self.value else {
+            return None;
+        };
+        entries
+            .iter_mut()
+            .find(|entry| entry.key == key)
+            .map(|entry| &mut entry.value)
     }
 
     /// The text of a scalar.
     pub(crate) fn scalar(&self) -> Option<&str> {
-        if let Value::Scalar(text) = &self.value { Some(text) } else { None }
+        if let Value::Scalar(text) = &self.value {
+            Some(text)
+        } else {
+            None
+        }
     }
 
     /// The number of levels of lists and mappings.
@@ -77,7 +99,13 @@ impl Node {
         match &self.value {
             Value::Null | Value::Scalar(_) => 0,
             Value::List(items) => 1 + items.iter().map(Self::depth).max().unwrap_or(0),
-            Value::Map(entries) => 1 + entries.iter().map(|entry| entry.value.depth()).max().unwrap_or(0),
+            Value::Map(entries) => {
+                1 + entries
+                    .iter()
+                    .map(|entry| entry.value.depth())
+                    .max()
+                    .unwrap_or(0)
+            }
         }
     }
 
@@ -109,7 +137,9 @@ pub(crate) fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Nod
     let mut documents = documents(source, problems)?;
     if let Some(second) = documents.get(1) {
         let problem = "the file contains more than one YAML document";
-        problems.error(&second.place, problem).fix("put each scenario and each topology into its own file");
+        problems
+            .error(&second.place, problem)
+            .fix("put each scenario and each topology into its own file");
         return None;
     }
     let document = documents.pop();
@@ -123,31 +153,49 @@ pub(crate) fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Nod
 
 /// Parses a file with any number of documents, and skips empty ones.
 pub(crate) fn documents(source: &Arc<Source>, problems: &mut Problems) -> Option<Vec<Node>> {
-    let parser = Parser::new_from_str_with_options(&source.text, granit_parser::options! { emit_comments: false });
-    let mut reader = Reader { source, parser, anchors: HashMap::new(), size: Size::default(), problems };
-    let mut documents = reader.values().map_err(|error| report(source, &error, reader.problems)).ok()?;
+    let parser = Parser::new_from_str_with_options(
+        &source.text,
+        granit_parser::options! { emit_comments: false },
+    );
+    let mut reader = Reader {
+        source,
+        parser,
+        anchors: HashMap::new(),
+        size: Size::default(),
+        problems,
+    };
+    let mut documents = reader
+        .values()
+        .map_err(|error| report(source, &error, reader.problems))
+        .ok()?;
     documents.retain(|document| !matches!(document.value, Value::Null));
     Some(documents)
 }
 
 fn report(source: &Arc<Source>, error: &ScanError, problems: &mut Problems) {
     let place = place(source, Span::empty(*error.marker()));
-    let has_tab = |line: &str| line.trim_start_matches(' ').starts_with('\t') && !line.trim().is_empty();
+    let has_tab =
+        |line: &str| line.trim_start_matches(' ').starts_with('\t') && !line.trim().is_empty();
     if let Some(line) = source.text.lines().take(place.line() + 1).position(has_tab) {
-        problems.error(&source.line(line), "YAML cannot be indented with tabs").fix("replace the tabs with spaces");
+        problems
+            .error(&source.line(line), "YAML cannot be indented with tabs")
+            .fix("replace the tabs with spaces");
         return;
     }
     let (problem, fix) = match error.kind() {
-        ErrorKind::Custom(problem) if problem == ALIASES_TOO_LARGE => {
-            (problem.clone(), "use fewer aliases, or aliases for smaller values")
-        }
+        ErrorKind::Custom(problem) if problem == ALIASES_TOO_LARGE => (
+            problem.clone(),
+            "use fewer aliases, or aliases for smaller values",
+        ),
         ErrorKind::Custom(problem) => (problem.clone(), "check whether this is the right file"),
-        ErrorKind::RecursionLimitExceeded => {
-            ("the YAML is too deeply nested".to_owned(), "check whether this is the right file")
-        }
-        ErrorKind::UnknownAnchor => {
-            ("this alias is not defined".to_owned(), "put `&NAME` in front of the value that you want to repeat")
-        }
+        ErrorKind::RecursionLimitExceeded => (
+            "the YAML is too deeply nested".to_owned(),
+            "check whether this is the right file",
+        ),
+        ErrorKind::UnknownAnchor => (
+            "this alias is not defined".to_owned(),
+            "put `&NAME` in front of the value that you want to repeat",
+        ),
         problem => (
             format!("invalid YAML: {problem}"),
             "check the indentation, the colons, the brackets and the quotes here and in the line before",
@@ -211,8 +259,16 @@ impl Reader<'_> {
             let (value, anchor) = match event {
                 Event::Scalar(text, style, anchor, _) => {
                     self.size.bytes += text.len();
-                    let is_null = style == ScalarStyle::Plain && ["", "~", "null", "Null", "NULL"].contains(&&*text);
-                    (if is_null { Value::Null } else { Value::Scalar(text.into_owned()) }, anchor)
+                    let is_null = style == ScalarStyle::Plain
+                        && ["", "~", "null", "Null", "NULL"].contains(&&*text);
+                    (
+                        if is_null {
+                            Value::Null
+                        } else {
+                            Value::Scalar(text.into_owned())
+                        },
+                        anchor,
+                    )
                 }
                 Event::SequenceStart(_, anchor, _) => (Value::List(self.values()?), anchor),
                 Event::MappingStart(_, anchor, _) => {
@@ -228,7 +284,10 @@ impl Reader<'_> {
             let node = Node { place, value };
             // Values without an anchor have the number 0.
             if anchor > 0 {
-                let size = Size { values: self.size.values - before.values, bytes: self.size.bytes - before.bytes };
+                let size = Size {
+                    values: self.size.values - before.values,
+                    bytes: self.size.bytes - before.bytes,
+                };
                 self.size.add_copy(size, span)?;
                 self.anchors.insert(anchor, (node.clone(), size));
             }
@@ -240,11 +299,17 @@ impl Reader<'_> {
     /// A copy of the value that has this anchor.
     fn alias(&mut self, anchor: usize, span: Span) -> Result<Node, ScanError> {
         let Some((node, size)) = self.anchors.get(&anchor) else {
-            return Err(ScanError::new(span.start, "this alias stands for a value that contains it"));
+            return Err(ScanError::new(
+                span.start,
+                "this alias stands for a value that contains it",
+            ));
         };
         self.size.add_copy(*size, span)?;
         if node.depth() > DEEPEST_ALIAS {
-            return Err(ScanError::new(span.start, "this alias stands for a value that is too deeply nested"));
+            return Err(ScanError::new(
+                span.start,
+                "this alias stands for a value that is too deeply nested",
+            ));
         }
         Ok(node.clone())
     }
@@ -261,8 +326,14 @@ impl Reader<'_> {
                 continue;
             };
             if let Some(first) = entries.get(&key) {
-                let problem = format!("duplicate key {}: the first is on line {}", quoted(&key), first.place.line());
-                self.problems.error(&place, problem).fix("remove one of the two");
+                let problem = format!(
+                    "duplicate key {}: the first is on line {}",
+                    quoted(&key),
+                    first.place.line()
+                );
+                self.problems
+                    .error(&place, problem)
+                    .fix("remove one of the two");
                 continue;
             }
             // An error about a missing value or about a whole mapping is easier to find at its key.
@@ -289,7 +360,14 @@ mod tests {
 
     fn dump(node: &Node, out: &mut String) {
         use std::fmt::Write as _;
-        write!(out, "{}:{} {:?} ", node.place.line(), node.place.column(), node.place.text()).unwrap();
+        write!(
+            out,
+            "{}:{} {:?} ",
+            node.place.line(),
+            node.place.column(),
+            node.place.text()
+        )
+        .unwrap();
         match &node.value {
             Value::Null => out.push_str("null\n"),
             Value::Scalar(text) => writeln!(out, "{text:?}").unwrap(),
@@ -300,7 +378,14 @@ mod tests {
             Value::Map(entries) => {
                 out.push_str("map\n");
                 for entry in entries {
-                    write!(out, "{} {}:{} = ", entry.key, entry.place.line(), entry.place.column()).unwrap();
+                    write!(
+                        out,
+                        "{} {}:{} = ",
+                        entry.key,
+                        entry.place.line(),
+                        entry.place.column()
+                    )
+                    .unwrap();
                     dump(&entry.value, out);
                 }
             }

@@ -22,7 +22,10 @@ pub fn write(name: &str, content: &[u8]) -> PathBuf {
 
 /// Reads a scenario or a topology, and puts its plan and its problems into words.
 pub fn read(content: &[u8], cluster: Option<PathBuf>) {
-    let options = LoadOptions { cluster, ..LoadOptions::default() };
+    let options = LoadOptions {
+        cluster,
+        ..LoadOptions::default()
+    };
     let problems = match validate(&write("scenario.yaml", content), &options) {
         Ok((Some(scenario), mut warnings)) => {
             outline(&scenario);
@@ -31,10 +34,16 @@ pub fn read(content: &[u8], cluster: Option<PathBuf>) {
         }
         Ok((None, warnings)) => warnings,
         Err(problems) => {
-            assert!(problems.has_errors(), "the file was refused without an error");
+            assert!(
+                problems.has_errors(),
+                "the file was refused without an error"
+            );
             problems
         }
     };
     let text = problems.render(Rendering::Plain);
-    assert!(problems.iter().all(|problem| problem.help().is_some()), "a problem has no fix: {text}");
+    assert!(
+        problems.iter().all(|problem| problem.help().is_some()),
+        "a problem has no fix: {text}"
+    );
 }

@@ -6,14 +6,22 @@ use quorate::testing::{Access, Active, Capability, FaultContext, Layout, Recorde
 use super::findings::{Finding, Findings, Point};
 use super::rig::{Rig, message};
 
-const POINTS: [Point; 3] = [Point::ClockSkewed, Point::ClockRestored, Point::ClockChangeReported];
-const SKEW: Verb = Verb::SkewClock { by: SignedDuration::from_mins(-10) };
+const POINTS: [Point; 3] = [
+    Point::ClockSkewed,
+    Point::ClockRestored,
+    Point::ClockChangeReported,
+];
+const SKEW: Verb = Verb::SkewClock {
+    by: SignedDuration::from_mins(-10),
+};
 /// How many seconds a clock may be off. Emulated machines on a busy host answer slowly.
 const SLACK: f64 = 10.0;
 
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) {
     if let Some(impossible) = rig.provider().lacks(Capability::OwnClock).await {
-        POINTS.into_iter().for_each(|point| findings.record(point, Finding::NotOffered(impossible.what.clone())));
+        POINTS
+            .into_iter()
+            .for_each(|point| findings.record(point, Finding::NotOffered(impossible.what.clone())));
     } else if let Err(reason) = observe(rig, findings).await {
         findings.not_reached(&POINTS, &reason);
     }
@@ -46,9 +54,13 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     findings.add(
         Point::ClockChangeReported,
         match faults.inject(&Verb::Restore, &on).await {
-            Err(error) if error.to_string().contains("the fault did not last") => Ok("the fault did not last"),
+            Err(error) if error.to_string().contains("the fault did not last") => {
+                Ok("the fault did not last")
+            }
             Err(error) => Err(error.to_string()),
-            Ok(()) => Err("`restore` did not notice that something else had changed the clock".to_owned()),
+            Ok(()) => {
+                Err("`restore` did not notice that something else had changed the clock".to_owned())
+            }
         },
     );
     Ok(())
@@ -56,10 +68,18 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
 
 /// Seconds that the subject's clock is ahead of the host's.
 pub(super) async fn ahead(rig: &Rig) -> Result<f64, String> {
-    rig.fleet.clock(rig.subject(), &rig.cancel).await.map(|clock| clock.ahead).map_err(message)
+    rig.fleet
+        .clock(rig.subject(), &rig.cancel)
+        .await
+        .map(|clock| clock.ahead)
+        .map_err(message)
 }
 
 fn near(moved: f64, by: f64) -> Result<String, String> {
     let seen = format!("its clock changed by {moved:.1} s");
-    if (moved - by).abs() <= SLACK { Ok(seen) } else { Err(format!("{seen}, not by {by:.0} s")) }
+    if (moved - by).abs() <= SLACK {
+        Ok(seen)
+    } else {
+        Err(format!("{seen}, not by {by:.0} s"))
+    }
 }

@@ -73,7 +73,9 @@ impl Point {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::ComesUp => "machines start, and are reported as running",
-            Self::Address => "each machine has its address on the private network, and they reach each other",
+            Self::Address => {
+                "each machine has its address on the private network, and they reach each other"
+            }
             Self::Hostname => "each machine has its host name",
             Self::Ssh => "commands run as root, with unchanged arguments",
             Self::OtherRunsUnaffected => "removing another run leaves the machines alone",
@@ -83,9 +85,13 @@ impl Point {
             Self::ClockSkewed => "a skewed clock stays wrong",
             Self::ClockRestored => "the clock can be restored",
             Self::ClockChangeReported => "`restore` notices if something else changed the clock",
-            Self::CableCuts => "a machine with a pulled cable is not reachable on the private network",
+            Self::CableCuts => {
+                "a machine with a pulled cable is not reachable on the private network"
+            }
             Self::CableKeepsSsh => "Quorate can still log in to a machine with a pulled cable",
-            Self::CableRestores => "with the cable plugged in again, the machine has the same address",
+            Self::CableRestores => {
+                "with the cable plugged in again, the machine has the same address"
+            }
             Self::CableReported => "the provider reports whether the cable is plugged in",
             Self::HaltIsClean => "a halted machine stops its services",
             Self::HaltReported => "the provider reports a halted machine as stopped",
@@ -98,7 +104,9 @@ impl Point {
             Self::DestroyLeavesNothing => "nothing is left of destroyed machines",
             Self::DestroyReported => "the provider reports a destroyed machine as absent",
             Self::HalfCreatedFound => "half-created machines are found after Vagrant was killed",
-            Self::HalfCreatedRemoved => "half-created machines are removed after Vagrant was killed",
+            Self::HalfCreatedRemoved => {
+                "half-created machines are removed after Vagrant was killed"
+            }
         }
     }
 }
@@ -124,7 +132,11 @@ pub struct Findings {
 
 impl Findings {
     pub(super) fn of(provider: &str) -> Self {
-        Self { provider: provider.to_owned(), started: Instant::now(), by_point: BTreeMap::new() }
+        Self {
+            provider: provider.to_owned(),
+            started: Instant::now(),
+            by_point: BTreeMap::new(),
+        }
     }
 
     /// Records a result. A point holds if all of its results are good.
@@ -144,7 +156,12 @@ impl Findings {
 
     /// Fails the points that have no result.
     pub(super) fn not_reached(&mut self, points: &[Point], because: &str) {
-        for point in points.iter().filter(|point| !self.by_point.contains_key(*point)).copied().collect::<Vec<_>>() {
+        for point in points
+            .iter()
+            .filter(|point| !self.by_point.contains_key(*point))
+            .copied()
+            .collect::<Vec<_>>()
+        {
             self.fail(point, format!("not reached: {because}"));
         }
     }
@@ -164,14 +181,24 @@ impl Findings {
 
     /// Whether all points have a result, and none is broken.
     pub fn kept(&self) -> bool {
-        let kept = |point: Point| matches!(self.about(point), Some(Finding::Holds(_) | Finding::NotOffered(_)));
+        let kept = |point: Point| {
+            matches!(
+                self.about(point),
+                Some(Finding::Holds(_) | Finding::NotOffered(_))
+            )
+        };
         Point::ALL.into_iter().all(kept)
     }
 }
 
 impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "contract of provider {}, {:.0} s:", self.provider, self.started.elapsed().as_secs_f64())?;
+        writeln!(
+            f,
+            "contract of provider {}, {:.0} s:",
+            self.provider,
+            self.started.elapsed().as_secs_f64()
+        )?;
         for point in Point::ALL {
             let Some((finding, at)) = self.by_point.get(&point) else {
                 writeln!(f, "       -    NOT REACHED  {}", point.as_str())?;
@@ -183,7 +210,12 @@ impl fmt::Display for Findings {
                 Finding::NotOffered(reason) => ("NOT OFFERED", reason),
             };
             let seen = seen.replace('\n', "\n      ");
-            writeln!(f, "  {:6.1} s  {mark}  {}: {seen}", at.as_secs_f64(), point.as_str())?;
+            writeln!(
+                f,
+                "  {:6.1} s  {mark}  {}: {seen}",
+                at.as_secs_f64(),
+                point.as_str()
+            )?;
         }
         Ok(())
     }
@@ -203,6 +235,9 @@ mod tests {
         assert!(findings.kept());
         findings.fail(Point::Ssh, "it refuses connections");
         findings.add(Point::Ssh, Ok::<_, String>("now it works"));
-        assert!(!findings.kept(), "a good result replaced a failure:\n{findings}");
+        assert!(
+            !findings.kept(),
+            "a good result replaced a failure:\n{findings}"
+        );
     }
 }

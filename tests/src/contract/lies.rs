@@ -8,8 +8,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use quorate::testing::{
-    Capability, Command, Finding, Form, Host, Link, Machine, MachineError, Observed, Power, Problem, Provider, Site,
-    State, Switch, Topology, Vagrant,
+    Capability, Command, Finding, Form, Host, Link, Machine, MachineError, Observed, Power,
+    Problem, Provider, Site, State, Switch, Topology, Vagrant,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -41,7 +41,8 @@ pub(super) enum Lie {
 }
 
 impl Lie {
-    /// The lies about running machines. Lies in one group break different points, so one test can notice all of them.
+    /// The lies about running machines. Lies in one group break different points, so one test can
+    /// notice all of them.
     const GROUPS: [&[Self]; 8] = [
         &[Self::IgnoresPause],
         &[Self::IgnoresResume],
@@ -75,8 +76,12 @@ impl Lie {
     async fn check(self, rig: &Rig, findings: &mut Findings) {
         match self {
             Self::IgnoresPause | Self::IgnoresResume => pause::check(rig, findings).await,
-            Self::IgnoresCable | Self::ReportsCableUp | Self::LogsInByCable => cable::check(rig, findings).await,
-            Self::RemovesNothing | Self::ListsNothing => removal::check_destroy(rig, findings).await,
+            Self::IgnoresCable | Self::ReportsCableUp | Self::LogsInByCable => {
+                cable::check(rig, findings).await
+            }
+            Self::RemovesNothing | Self::ListsNothing => {
+                removal::check_destroy(rig, findings).await
+            }
             _ => power::check_kill(rig, findings).await,
         }
     }
@@ -84,7 +89,8 @@ impl Lie {
 
 type Lies = Arc<Mutex<Vec<Lie>>>;
 
-/// Runs the contract tests with every lie. Returns how each lie was noticed, or an error if one was not.
+/// Runs the contract tests with every lie. Returns how each lie was noticed, or an error if one was
+/// not.
 pub async fn check_lies(cancel: &CancellationToken) -> Result<String, String> {
     let current: Lies = Arc::default();
     let mut report = Report::default();
@@ -108,7 +114,11 @@ async fn test_running_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Re
     Ok(())
 }
 
-async fn test_half_created_lies(current: &Lies, report: &mut Report, cancel: &CancellationToken) -> Result<(), String> {
+async fn test_half_created_lies(
+    current: &Lies,
+    report: &mut Report,
+    cancel: &CancellationToken,
+) -> Result<(), String> {
     let rig = Rig::create(CONTAINERS, Some(Arc::clone(current)), cancel).await?;
     let mut findings = Findings::of(CONTAINERS);
     *lock(current) = vec![Lie::ListsNothing, Lie::RemovesNothing];
@@ -124,13 +134,19 @@ async fn test_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(),
         *lock(current) = lies.to_vec();
         let reconnect = lies.contains(&Lie::LogsInByCable);
         if reconnect {
-            rig.fleet.start(rig.subject(), &rig.cancel).await.map_err(message)?;
+            rig.fleet
+                .start(rig.subject(), &rig.cancel)
+                .await
+                .map_err(message)?;
         }
         let mut findings = Findings::of(rig.real_provider.name());
         lies[0].check(rig, &mut findings).await;
-        lies.iter().for_each(|lie| report.add(*lie, lie.breaks(), &findings));
+        lies.iter()
+            .for_each(|lie| report.add(*lie, lie.breaks(), &findings));
         lock(current).clear();
-        repair(rig, reconnect).await.map_err(|reason| format!("after {lies:?}: {reason}"))?;
+        repair(rig, reconnect)
+            .await
+            .map_err(|reason| format!("after {lies:?}: {reason}"))?;
     }
     Ok(())
 }
@@ -139,12 +155,21 @@ async fn test_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(),
 async fn repair(rig: &Rig, reconnect: bool) -> Result<(), String> {
     let (id, cancel) = (rig.id()?, &rig.cancel);
     if rig.real_provider.state(&id).await.map_err(message)?.state == State::Paused {
-        rig.real_provider.switch(&id, Switch::Resume).await.map_err(message)?;
+        rig.real_provider
+            .switch(&id, Switch::Resume)
+            .await
+            .map_err(message)?;
     }
     if reconnect || rig.run(rig.subject(), &["true"]).await.is_err() {
-        rig.fleet.start(rig.subject(), cancel).await.map_err(message)?;
+        rig.fleet
+            .start(rig.subject(), cancel)
+            .await
+            .map_err(message)?;
     }
-    rig.real_provider.set_link(&id, rig.site.network, true).await.map_err(message)?;
+    rig.real_provider
+        .set_link(&id, rig.site.network, true)
+        .await
+        .map_err(message)?;
     let mut findings = Findings::of(rig.real_provider.name());
     findings.add(Point::Address, start::address(rig, rig.subject()).await);
     match findings.about(Point::Address) {
@@ -168,7 +193,10 @@ impl Report {
             }
             other => {
                 self.missed = true;
-                format!("  {lie:?} WAS NOT NOTICED: {}: {other:?}\n{findings}", point.as_str())
+                format!(
+                    "  {lie:?} WAS NOT NOTICED: {}: {other:?}\n{findings}",
+                    point.as_str()
+                )
             }
         };
         self.lines.push(line);
@@ -198,7 +226,10 @@ impl Liar {
 }
 
 async fn docker(args: &[&str]) -> Result<(), MachineError> {
-    Command::new("docker").args(args).run_async(&CancellationToken::new()).await?;
+    Command::new("docker")
+        .args(args)
+        .run_async(&CancellationToken::new())
+        .await?;
     Ok(())
 }
 
@@ -232,12 +263,20 @@ impl Power for Liar {
     }
 
     async fn set_link(&self, id: &str, network: Ipv4Net, up: bool) -> Result<(), MachineError> {
-        if self.tells(Lie::IgnoresCable) { Ok(()) } else { self.honest.set_link(id, network, up).await }
+        if self.tells(Lie::IgnoresCable) {
+            Ok(())
+        } else {
+            self.honest.set_link(id, network, up).await
+        }
     }
 
     async fn link(&self, id: &str, network: Ipv4Net) -> Result<Link, MachineError> {
         let link = self.honest.link(id, network).await?;
-        Ok(if self.tells(Lie::ReportsCableUp) { Link { up: true, ..link } } else { link })
+        Ok(if self.tells(Lie::ReportsCableUp) {
+            Link { up: true, ..link }
+        } else {
+            link
+        })
     }
 
     async fn lacks(&self, capability: Capability) -> Option<Problem> {
@@ -247,9 +286,16 @@ impl Power for Liar {
     async fn state(&self, id: &str) -> Result<Observed, MachineError> {
         let observed = self.honest.state(id).await?;
         Ok(if self.tells(Lie::ReportsRunning) {
-            Observed { state: State::Running, since: None, ..observed }
+            Observed {
+                state: State::Running,
+                since: None,
+                ..observed
+            }
         } else if self.tells(Lie::HidesRestarts) {
-            Observed { proof: format!("container is {}", observed.state), ..observed }
+            Observed {
+                proof: format!("container is {}", observed.state),
+                ..observed
+            }
         } else {
             observed
         })
@@ -270,22 +316,43 @@ impl Provider for Liar {
         self.honest.form(own_box)
     }
 
-    async fn prepare(&self, site: &Site, cancel: &CancellationToken) -> Result<Option<String>, MachineError> {
+    async fn prepare(
+        &self,
+        site: &Site,
+        cancel: &CancellationToken,
+    ) -> Result<Option<String>, MachineError> {
         self.honest.prepare(site, cancel).await
     }
 
-    async fn ssh_config(&self, vagrant: &Vagrant, site: &Site, machine: &Machine) -> Result<String, MachineError> {
+    async fn ssh_config(
+        &self,
+        vagrant: &Vagrant,
+        site: &Site,
+        machine: &Machine,
+    ) -> Result<String, MachineError> {
         let config = self.honest.ssh_config(vagrant, site, machine).await?;
         // OpenSSH uses the first value that it finds for an option.
-        let private = if self.tells(Lie::LogsInByCable) { format!("HostName {}\n", machine.ip) } else { String::new() };
+        let private = if self.tells(Lie::LogsInByCable) {
+            format!("HostName {}\n", machine.ip)
+        } else {
+            String::new()
+        };
         Ok(private + &config)
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
-        if self.tells(Lie::ListsNothing) { Ok(Vec::new()) } else { self.honest.list(prefix).await }
+        if self.tells(Lie::ListsNothing) {
+            Ok(Vec::new())
+        } else {
+            self.honest.list(prefix).await
+        }
     }
 
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
-        if self.tells(Lie::RemovesNothing) { Ok(()) } else { self.honest.remove(prefix).await }
+        if self.tells(Lie::RemovesNothing) {
+            Ok(())
+        } else {
+            self.honest.remove(prefix).await
+        }
     }
 }

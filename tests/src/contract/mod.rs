@@ -1,7 +1,7 @@
 //! Tests what every provider must do, on two real machines without Kubernetes.
 //!
-//! A [`Point`] is one promise of the contract. The tests do not trust what a provider reports: one machine watches the other,
-//! and the hypervisor's or Docker's own tool shows what exists.
+//! A [`Point`] is one promise of the contract. The tests do not trust what a provider reports: one
+//! machine watches the other, and the hypervisor's or Docker's own tool shows what exists.
 
 mod cable;
 mod clock;
@@ -32,7 +32,9 @@ pub async fn check(provider: &str, cancel: &CancellationToken) -> Findings {
             return findings;
         }
     };
-    let checked = AssertUnwindSafe(check_machines(&rig, &mut findings)).catch_unwind().await;
+    let checked = AssertUnwindSafe(check_machines(&rig, &mut findings))
+        .catch_unwind()
+        .await;
     rig.remove().await;
     if checked.is_ok() && !cancel.is_cancelled() {
         check_half_created(provider, &mut findings, cancel).await;
@@ -55,7 +57,9 @@ async fn check_machines(rig: &Rig, findings: &mut Findings) {
 async fn check_half_created(provider: &str, findings: &mut Findings, cancel: &CancellationToken) {
     match Rig::create(provider, None, cancel).await {
         Ok(rig) => {
-            let _ = AssertUnwindSafe(removal::check_half_created(&rig, findings)).catch_unwind().await;
+            let _ = AssertUnwindSafe(removal::check_half_created(&rig, findings))
+                .catch_unwind()
+                .await;
             rig.remove().await;
         }
         Err(reason) => findings.fail(Point::HalfCreatedFound, reason),

@@ -7,7 +7,11 @@ use quorate::testing::State;
 use super::findings::{Findings, Point};
 use super::rig::{Counter, Rig, message};
 
-const POINTS: [Point; 3] = [Point::PauseFreezes, Point::ResumeContinues, Point::PauseReported];
+const POINTS: [Point; 3] = [
+    Point::PauseFreezes,
+    Point::ResumeContinues,
+    Point::PauseReported,
+];
 /// How long the machine is paused. The shared ssh connection does not survive much longer pauses.
 const PAUSE: Duration = Duration::from_secs(3);
 /// How long output that was already sent may take to arrive.
@@ -27,29 +31,49 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     observed
 }
 
-async fn pause_and_resume(rig: &Rig, counter: &Counter, findings: &mut Findings) -> Result<(), String> {
+async fn pause_and_resume(
+    rig: &Rig,
+    counter: &Counter,
+    findings: &mut Findings,
+) -> Result<(), String> {
     counter.wait_for(1, TIMEOUT).await?;
     let (started, first) = (Instant::now(), counter.last());
     counter.wait_for(first + 10, TIMEOUT).await?;
     let ticks_per_second = (counter.last() - first) as f64 / started.elapsed().as_secs_f64();
 
-    rig.fleet.pause(rig.subject(), &rig.cancel).await.map_err(message)?;
+    rig.fleet
+        .pause(rig.subject(), &rig.cancel)
+        .await
+        .map_err(message)?;
     tokio::time::sleep(ARRIVAL).await;
     let (paused, at_pause) = (Instant::now(), counter.last());
     findings.add(Point::PauseReported, rig.expect_state(State::Paused).await);
     tokio::time::sleep(PAUSE.saturating_sub(paused.elapsed())).await;
     let (at_resume, length) = (counter.last(), paused.elapsed().as_secs_f64());
 
-    rig.fleet.resume(rig.subject(), &rig.cancel).await.map_err(message)?;
+    rig.fleet
+        .resume(rig.subject(), &rig.cancel)
+        .await
+        .map_err(message)?;
     let resumed = Instant::now();
-    findings
-        .add(Point::ResumeContinues, counter.wait_for(at_resume + 1, TIMEOUT).await.map(|()| "the counter continues"));
+    findings.add(
+        Point::ResumeContinues,
+        counter
+            .wait_for(at_resume + 1, TIMEOUT)
+            .await
+            .map(|()| "the counter continues"),
+    );
     let (first, late) = (counter.last(), resumed.elapsed().as_secs_f64());
     // If the machine had kept running during the pause, its counter would now be above this limit.
     let limit = at_pause as f64 + ticks_per_second * (late + length / 2.0) + 2.0;
     let frozen = at_resume == at_pause && (first as f64) < limit;
-    let seen = format!("its counter was at {at_pause}, at {at_resume} {length:.1} s later, and continued at {first}");
-    findings.add(Point::PauseFreezes, if frozen { Ok(seen) } else { Err(seen) });
+    let seen = format!(
+        "its counter was at {at_pause}, at {at_resume} {length:.1} s later, and continued at {first}"
+    );
+    findings.add(
+        Point::PauseFreezes,
+        if frozen { Ok(seen) } else { Err(seen) },
+    );
     findings.add(Point::PauseReported, rig.expect_state(State::Running).await);
     Ok(())
 }

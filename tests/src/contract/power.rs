@@ -22,7 +22,8 @@ const AT_ONCE: Duration = Duration::from_secs(1);
 /// How long to watch it for that.
 const WATCHED: Duration = Duration::from_secs(6);
 
-/// Halts the machine. This also proves that the test service notices a clean shutdown, which `check_kill` relies on.
+/// Halts the machine. This also proves that the test service notices a clean shutdown, which
+/// `check_kill` relies on.
 pub(super) async fn check_halt(rig: &Rig, findings: &mut Findings) {
     if let Err(reason) = halted(rig, findings).await {
         findings.not_reached(&HALT, &reason);
@@ -31,9 +32,15 @@ pub(super) async fn check_halt(rig: &Rig, findings: &mut Findings) {
 
 async fn halted(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     prepare(rig, "before the halt").await?;
-    rig.fleet.halt(rig.subject(), &rig.cancel).await.map_err(message)?;
+    rig.fleet
+        .halt(rig.subject(), &rig.cancel)
+        .await
+        .map_err(message)?;
     findings.add(Point::HaltReported, rig.expect_state(State::Stopped).await);
-    rig.fleet.start(rig.subject(), &rig.cancel).await.map_err(message)?;
+    rig.fleet
+        .start(rig.subject(), &rig.cancel)
+        .await
+        .map_err(message)?;
     findings.add(Point::HaltReported, rig.expect_state(State::Running).await);
     let after = inspect(rig).await?;
     findings.add(
@@ -59,11 +66,17 @@ async fn killed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     rig.wait_for_reachable(true, Duration::from_secs(5)).await?;
     let before = rig.expect_state(State::Running).await?;
     let asked = Instant::now();
-    rig.fleet.kill(rig.subject(), &rig.cancel).await.map_err(message)?;
+    rig.fleet
+        .kill(rig.subject(), &rig.cancel)
+        .await
+        .map_err(message)?;
     let call = asked.elapsed();
     findings.add(Point::KillAtOnce, at_once(rig, call).await);
     findings.add(Point::KillReported, rig.expect_state(State::Stopped).await);
-    rig.fleet.start(rig.subject(), &rig.cancel).await.map_err(message)?;
+    rig.fleet
+        .start(rig.subject(), &rig.cancel)
+        .await
+        .map_err(message)?;
     let after = inspect(rig).await?;
     findings.add(
         Point::KillIsAbrupt,
@@ -76,10 +89,16 @@ async fn killed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
         Point::DiskSurvives,
         match after.kept == token {
             true => Ok("a synced file is unchanged".to_owned()),
-            false => Err(format!("a synced file contains {:?}, not {token:?}", after.kept)),
+            false => Err(format!(
+                "a synced file contains {:?}, not {token:?}",
+                after.kept
+            )),
         },
     );
-    findings.add(Point::RestartReported, restarted(rig, &before, after.new_boot).await);
+    findings.add(
+        Point::RestartReported,
+        restarted(rig, &before, after.new_boot).await,
+    );
     findings.add(Point::IdentityKept, address(rig, rig.subject()).await);
     findings.add(Point::IdentityKept, hostname(rig, rig.subject()).await);
     Ok(())
@@ -102,13 +121,17 @@ async fn restarted(rig: &Rig, before: &str, new_boot: bool) -> Result<String, St
     }
     let after = rig.expect_state(State::Running).await?;
     match after == before {
-        true => Err(format!("the provider reports the same as before the kill: {after}")),
+        true => Err(format!(
+            "the provider reports the same as before the kill: {after}"
+        )),
         false => Ok(after),
     }
 }
 
 async fn prepare(rig: &Rig, token: &str) -> Result<(), String> {
-    rig.script(rig.subject(), include_str!("prepare.sh"), &[token]).await.map(drop)
+    rig.script(rig.subject(), include_str!("prepare.sh"), &[token])
+        .await
+        .map(drop)
 }
 
 struct Inspected {
@@ -118,10 +141,15 @@ struct Inspected {
 }
 
 async fn inspect(rig: &Rig) -> Result<Inspected, String> {
-    let output = rig.script(rig.subject(), include_str!("inspect.sh"), &[]).await?;
+    let output = rig
+        .script(rig.subject(), include_str!("inspect.sh"), &[])
+        .await?;
     let value = |name: &str| {
-        let line = output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
-        line.map(str::to_owned).ok_or_else(|| format!("inspect.sh did not print {name}: {output:?}"))
+        let line = output
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+        line.map(str::to_owned)
+            .ok_or_else(|| format!("inspect.sh did not print {name}: {output:?}"))
     };
     Ok(Inspected {
         kept: value("kept")?,

@@ -25,29 +25,54 @@ async fn destroyed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let id = rig.id()?;
     let resources = Resources::of(rig.real_provider.name(), &rig.site.prefix());
     if resources.list().is_empty() {
-        return Err(format!("the machines are running, but this test finds nothing called {}", rig.site.prefix()));
+        return Err(format!(
+            "the machines are running, but this test finds nothing called {}",
+            rig.site.prefix()
+        ));
     }
     rig.fleet.close().await;
     let removed = rig.remove_with(rig.provider()).await;
-    findings.add(Point::DestroyLeavesNothing, removed.map(|()| "it was removed").map_err(message));
-    findings.add(Point::DestroyLeavesNothing, nothing_left(rig, &resources).await);
+    findings.add(
+        Point::DestroyLeavesNothing,
+        removed.map(|()| "it was removed").map_err(message),
+    );
+    findings.add(
+        Point::DestroyLeavesNothing,
+        nothing_left(rig, &resources).await,
+    );
     let observed = rig.provider().state(&id).await.map_err(message)?;
     findings.add(
         Point::DestroyReported,
         match observed.state {
             State::Absent => Ok(observed.proof),
-            state => Err(format!("{id} is gone, but the provider reports it as {state}: {}", observed.proof)),
+            state => Err(format!(
+                "{id} is gone, but the provider reports it as {state}: {}",
+                observed.proof
+            )),
         },
     );
     Ok(())
 }
 
 async fn nothing_left(rig: &Rig, resources: &Resources) -> Result<String, String> {
-    let (left, listed) = (resources.list(), rig.provider().list(&rig.site.prefix()).await.map_err(message)?);
+    let (left, listed) = (
+        resources.list(),
+        rig.provider()
+            .list(&rig.site.prefix())
+            .await
+            .map_err(message)?,
+    );
     match (left.as_slice(), listed.as_slice()) {
         ([], []) => Ok(format!("no {}", resources.kinds())),
-        ([], listed) => Err(format!("nothing is left, but the provider lists {}", listed.join(", "))),
-        (left, listed) => Err(format!("left behind: {} (the provider lists {})", left.join(", "), listed.len())),
+        ([], listed) => Err(format!(
+            "nothing is left, but the provider lists {}",
+            listed.join(", ")
+        )),
+        (left, listed) => Err(format!(
+            "left behind: {} (the provider lists {})",
+            left.join(", "),
+            listed.len()
+        )),
     }
 }
 
@@ -65,30 +90,53 @@ async fn half_created(rig: &Rig, findings: &mut Findings) -> Result<(), String> 
     if up.is_ok() {
         return Err("Vagrant finished before it could be killed".to_owned());
     }
-    let listed = rig.provider().list(&rig.site.prefix()).await.map_err(message)?;
-    let names = existing.iter().filter(|name| name.contains(rig.site.prefix().as_str()));
-    let missed: Vec<&String> =
-        names.filter(|name| !listed.iter().any(|listed| listed.contains(name.as_str()))).collect();
+    let listed = rig
+        .provider()
+        .list(&rig.site.prefix())
+        .await
+        .map_err(message)?;
+    let names = existing
+        .iter()
+        .filter(|name| name.contains(rig.site.prefix().as_str()));
+    let missed: Vec<&String> = names
+        .filter(|name| !listed.iter().any(|listed| listed.contains(name.as_str())))
+        .collect();
     findings.add(
         Point::HalfCreatedFound,
         match missed.is_empty() {
             true => Ok(listed.join(", ")),
-            false => Err(format!("{missed:?} exists, but the provider only lists {listed:?}")),
+            false => Err(format!(
+                "{missed:?} exists, but the provider only lists {listed:?}"
+            )),
         },
     );
     let removed = rig.remove_with(rig.provider()).await;
-    findings.add(Point::HalfCreatedRemoved, removed.map(|()| "it was removed").map_err(message));
-    findings.add(Point::HalfCreatedRemoved, nothing_left(rig, &resources).await);
+    findings.add(
+        Point::HalfCreatedRemoved,
+        removed.map(|()| "it was removed").map_err(message),
+    );
+    findings.add(
+        Point::HalfCreatedRemoved,
+        nothing_left(rig, &resources).await,
+    );
     Ok(())
 }
 
-/// Waits until Vagrant has created something, kills all its processes, and returns what exists then.
+/// Waits until Vagrant has created something, kills all its processes, and returns what exists
+/// then.
 async fn kill_vagrant(rig: &Rig, resources: &Resources) -> Result<Vec<String>, String> {
     let started = Instant::now();
     let timeout = rig.fleet.timeout(CREATION_TIMEOUT);
-    while !resources.list().iter().any(|name| name.contains(&format!("{}-", rig.site.prefix()))) {
+    while !resources
+        .list()
+        .iter()
+        .any(|name| name.contains(&format!("{}-", rig.site.prefix())))
+    {
         if started.elapsed() > timeout || rig.cancel.is_cancelled() {
-            return Err(format!("Vagrant created nothing within {timeout:?}:\n{}", rig.vagrant_output()));
+            return Err(format!(
+                "Vagrant created nothing within {timeout:?}:\n{}",
+                rig.vagrant_output()
+            ));
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

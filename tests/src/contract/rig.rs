@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorate::testing::{
-    Alive, Command, Entry, Fleet, Folder, Host, LoadOptions, MachineError, MachineName, ProcessError, Provider,
-    REMOVAL_LOG, Recorder, Rendering, Request, Reservation, Site, Ssh, State, Topology, Vagrant, VmBox, load_topology,
-    node_image, render_vagrantfile, reserve_network,
+    Alive, Command, Entry, Fleet, Folder, Host, LoadOptions, MachineError, MachineName,
+    ProcessError, Provider, REMOVAL_LOG, Recorder, Rendering, Request, Reservation, Site, Ssh,
+    State, Topology, Vagrant, VmBox, load_topology, node_image, render_vagrantfile,
+    reserve_network,
 };
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
@@ -49,14 +50,23 @@ impl Rig {
     ) -> Result<Self, String> {
         let real_provider = named(provider);
         let (run, alive) = Folder::create().map_err(message)?;
-        run.enter(&Entry::Machines { provider: provider.to_owned() }).map_err(message)?;
+        run.enter(&Entry::Machines {
+            provider: provider.to_owned(),
+        })
+        .map_err(message)?;
         let folder = run.path();
-        let sockets = tempfile::Builder::new().prefix("quorate-ssh-").tempdir().map_err(message)?;
+        let sockets = tempfile::Builder::new()
+            .prefix("quorate-ssh-")
+            .tempdir()
+            .map_err(message)?;
         let mut topology = topology();
-        let reservation = reserve_network(&Host::here(), real_provider.as_ref(), &mut topology).await;
+        let reservation =
+            reserve_network(&Host::here(), real_provider.as_ref(), &mut topology).await;
         let recorder = Recorder::unwritten();
         let (form, request) = (real_provider.form(false), Request::default());
-        let image = node_image(form, &request, &recorder, cancel).await.map_err(message)?;
+        let image = node_image(form, &request, &recorder, cancel)
+            .await
+            .map_err(message)?;
         let site = Site {
             run: run.run().to_owned(),
             folder: folder.to_owned(),
@@ -64,18 +74,35 @@ impl Rig {
             network: topology.network,
             vm_box: VmBox::new(None, &image),
         };
-        let vagrantfile = render_vagrantfile(&topology, &site, real_provider.name()).map_err(message)?;
+        let vagrantfile =
+            render_vagrantfile(&topology, &site, real_provider.name()).map_err(message)?;
         std::fs::write(folder.join("vagrant/Vagrantfile"), vagrantfile).map_err(message)?;
         let tested = match lies {
             Some(lies) => Box::new(Liar::new(named(provider), lies)),
             None => named(provider),
         };
-        let fleet = Fleet::built(tested, site.clone(), &topology, sockets.path().to_owned(), recorder);
+        let fleet = Fleet::built(
+            tested,
+            site.clone(),
+            &topology,
+            sockets.path().to_owned(),
+            recorder,
+        );
         let cancel = cancel.clone();
         let _alive = alive;
         let _reservation = reservation;
         let _sockets = sockets;
-        Ok(Self { fleet, real_provider, site, cancel, topology, run, _alive, _reservation, _sockets })
+        Ok(Self {
+            fleet,
+            real_provider,
+            site,
+            cancel,
+            topology,
+            run,
+            _alive,
+            _reservation,
+            _sockets,
+        })
     }
 
     /// The provider under test.
@@ -115,38 +142,73 @@ impl Rig {
     }
 
     fn vagrant(&self) -> Vagrant {
-        Vagrant::new(self.site.folder.join("vagrant"), self.real_provider.name(), self.site.log.clone())
+        Vagrant::new(
+            self.site.folder.join("vagrant"),
+            self.real_provider.name(),
+            self.site.log.clone(),
+        )
     }
 
     /// The last output of Vagrant.
     pub(super) fn vagrant_output(&self) -> String {
         let output = std::fs::read_to_string(&self.site.log).unwrap_or_default();
         // Leave out Ruby's stack traces.
-        let lines: Vec<&str> = output.lines().filter(|line| !line.contains(":in `")).collect();
+        let lines: Vec<&str> = output
+            .lines()
+            .filter(|line| !line.contains(":in `"))
+            .collect();
         lines[lines.len().saturating_sub(15)..].join("\n")
     }
 
     /// Runs a command on a machine and returns its output.
-    pub(super) async fn run(&self, machine: &MachineName, command: &[&str]) -> Result<String, String> {
+    pub(super) async fn run(
+        &self,
+        machine: &MachineName,
+        command: &[&str],
+    ) -> Result<String, String> {
         let command = self.fleet.ssh(machine).map_err(message)?.command(command);
-        command.run_async(&self.cancel).await.map(|output| output.stdout.trim().to_owned()).map_err(message)
+        command
+            .run_async(&self.cancel)
+            .await
+            .map(|output| output.stdout.trim().to_owned())
+            .map_err(message)
     }
 
     /// Runs a script on a machine and returns its output.
-    pub(super) async fn script(&self, machine: &MachineName, script: &str, args: &[&str]) -> Result<String, String> {
-        let command = self.fleet.ssh(machine).map_err(message)?.script(script, args);
-        command.run_async(&self.cancel).await.map(|output| output.stdout.trim().to_owned()).map_err(message)
+    pub(super) async fn script(
+        &self,
+        machine: &MachineName,
+        script: &str,
+        args: &[&str],
+    ) -> Result<String, String> {
+        let command = self
+            .fleet
+            .ssh(machine)
+            .map_err(message)?
+            .script(script, args);
+        command
+            .run_async(&self.cancel)
+            .await
+            .map(|output| output.stdout.trim().to_owned())
+            .map_err(message)
     }
 
     /// Whether the witness can connect to the subject on the private network.
     pub(super) async fn is_reachable(&self) -> Result<bool, String> {
         let address = self.topology.machines[self.subject()].ip.to_string();
-        let output = self.script(self.witness(), REACH, &[&address, "22"]).await?;
+        let output = self
+            .script(self.witness(), REACH, &[&address, "22"])
+            .await?;
         Ok(output == "reached")
     }
 
-    /// Waits until the witness can reach the subject, or until it cannot. Returns how long that took.
-    pub(super) async fn wait_for_reachable(&self, reached: bool, within: Duration) -> Result<Duration, String> {
+    /// Waits until the witness can reach the subject, or until it cannot. Returns how long that
+    /// took.
+    pub(super) async fn wait_for_reachable(
+        &self,
+        reached: bool,
+        within: Duration,
+    ) -> Result<Duration, String> {
         let started = Instant::now();
         loop {
             let asked = started.elapsed();
@@ -156,7 +218,10 @@ impl Rig {
             if started.elapsed() > self.fleet.timeout(within) {
                 let can = if reached { "cannot" } else { "can still" };
                 let (subject, witness) = (self.subject(), self.witness());
-                return Err(format!("{witness} {can} reach {subject} after {:.1} s", asked.as_secs_f64()));
+                return Err(format!(
+                    "{witness} {can} reach {subject} after {:.1} s",
+                    asked.as_secs_f64()
+                ));
             }
             tokio::time::sleep(POLL).await;
         }
@@ -166,12 +231,19 @@ impl Rig {
     pub(super) async fn expect_state(&self, state: State) -> Result<String, String> {
         let started = Instant::now();
         loop {
-            let observed = self.fleet.state(self.subject(), &self.cancel).await.map_err(message)?;
+            let observed = self
+                .fleet
+                .state(self.subject(), &self.cancel)
+                .await
+                .map_err(message)?;
             if observed.state == state {
                 return Ok(observed.proof);
             }
             if started.elapsed() > Duration::from_secs(1) {
-                return Err(format!("it is {state}, but the provider reports {}: {}", observed.state, observed.proof));
+                return Err(format!(
+                    "it is {state}, but the provider reports {}: {}",
+                    observed.state, observed.proof
+                ));
             }
             tokio::time::sleep(POLL).await;
         }
@@ -187,16 +259,23 @@ impl Rig {
     pub(super) async fn remove(&self) {
         self.fleet.close().await;
         let removed = self.run.remove().await;
-        if let Err(error) =
-            removed.map_err(message).and_then(|_| std::fs::remove_dir_all(self.run.path()).map_err(message))
+        if let Err(error) = removed
+            .map_err(message)
+            .and_then(|_| std::fs::remove_dir_all(self.run.path()).map_err(message))
         {
-            eprintln!("the machines of {} were not removed: {error}", self.site.prefix());
+            eprintln!(
+                "the machines of {} were not removed: {error}",
+                self.site.prefix()
+            );
         }
     }
 }
 
 fn topology() -> Topology {
-    let loaded = load_topology(Some(Path::new(&fixture("contract.yaml"))), &LoadOptions::default());
+    let loaded = load_topology(
+        Some(Path::new(&fixture("contract.yaml"))),
+        &LoadOptions::default(),
+    );
     loaded.unwrap_or_else(|problems| panic!("{}", problems.render(Rendering::Plain)))
 }
 
@@ -219,14 +298,21 @@ impl Counter {
     pub(super) fn start(ssh: &Ssh) -> Self {
         let (count, cancel): (Arc<AtomicU64>, _) = (Arc::default(), CancellationToken::new());
         let counted = Arc::clone(&count);
-        let command: Command = ssh.script(TICKS, &[]).deadline(Duration::from_secs(600)).on_line(move |line| {
-            if let Ok(tick) = line.parse() {
-                counted.store(tick, Ordering::SeqCst);
-            }
-        });
+        let command: Command = ssh
+            .script(TICKS, &[])
+            .deadline(Duration::from_secs(600))
+            .on_line(move |line| {
+                if let Ok(tick) = line.parse() {
+                    counted.store(tick, Ordering::SeqCst);
+                }
+            });
         let ended = cancel.clone();
         let task = tokio::spawn(async move { command.run_async(&ended).await.map(drop) });
-        Self { count, cancel, task }
+        Self {
+            count,
+            cancel,
+            task,
+        }
     }
 
     /// The last number that arrived.
@@ -240,7 +326,10 @@ impl Counter {
         while self.last() < tick {
             if started.elapsed() > within || self.task.is_finished() {
                 let last = self.last();
-                return Err(format!("its counter is still at {last} after {:.1} s", started.elapsed().as_secs_f64()));
+                return Err(format!(
+                    "its counter is still at {last} after {:.1} s",
+                    started.elapsed().as_secs_f64()
+                ));
             }
             tokio::time::sleep(POLL).await;
         }

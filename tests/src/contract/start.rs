@@ -13,7 +13,10 @@ const SPECIAL_CHARACTERS: &str = r#"it's "two" words; $HOME `id` \ *"#;
 /// Starts both machines and tests them. Returns whether they started.
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) -> bool {
     if let Err(error) = rig.fleet.up(&rig.cancel).await {
-        findings.fail(Point::ComesUp, format!("{error}\nlast output of Vagrant:\n{}", rig.vagrant_output()));
+        findings.fail(
+            Point::ComesUp,
+            format!("{error}\nlast output of Vagrant:\n{}", rig.vagrant_output()),
+        );
         return false;
     }
     findings.add(Point::ComesUp, rig.expect_state(State::Running).await);
@@ -24,18 +27,36 @@ pub(super) async fn check(rig: &Rig, findings: &mut Findings) -> bool {
     }
     let reached = rig.wait_for_reachable(true, Duration::from_secs(5)).await;
     findings.add(Point::Address, reached.map(|_| "they reach each other"));
-    findings.add(Point::OtherRunsUnaffected, survives_removal_of_another_run(rig).await);
+    findings.add(
+        Point::OtherRunsUnaffected,
+        survives_removal_of_another_run(rig).await,
+    );
     true
 }
 
 /// Whether a machine has its address and prefix length.
 pub(super) async fn address(rig: &Rig, name: &MachineName) -> Result<String, String> {
     let (ip, network) = (rig.topology().machines[name].ip, rig.topology().network);
-    let output = rig.run(name, &["ip", "-oneline", "-4", "address", "show", "to", &format!("{ip}/32")]).await?;
+    let output = rig
+        .run(
+            name,
+            &[
+                "ip",
+                "-oneline",
+                "-4",
+                "address",
+                "show",
+                "to",
+                &format!("{ip}/32"),
+            ],
+        )
+        .await?;
     let wanted = format!("{ip}/{}", network.prefix_len());
     match output.split_whitespace().any(|word| word == wanted) {
         true => Ok(format!("{name} has {wanted}")),
-        false => Err(format!("{name} should have {wanted}, but `ip address show` printed {output:?}")),
+        false => Err(format!(
+            "{name} should have {wanted}, but `ip address show` printed {output:?}"
+        )),
     }
 }
 
@@ -43,15 +64,25 @@ pub(super) async fn address(rig: &Rig, name: &MachineName) -> Result<String, Str
 pub(super) async fn hostname(rig: &Rig, name: &MachineName) -> Result<String, String> {
     let wanted = format!("{name}.{}", rig.topology().domain());
     let found = rig.run(name, &["hostname", "--fqdn"]).await?;
-    if found == wanted { Ok(found) } else { Err(format!("the host name of {name} is {found:?}, not {wanted}")) }
+    if found == wanted {
+        Ok(found)
+    } else {
+        Err(format!(
+            "the host name of {name} is {found:?}, not {wanted}"
+        ))
+    }
 }
 
 async fn ssh(rig: &Rig, name: &MachineName) -> Result<String, String> {
     let user = rig.run(name, &["id", "--user"]).await?;
-    let echoed = rig.run(name, &["printf", "%s|", SPECIAL_CHARACTERS, ""]).await?;
+    let echoed = rig
+        .run(name, &["printf", "%s|", SPECIAL_CHARACTERS, ""])
+        .await?;
     match (user.as_str(), echoed == format!("{SPECIAL_CHARACTERS}||")) {
         ("0", true) => Ok("as root, with unchanged arguments".to_owned()),
-        _ => Err(format!("{name}: user {user}, and the argument {SPECIAL_CHARACTERS:?} came back as {echoed:?}")),
+        _ => Err(format!(
+            "{name}: user {user}, and the argument {SPECIAL_CHARACTERS:?} came back as {echoed:?}"
+        )),
     }
 }
 
@@ -60,5 +91,8 @@ async fn survives_removal_of_another_run(rig: &Rig) -> Result<String, String> {
     rig.provider().remove(&another).await.map_err(message)?;
     rig.expect_state(State::Running).await?;
     rig.run(rig.subject(), &["true"]).await?;
-    Ok(format!("{another} was removed, and {} is still running", rig.subject()))
+    Ok(format!(
+        "{another} was removed, and {} is still running",
+        rig.subject()
+    ))
 }

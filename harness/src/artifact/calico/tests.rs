@@ -12,7 +12,10 @@ const VERSION: &str = "3.32.1";
 const MANIFEST_TEXT: &str = "kind: DaemonSet\nspec:\n  - image: quay.io/calico/cni:v3.32.1\n    image: \"quay.io/calico/node:v3.32.1\"\n  - image: quay.io/calico/cni:v3.32.1\n";
 
 fn wanted(sha256: Option<&str>) -> CalicoRelease {
-    CalicoRelease { version: VERSION.into(), sha256: sha256.map(str::to_owned) }
+    CalicoRelease {
+        version: VERSION.into(),
+        sha256: sha256.map(str::to_owned),
+    }
 }
 
 fn put(archive: &mut tar::Builder<impl std::io::Write>, path: &str, content: &[u8]) {
@@ -37,21 +40,39 @@ fn image(tag: &str) -> Vec<u8> {
 /// The files of a release, by path.
 fn files(images: &[&str]) -> Vec<(String, Vec<u8>)> {
     let manifest = (MANIFEST.to_owned(), MANIFEST_TEXT.as_bytes().to_vec());
-    let images =
-        images.iter().map(|name| (format!("{IMAGES}/calico-{name}.tar"), image(&format!("calico/{name}:v{VERSION}"))));
+    let images = images.iter().map(|name| {
+        (
+            format!("{IMAGES}/calico-{name}.tar"),
+            image(&format!("calico/{name}:v{VERSION}")),
+        )
+    });
     [manifest].into_iter().chain(images).collect()
 }
 
 fn site(images: &[&str]) -> (Site, String) {
     let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
     for (name, content) in files(images) {
-        put(&mut archive, &format!("release-v{VERSION}/{name}"), &content);
+        put(
+            &mut archive,
+            &format!("release-v{VERSION}/{name}"),
+            &content,
+        );
     }
-    put(&mut archive, &format!("release-v{VERSION}/bin/calicoctl"), b"not needed");
+    put(
+        &mut archive,
+        &format!("release-v{VERSION}/bin/calicoctl"),
+        b"not needed",
+    );
     let archive = archive.into_inner().unwrap().finish().unwrap();
-    let (name, sum) = (archive_name(VERSION), format!("{:x}", Sha256::digest(&archive)));
+    let (name, sum) = (
+        archive_name(VERSION),
+        format!("{:x}", Sha256::digest(&archive)),
+    );
     let mut site = Site::default();
-    site.files.insert(format!("/v{VERSION}/SHA256SUMS"), format!("{sum}  {name}\n").into_bytes());
+    site.files.insert(
+        format!("/v{VERSION}/SHA256SUMS"),
+        format!("{sum}  {name}\n").into_bytes(),
+    );
     site.files.insert(format!("/v{VERSION}/{name}"), archive);
     (site, sum)
 }
@@ -70,20 +91,41 @@ async fn a_release_is_downloaded_once_and_only_the_images_of_its_manifest_are_ke
     let sources = [Source::Cache, Source::Mirror(url)];
     let calico = obtain_from(&sources, &wanted(None), &cache).await.unwrap();
     assert_eq!(
-        (calico.programs.version.to_string().as_str(), &calico.programs.sha256),
+        (
+            calico.programs.version.to_string().as_str(),
+            &calico.programs.sha256
+        ),
         (VERSION, &[(archive_name(VERSION), sum.clone())].into())
     );
     let folder = calico.programs.folder.clone().unwrap();
-    let names: Vec<_> = calico.images.iter().map(|image| (image.named.clone(), image.imported.clone())).collect();
-    let image = |name| (format!("quay.io/calico/{name}:v{VERSION}"), format!("docker.io/calico/{name}:v{VERSION}"));
+    let names: Vec<_> = calico
+        .images
+        .iter()
+        .map(|image| (image.named.clone(), image.imported.clone()))
+        .collect();
+    let image = |name| {
+        (
+            format!("quay.io/calico/{name}:v{VERSION}"),
+            format!("docker.io/calico/{name}:v{VERSION}"),
+        )
+    };
     assert_eq!(names, [image("cni"), image("node")]);
-    assert_eq!(std::fs::read_to_string(&calico.manifest).unwrap(), MANIFEST_TEXT);
-    let mut left: Vec<_> = std::fs::read_dir(folder.join(IMAGES)).unwrap().map(|it| it.unwrap().file_name()).collect();
+    assert_eq!(
+        std::fs::read_to_string(&calico.manifest).unwrap(),
+        MANIFEST_TEXT
+    );
+    let mut left: Vec<_> = std::fs::read_dir(folder.join(IMAGES))
+        .unwrap()
+        .map(|it| it.unwrap().file_name())
+        .collect();
     left.sort();
     assert_eq!(left, ["calico-cni.tar", "calico-node.tar"]);
     assert!(!folder.join(archive_name(VERSION)).exists());
     for release in [wanted(None), wanted(Some(&sum))] {
-        assert_eq!(obtain_from(&sources, &release, &cache).await.unwrap(), calico);
+        assert_eq!(
+            obtain_from(&sources, &release, &cache).await.unwrap(),
+            calico
+        );
     }
     assert_eq!(site.asked_for(".tgz").len(), 1);
 }
@@ -94,8 +136,13 @@ async fn a_wrong_checksum_is_refused_before_the_download() {
     let (site, _) = site(&["cni", "node"]);
     let (url, site) = site.serve();
     let expected = "0".repeat(64);
-    let error = obtain_from(&[Source::Mirror(url)], &wanted(Some(&expected)), &cache).await.unwrap_err();
-    assert!(error.to_string().contains(&format!("expected {expected}")), "{error}");
+    let error = obtain_from(&[Source::Mirror(url)], &wanted(Some(&expected)), &cache)
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains(&format!("expected {expected}")),
+        "{error}"
+    );
     assert_eq!(site.asked_for(".tgz"), Vec::<String>::new());
 }
 
@@ -103,10 +150,21 @@ async fn a_wrong_checksum_is_refused_before_the_download() {
 async fn a_damaged_download_is_not_kept() {
     let (_temp, cache) = cache();
     let (mut site, _) = site(&["cni", "node"]);
-    site.files.get_mut(&format!("/v{VERSION}/{}", archive_name(VERSION))).unwrap().push(0);
-    let error = obtain_from(&[Source::Mirror(site.serve().0)], &wanted(None), &cache).await.unwrap_err();
-    assert!(error.to_string().contains("has the wrong checksum"), "{error}");
-    assert_eq!(refusal(Source::Cache, &wanted(None), &cache).await, format!("does not have {VERSION}"));
+    site.files
+        .get_mut(&format!("/v{VERSION}/{}", archive_name(VERSION)))
+        .unwrap()
+        .push(0);
+    let error = obtain_from(&[Source::Mirror(site.serve().0)], &wanted(None), &cache)
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains("has the wrong checksum"),
+        "{error}"
+    );
+    assert_eq!(
+        refusal(Source::Cache, &wanted(None), &cache).await,
+        format!("does not have {VERSION}")
+    );
 }
 
 #[tokio::test]
@@ -114,16 +172,34 @@ async fn damaged_folders_in_the_cache_are_replaced() {
     let (_temp, cache) = cache();
     let (site, sum) = site(&["cni", "node"]);
     let (url, site) = site.serve();
-    let (name, folder) = (format!("{}-v{VERSION}", cache::site_name(&url)), cache.folder("calico"));
+    let (name, folder) = (
+        format!("{}-v{VERSION}", cache::site_name(&url)),
+        cache.folder("calico"),
+    );
     // An interrupted attempt left another archive, and the release lacks its images.
     create_folder(&folder.join(format!("{name}.part"))).unwrap();
-    std::fs::write(folder.join(format!("{name}.part")).join(archive_name(VERSION)), "another").unwrap();
+    std::fs::write(
+        folder
+            .join(format!("{name}.part"))
+            .join(archive_name(VERSION)),
+        "another",
+    )
+    .unwrap();
     create_folder(&folder.join(&name).join("manifests")).unwrap();
-    for (file, text) in [(MANIFEST, MANIFEST_TEXT), (CHECKSUM, &sum), ("origin", "test")] {
+    for (file, text) in [
+        (MANIFEST, MANIFEST_TEXT),
+        (CHECKSUM, &sum),
+        ("origin", "test"),
+    ] {
         std::fs::write(folder.join(&name).join(file), text).unwrap();
     }
-    let calico = obtain_from(&[Source::Mirror(url)], &wanted(Some(&sum)), &cache).await.unwrap();
-    assert_eq!((calico.images.len(), calico.programs.folder), (2, Some(folder.join(name))));
+    let calico = obtain_from(&[Source::Mirror(url)], &wanted(Some(&sum)), &cache)
+        .await
+        .unwrap();
+    assert_eq!(
+        (calico.images.len(), calico.programs.folder),
+        (2, Some(folder.join(name)))
+    );
     assert_eq!(site.asked_for(".tgz").len(), 1);
 }
 
@@ -132,7 +208,10 @@ async fn a_release_must_have_all_images_of_its_manifest() {
     let (_temp, cache) = cache();
     let source = Source::Mirror(site(&["cni"]).0.serve().0);
     let reason = refusal(source, &wanted(None), &cache).await;
-    assert_eq!(reason, "lacks the image quay.io/calico/node:v3.32.1 in images/");
+    assert_eq!(
+        reason,
+        "lacks the image quay.io/calico/node:v3.32.1 in images/"
+    );
 }
 
 #[tokio::test]
@@ -140,18 +219,36 @@ async fn an_unpacked_release_is_used_where_it_is() {
     let (temp, cache) = cache();
     let path = temp.path().join("calico");
     let source = Source::Folder(path.clone());
-    assert_eq!(refusal(source.clone(), &wanted(None), &cache).await, "lacks manifests/calico.yaml");
+    assert_eq!(
+        refusal(source.clone(), &wanted(None), &cache).await,
+        "lacks manifests/calico.yaml"
+    );
     for (name, content) in files(&["cni", "node"]) {
         let file = path.join(name);
         create_folder(file.parent().unwrap()).unwrap();
         std::fs::write(file, content).unwrap();
     }
-    let calico = obtain_from(std::slice::from_ref(&source), &wanted(None), &cache).await.unwrap();
-    assert_eq!(calico.programs.sha256.keys().collect::<Vec<_>>(), ["calico-cni.tar", "calico-node.tar", "calico.yaml"]);
+    let calico = obtain_from(std::slice::from_ref(&source), &wanted(None), &cache)
+        .await
+        .unwrap();
+    assert_eq!(
+        calico.programs.sha256.keys().collect::<Vec<_>>(),
+        ["calico-cni.tar", "calico-node.tar", "calico.yaml"]
+    );
     let pinned = wanted(Some(&"0".repeat(64)));
-    assert!(refusal(source.clone(), &pinned, &cache).await.starts_with("is unpacked"));
-    let other = CalicoRelease { version: "3.31.0".into(), sha256: None };
-    assert_eq!(refusal(source, &other, &cache).await, "has quay.io/calico/cni:v3.32.1, not v3.31.0");
+    assert!(
+        refusal(source.clone(), &pinned, &cache)
+            .await
+            .starts_with("is unpacked")
+    );
+    let other = CalicoRelease {
+        version: "3.31.0".into(),
+        sha256: None,
+    };
+    assert_eq!(
+        refusal(source, &other, &cache).await,
+        "has quay.io/calico/cni:v3.32.1, not v3.31.0"
+    );
 }
 
 #[test]

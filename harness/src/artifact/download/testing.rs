@@ -9,13 +9,17 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 /// An archive with these programs.
-pub(in crate::artifact) fn archive(programs: impl IntoIterator<Item = (String, String)>) -> Vec<u8> {
+pub(in crate::artifact) fn archive(
+    programs: impl IntoIterator<Item = (String, String)>,
+) -> Vec<u8> {
     let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
     for (path, content) in programs {
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
         header.set_mode(0o755);
-        archive.append_data(&mut header, path, content.as_bytes()).unwrap();
+        archive
+            .append_data(&mut header, path, content.as_bytes())
+            .unwrap();
     }
     archive.into_inner().unwrap().finish().unwrap()
 }
@@ -37,41 +41,74 @@ impl Site {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let site = Arc::new(self);
         let served = Arc::clone(&site);
-        std::thread::spawn(move || listener.incoming().flatten().for_each(|stream| served.answer(stream)));
+        std::thread::spawn(move || {
+            listener
+                .incoming()
+                .flatten()
+                .for_each(|stream| served.answer(stream))
+        });
         (url, site)
     }
 
     fn answer(&self, mut stream: TcpStream) {
-        let lines = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+        let lines = BufReader::new(&stream)
+            .lines()
+            .map_while(Result::ok)
+            .take_while(|line| !line.is_empty());
         let head: Vec<String> = lines.collect();
-        let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) else { return };
-        let range = head
-            .iter()
-            .find_map(|line| line.to_ascii_lowercase().strip_prefix("range: bytes=")?.strip_suffix('-')?.parse().ok());
-        self.asked
-            .lock()
-            .unwrap()
-            .push(format!("{path}{}", range.map(|from: usize| format!(" from {from}")).unwrap_or_default()));
+        let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) else {
+            return;
+        };
+        let range = head.iter().find_map(|line| {
+            line.to_ascii_lowercase()
+                .strip_prefix("range: bytes=")?
+                .strip_suffix('-')?
+                .parse()
+                .ok()
+        });
+        self.asked.lock().unwrap().push(format!(
+            "{path}{}",
+            range
+                .map(|from: usize| format!(" from {from}"))
+                .unwrap_or_default()
+        ));
         let range = range.filter(|_| !self.ignores_ranges);
         let (status, extra, body): (_, _, &[u8]) = match (self.files.get(path), range) {
             (None, _) => ("404 Not Found", String::new(), b"no such file"),
-            (Some(body), Some(from)) if from >= body.len() => ("416 Range Not Satisfiable", String::new(), b""),
+            (Some(body), Some(from)) if from >= body.len() => {
+                ("416 Range Not Satisfiable", String::new(), b"")
+            }
             (Some(body), Some(from)) => (
                 "206 Partial Content",
-                format!("Content-Range: bytes {from}-{}/{}\r\n", body.len() - 1, body.len()),
+                format!(
+                    "Content-Range: bytes {from}-{}/{}\r\n",
+                    body.len() - 1,
+                    body.len()
+                ),
                 &body[from..],
             ),
             (Some(body), None) => ("200 OK", String::new(), body),
         };
-        let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n{extra}Connection: close\r\n\r\n", body.len());
+        let head = format!(
+            "HTTP/1.1 {status}\r\nContent-Length: {}\r\n{extra}Connection: close\r\n\r\n",
+            body.len()
+        );
         let end = match *self.breaks_after.lock().unwrap() {
             Some((end, most)) if path.ends_with(end) => most.min(body.len()),
             _ => body.len(),
         };
-        let _ = stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(&body[..end]));
+        let _ = stream
+            .write_all(head.as_bytes())
+            .and_then(|()| stream.write_all(&body[..end]));
     }
 
     pub(in crate::artifact) fn asked_for(&self, part: &str) -> Vec<String> {
-        self.asked.lock().unwrap().iter().filter(|path| path.contains(part)).cloned().collect()
+        self.asked
+            .lock()
+            .unwrap()
+            .iter()
+            .filter(|path| path.contains(part))
+            .cloned()
+            .collect()
     }
 }

@@ -1,5 +1,5 @@
-//! Builds Debian's source package of Kubernetes with Debian's own Go. Only the package in Debian 12 is complete: newer ones
-//! contain just kubectl.
+//! Builds Debian's source package of Kubernetes with Debian's own Go. Only the package in Debian 12
+//! is complete: newer ones contain just kubectl.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -32,8 +32,14 @@ pub(super) async fn build(wanted: &Wanted, context: &Context) -> Result<PathBuf>
         return Err(ArtifactError::Unavailable(format!("has {VERSION}")));
     }
     // The name of the folder changes with the script.
-    let (folder, name) = (cache.folder("kubernetes"), format!("debian-{:.8x}", Sha256::digest(SCRIPT)));
-    let (work, out) = (folder.join(format!("{name}.work")), folder.join(format!("{name}-v{VERSION}")));
+    let (folder, name) = (
+        cache.folder("kubernetes"),
+        format!("debian-{:.8x}", Sha256::digest(SCRIPT)),
+    );
+    let (work, out) = (
+        folder.join(format!("{name}.work")),
+        folder.join(format!("{name}-v{VERSION}")),
+    );
     if out.is_dir() {
         return Ok(out);
     }
@@ -46,27 +52,53 @@ pub(super) async fn build(wanted: &Wanted, context: &Context) -> Result<PathBuf>
     cache.require_space(WHAT, SPACE)?;
     let script = folder.join(format!("{name}.sh"));
     std::fs::write(&script, SCRIPT).map_err(ArtifactError::file("write", &script))?;
-    let script = as_user(&script, &apt.config, cancel).await.arg(&work).arg(&out).arg(VERSION.to_string());
+    let script = as_user(&script, &apt.config, cancel)
+        .await
+        .arg(&work)
+        .arg(&out)
+        .arg(VERSION.to_string());
     script::run(WHAT, script, "kubernetes", context).await?;
     Ok(out)
 }
 
 async fn update_lists(apt: &Apt, context: &Context) -> Result<()> {
     if std::fs::metadata(&apt.sources).is_ok_and(|file| file.len() == 0) {
-        return Err(ArtifactError::Unavailable(format!("this host's apt has no source for Debian {SUITE}")));
+        return Err(ArtifactError::Unavailable(format!(
+            "this host's apt has no source for Debian {SUITE}"
+        )));
     }
-    let wait = || context.span().progress("waiting for another quorate process that is downloading the same lists");
+    let wait = || {
+        context
+            .span()
+            .progress("waiting for another quorate process that is downloading the same lists")
+    };
     let _lock = lock(&apt.config.with_file_name("lock"), &context.cancel, wait).await?;
-    context.span().progress("downloading Debian's package lists");
-    let update = Command::new("apt-get").args(["--quiet", "update"]).deadline(Duration::from_secs(300));
-    let update = update.env("APT_CONFIG", &apt.config).env("LC_ALL", "C.UTF-8");
-    match update.log(context.cache.log("kubernetes")).run_async(&context.cancel).await {
+    context
+        .span()
+        .progress("downloading Debian's package lists");
+    let update = Command::new("apt-get")
+        .args(["--quiet", "update"])
+        .deadline(Duration::from_secs(300));
+    let update = update
+        .env("APT_CONFIG", &apt.config)
+        .env("LC_ALL", "C.UTF-8");
+    match update
+        .log(context.cache.log("kubernetes"))
+        .run_async(&context.cancel)
+        .await
+    {
         Ok(_) => Ok(()),
         Err(error) if error.is_cancelled() => Err(ArtifactError::Cancelled),
         Err(error) => {
-            let reason = error.tail().iter().find(|line| line.starts_with("E: ")).cloned();
+            let reason = error
+                .tail()
+                .iter()
+                .find(|line| line.starts_with("E: "))
+                .cloned();
             let reason = reason.unwrap_or_else(|| error.to_string());
-            Err(ArtifactError::Unavailable(format!("`apt-get update` failed: {reason}")))
+            Err(ArtifactError::Unavailable(format!(
+                "`apt-get update` failed: {reason}"
+            )))
         }
     }
 }
@@ -90,10 +122,20 @@ mod tests {
             std::os::unix::fs::symlink(here.join("fake-debian.sh"), bin.join(name)).unwrap();
         }
         let path = format!("{}:{}", bin.display(), std::env::var("PATH").unwrap());
-        let build = Command::new("bash").arg(here.join("build.sh")).arg(temp.path().join("work")).arg(&out);
-        build.arg("1.20.2").env("PATH", path).run(&CancellationToken::new()).unwrap();
+        let build = Command::new("bash")
+            .arg(here.join("build.sh"))
+            .arg(temp.path().join("work"))
+            .arg(&out);
+        build
+            .arg("1.20.2")
+            .env("PATH", path)
+            .run(&CancellationToken::new())
+            .unwrap();
         require_files(&out, &PROGRAMS).unwrap();
         let origin = std::fs::read_to_string(out.join("origin")).unwrap();
-        assert_eq!(origin, "Debian's source package kubernetes with the fix #102539, built with Debian's go1.19.8");
+        assert_eq!(
+            origin,
+            "Debian's source package kubernetes with the fix #102539, built with Debian's go1.19.8"
+        );
     }
 }

@@ -1,5 +1,6 @@
-//! The default Kubernetes, for users who choose neither a version nor a source: the newest proven release of the first source that
-//! can be used. These are the project's own site, conda-forge and Debian.
+//! The default Kubernetes, for users who choose neither a version nor a source: the newest proven
+//! release of the first source that can be used. These are the project's own site, conda-forge and
+//! Debian.
 
 use schemars::JsonSchema;
 use semver::Version;
@@ -31,7 +32,10 @@ pub struct DefaultKubernetes {
     pub reason: String,
 }
 
-fn display<S: Serializer>(value: &impl std::fmt::Display, serializer: S) -> Result<S::Ok, S::Error> {
+fn display<S: Serializer>(
+    value: &impl std::fmt::Display,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.collect_str(value)
 }
 
@@ -41,8 +45,18 @@ impl DefaultKubernetes {
         static DECIDED: OnceCell<DefaultKubernetes> = OnceCell::const_new();
         let decide = || async {
             let (kubernetes, etcd) = (upstream_url(UPSTREAM), upstream_url(ETCD.upstream));
-            let sources = Sources { kubernetes, etcd, has_conda: conda::client().is_ok() };
-            sources.decide(&Context::new(Cache::of_user()?, &Recorder::unwritten(), cancel)).await
+            let sources = Sources {
+                kubernetes,
+                etcd,
+                has_conda: conda::client().is_ok(),
+            };
+            sources
+                .decide(&Context::new(
+                    Cache::of_user()?,
+                    &Recorder::unwritten(),
+                    cancel,
+                ))
+                .await
         };
         DECIDED.get_or_try_init(decide).await.cloned()
     }
@@ -66,53 +80,103 @@ struct Sources<'a> {
 
 impl Sources<'_> {
     async fn decide(&self, context: &Context) -> Result<DefaultKubernetes> {
-        let (newest, on_conda) = (Release::newest(|_| true), Release::newest(|release| release.conda_forge));
+        let (newest, on_conda) = (
+            Release::newest(|_| true),
+            Release::newest(|release| release.conda_forge),
+        );
         let site = cache::site_name(self.kubernetes);
-        for (source, folder, release) in
-            [(Source::Upstream, site.as_str(), newest), (Source::CondaForge, conda::CHANNEL, on_conda)]
-        {
-            let wanted = KubernetesVersion { release, exact: None };
+        for (source, folder, release) in [
+            (Source::Upstream, site.as_str(), newest),
+            (Source::CondaForge, conda::CHANNEL, on_conda),
+        ] {
+            let wanted = KubernetesVersion {
+                release,
+                exact: None,
+            };
             if let Some(version) = downloaded(&wanted, folder, context).await? {
                 let reason = format!(
                     "downloaded earlier from {source}. To look for a newer one, run `quorate fetch --kubernetes-from upstream`"
                 );
-                return Ok(DefaultKubernetes { version, source, reason });
+                return Ok(DefaultKubernetes {
+                    version,
+                    source,
+                    reason,
+                });
             }
         }
         let unavailable = match self.newest_patch(newest, &context.cancel).await {
             Ok(version) => {
-                let (version, reason) = (version.into(), format!("the default version, from {}", self.kubernetes));
-                return Ok(DefaultKubernetes { version, source: Source::Upstream, reason });
+                let (version, reason) = (
+                    version.into(),
+                    format!("the default version, from {}", self.kubernetes),
+                );
+                return Ok(DefaultKubernetes {
+                    version,
+                    source: Source::Upstream,
+                    reason,
+                });
             }
-            Err(ArtifactError::Unavailable(error)) => format!("{newest} cannot be downloaded ({error})"),
+            Err(ArtifactError::Unavailable(error)) => {
+                format!("{newest} cannot be downloaded ({error})")
+            }
             Err(error) => return Err(error),
         };
         if self.has_conda {
-            let version = KubernetesVersion { release: on_conda, exact: None };
+            let version = KubernetesVersion {
+                release: on_conda,
+                exact: None,
+            };
             let reason = format!("the newest one on conda-forge, because {unavailable}");
-            return Ok(DefaultKubernetes { version, source: Source::CondaForge, reason });
+            return Ok(DefaultKubernetes {
+                version,
+                source: Source::CondaForge,
+                reason,
+            });
         }
         let reason = format!(
             "built from Debian's source package, because {unavailable}. This takes several minutes the first time. With \
              micromamba, mamba, conda or pixi on this host, you get {on_conda} in seconds"
         );
-        Ok(DefaultKubernetes { version: debian::VERSION.into(), source: Source::Debian, reason })
+        Ok(DefaultKubernetes {
+            version: debian::VERSION.into(),
+            source: Source::Debian,
+            reason,
+        })
     }
 
-    /// The newest patch release on the download site. Fails if the etcd that it needs cannot be downloaded.
+    /// The newest patch release on the download site. Fails if the etcd that it needs cannot be
+    /// downloaded.
     async fn newest_patch(&self, release: &Release, cancel: &CancellationToken) -> Result<Version> {
         let version = release::newest_patch(self.kubernetes, release, cancel).await?;
-        download::text(format!("{}/v{}/SHA256SUMS", self.etcd, release.etcd), cancel).await?;
+        download::text(
+            format!("{}/v{}/SHA256SUMS", self.etcd, release.etcd),
+            cancel,
+        )
+        .await?;
         Ok(version)
     }
 }
 
 /// The newest patch release in the cache, if the etcd that it needs can be had without a download.
-async fn downloaded(wanted: &KubernetesVersion, origin: &str, context: &Context) -> Result<Option<KubernetesVersion>> {
-    let newest = context.cache.newest("kubernetes", origin, |version| wanted.accepts(version));
-    let Some(folder) = newest else { return Ok(None) };
+async fn downloaded(
+    wanted: &KubernetesVersion,
+    origin: &str,
+    context: &Context,
+) -> Result<Option<KubernetesVersion>> {
+    let newest = context
+        .cache
+        .newest("kubernetes", origin, |version| wanted.accepts(version));
+    let Some(folder) = newest else {
+        return Ok(None);
+    };
     let kubernetes = Kubernetes::in_cache(&folder, &context.cancel).await?;
-    match obtain(&Needed::etcd(&kubernetes), &[Source::Debian, Source::Cache], context).await {
+    match obtain(
+        &Needed::etcd(&kubernetes),
+        &[Source::Debian, Source::Cache],
+        context,
+    )
+    .await
+    {
         Ok(_) => Ok(Some(kubernetes.programs.version.into())),
         Err(ArtifactError::Unavailable(_)) => Ok(None),
         Err(error) => Err(error),

@@ -1,6 +1,6 @@
 //! Downloads a release of Kubernetes from a site with the same layout as the project's own:
-//! `URL/release/v1.31.2/bin/linux/amd64/kubeadm`, a `.sha256` beside each file, and the newest patch release in
-//! `URL/release/stable-1.31.txt`.
+//! `URL/release/v1.31.2/bin/linux/amd64/kubeadm`, a `.sha256` beside each file, and the newest
+//! patch release in `URL/release/stable-1.31.txt`.
 
 use std::path::{Path, PathBuf};
 
@@ -20,32 +20,59 @@ const SPACE: u64 = 1 << 30;
 
 /// Downloads the wanted release, and returns its folder in the cache.
 pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> Result<PathBuf> {
-    let release = wanted.as_ref().map_or_else(|| Release::newest(|_| true), |wanted| wanted.release);
+    let release = wanted
+        .as_ref()
+        .map_or_else(|| Release::newest(|_| true), |wanted| wanted.release);
     let version = match wanted.as_ref().and_then(|wanted| wanted.exact.clone()) {
         Some(version) => version,
         None => {
-            context.span().progress(format!("looking for the newest Kubernetes {release}"));
+            context
+                .span()
+                .progress(format!("looking for the newest Kubernetes {release}"));
             newest_patch(url, release, &context.cancel).await?
         }
     };
     let fill = async |part: &Path| {
         for name in PROGRAMS {
-            let from = format!("{url}/release/v{version}/bin/linux/{}/{name}", architecture());
+            let from = format!(
+                "{url}/release/v{version}/bin/linux/{}/{name}",
+                architecture()
+            );
             let sha256 = download::text(format!("{from}.sha256"), &context.cancel).await?;
-            let sha256 = sha256.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
+            let sha256 = sha256
+                .split_whitespace()
+                .next()
+                .unwrap_or_default()
+                .to_ascii_lowercase();
             download::fetch(&from, &part.join(name), &sha256, context).await?;
         }
         Ok(())
     };
-    let release = Remote { component: "Kubernetes", url, version: &version, space: SPACE };
-    release.get(context, |folder| require_files(folder, &PROGRAMS).is_ok(), fill).await
+    let release = Remote {
+        component: "Kubernetes",
+        url,
+        version: &version,
+        space: SPACE,
+    };
+    release
+        .get(
+            context,
+            |folder| require_files(folder, &PROGRAMS).is_ok(),
+            fill,
+        )
+        .await
 }
 
 /// The newest patch release of a minor release.
-pub(super) async fn newest_patch(url: &str, release: &Release, cancel: &CancellationToken) -> Result<Version> {
+pub(super) async fn newest_patch(
+    url: &str,
+    release: &Release,
+    cancel: &CancellationToken,
+) -> Result<Version> {
     let url = format!("{url}/release/stable-{release}.txt");
     let text = download::text(url.clone(), cancel).await?;
-    parse_version(&text).ok_or_else(|| ArtifactError::Unavailable(format!("{url} does not contain a version")))
+    parse_version(&text)
+        .ok_or_else(|| ArtifactError::Unavailable(format!("{url} does not contain a version")))
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! The node image for containers, and the Vagrant box and the bundle for virtual machines. The scripts beside this file build them.
+//! The node image for containers, and the Vagrant box and the bundle for virtual machines. The
+//! scripts beside this file build them.
 //!
-//! Their names contain a hash of all inputs. **A change in any of these scripts and files, even in a comment, causes a new
-//! build on every host.**
+//! Their names contain a hash of all inputs. **A change in any of these scripts and files, even in
+//! a comment, causes a new build on every host.**
 
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
@@ -46,7 +47,10 @@ const TREE_FILES: &[(&str, &str)] = &[
     ("crictl.yaml", include_str!("files/crictl.yaml")),
     ("dpkg-quorate", include_str!("dpkg-quorate")),
     ("journald.conf", include_str!("files/journald.conf")),
-    ("kubelet-kubeadm.conf", include_str!("files/kubelet-kubeadm.conf")),
+    (
+        "kubelet-kubeadm.conf",
+        include_str!("files/kubelet-kubeadm.conf"),
+    ),
     ("kubelet.service", include_str!("files/kubelet.service")),
     ("node-init", include_str!("files/node-init")),
     ("ssh-hostkey.conf", include_str!("files/ssh-hostkey.conf")),
@@ -80,8 +84,10 @@ const BOX_FILES: &[(&str, &str)] = &[
 ];
 
 /// The files that a bundle is built from, in addition to those of an image.
-const BUNDLE_FILES: &[(&str, &str)] =
-    &[("bundle.sh", include_str!("bundle.sh")), ("install.sh", include_str!("install.sh"))];
+const BUNDLE_FILES: &[(&str, &str)] = &[
+    ("bundle.sh", include_str!("bundle.sh")),
+    ("install.sh", include_str!("install.sh")),
+];
 
 /// The hash in a name.
 fn key<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
@@ -101,7 +107,10 @@ pub(super) fn tree_name() -> String {
 }
 
 fn tree_key() -> String {
-    key(TREE_FILES.iter().copied().chain([("suite", apt::MACHINES), ("architecture", std::env::consts::ARCH)]))
+    key(TREE_FILES.iter().copied().chain([
+        ("suite", apt::MACHINES),
+        ("architecture", std::env::consts::ARCH),
+    ]))
 }
 
 /// How the software gets onto machines.
@@ -111,7 +120,8 @@ pub enum Form {
     Image,
     /// A Vagrant box for this provider.
     Box(&'static str),
-    /// An archive of packages, programs and container images, which a virtual machine from another box installs without a network.
+    /// An archive of packages, programs and container images, which a virtual machine from another
+    /// box installs without a network.
     Bundle,
 }
 
@@ -131,11 +141,18 @@ impl Form {
             Self::Box(_) => &[VM_FILES, BOX_FILES],
             Self::Bundle => &[VM_FILES, BUNDLE_FILES],
         };
-        let files = IMAGE_FILES.iter().chain(own.iter().copied().flatten()).copied();
+        let files = IMAGE_FILES
+            .iter()
+            .chain(own.iter().copied().flatten())
+            .copied();
         let (tree, images) = (tree_key(), software.images().join("\n"));
-        let sums = software.programs().flat_map(|(_, programs)| &programs.sha256);
+        let sums = software
+            .programs()
+            .flat_map(|(_, programs)| &programs.sha256);
         let sums = sums.map(|(name, sum)| (name.as_str(), sum.as_str()));
-        let key = key(files.chain([("tree", tree.as_str()), ("images", images.as_str())]).chain(sums));
+        let key = key(files
+            .chain([("tree", tree.as_str()), ("images", images.as_str())])
+            .chain(sums));
         match self {
             Self::Image => format!("{REPOSITORY}{key}"),
             Self::Box(provider) => format!("{BOX}{key}-{provider}"),
@@ -145,18 +162,28 @@ impl Form {
 
     /// The file of the box or bundle with this name.
     pub(super) fn file(self, reference: &str, cache: &Cache) -> PathBuf {
-        let extension = if self == Self::Bundle { "tar.gz" } else { "tar" };
+        let extension = if self == Self::Bundle {
+            "tar.gz"
+        } else {
+            "tar"
+        };
         cache.folder(NODE).join(format!("{reference}.{extension}"))
     }
 
     /// The SHA-256 sum of the image, box or bundle with this name, if it exists.
-    pub(super) async fn checksum(self, reference: &str, context: &Context) -> Result<Option<String>, ArtifactError> {
+    pub(super) async fn checksum(
+        self,
+        reference: &str,
+        context: &Context,
+    ) -> Result<Option<String>, ArtifactError> {
         if self == Self::Image {
             let id = image_id(reference, &context.cancel).await?;
             return Ok(id.map(|id| id.trim_start_matches("sha256:").to_owned()));
         }
         let file = self.file(reference, &context.cache);
-        let sum = std::fs::read_to_string(format!("{}.sha256", file.display())).ok().filter(|_| file.is_file());
+        let sum = std::fs::read_to_string(format!("{}.sha256", file.display()))
+            .ok()
+            .filter(|_| file.is_file());
         Ok(sum.and_then(|sum| sum.split_whitespace().next().map(str::to_owned)))
     }
 
@@ -169,14 +196,31 @@ impl Form {
         apt: &Apt,
         context: &Context,
     ) -> Result<(), ArtifactError> {
-        let archives: Vec<&Path> =
-            software.calico.iter().flat_map(|calico| &calico.images).map(|image| image.archive.as_path()).collect();
-        let size: u64 = archives.iter().filter_map(|archive| Some(std::fs::metadata(archive).ok()?.len())).sum();
+        let archives: Vec<&Path> = software
+            .calico
+            .iter()
+            .flat_map(|calico| &calico.images)
+            .map(|image| image.archive.as_path())
+            .collect();
+        let size: u64 = archives
+            .iter()
+            .filter_map(|archive| Some(std::fs::metadata(archive).ok()?.len()))
+            .sum();
         let file = self.file(reference, &context.cache).into_os_string();
         // The arguments are the provider, if the script has several, and the place of the result.
         let (script, tools, space, out): (_, _, _, Vec<OsString>) = match self {
-            Self::Image => ("image", &[][..], IMAGE_SPACE + size, vec!["docker".into(), reference.into()]),
-            Self::Box(name) => ("image", tools::BOX, IMAGE_SPACE + BOX_SPACE + size, vec![name.into(), file]),
+            Self::Image => (
+                "image",
+                &[][..],
+                IMAGE_SPACE + size,
+                vec!["docker".into(), reference.into()],
+            ),
+            Self::Box(name) => (
+                "image",
+                tools::BOX,
+                IMAGE_SPACE + BOX_SPACE + size,
+                vec![name.into(), file],
+            ),
             Self::Bundle => ("bundle", tools::BUNDLE, BUNDLE_SPACE + 2 * size, vec![file]),
         };
         let what = format!("build the {}", self.title());
@@ -187,18 +231,45 @@ impl Form {
         {
             require_space(&root, "store the node image in Docker", space)?;
         }
-        let work = context.cache.folder(NODE).join(format!("{}.work", reference.replace(['/', ':'], "-")));
+        let work = context
+            .cache
+            .folder(NODE)
+            .join(format!("{}.work", reference.replace(['/', ':'], "-")));
         let scripts = write_scripts(&context.cache)?;
-        let command = as_root(&scripts.path().join(format!("{script}.sh")), &apt.config, &context.cancel).await?;
-        let command = command.arg(work).arg(tree).args(program_folders(software)).arg(scripts.path()).args(out);
-        script::run(&what, command.args(software.images()).args(archives), script, context).await
+        let command = as_root(
+            &scripts.path().join(format!("{script}.sh")),
+            &apt.config,
+            &context.cancel,
+        )
+        .await?;
+        let command = command
+            .arg(work)
+            .arg(tree)
+            .args(program_folders(software))
+            .arg(scripts.path())
+            .args(out);
+        script::run(
+            &what,
+            command.args(software.images()).args(archives),
+            script,
+            context,
+        )
+        .await
     }
 }
 
 /// The id of the image with this name, if it exists.
-pub(super) async fn image_id(reference: &str, cancel: &CancellationToken) -> Result<Option<String>, ArtifactError> {
-    let inspect = Command::new("docker").args(["image", "inspect", "--format", "{{.Id}}", reference]);
-    match inspect.deadline(Duration::from_secs(20)).run_async(cancel).await {
+pub(super) async fn image_id(
+    reference: &str,
+    cancel: &CancellationToken,
+) -> Result<Option<String>, ArtifactError> {
+    let inspect =
+        Command::new("docker").args(["image", "inspect", "--format", "{{.Id}}", reference]);
+    match inspect
+        .deadline(Duration::from_secs(20))
+        .run_async(cancel)
+        .await
+    {
         Ok(output) => Ok(Some(output.stdout.trim().to_owned())),
         Err(error) if error.mentions("No such image") => Ok(None),
         Err(ProcessError::Start { .. }) => Err(ArtifactError::new(
@@ -220,14 +291,24 @@ pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, Artifa
     tools::require(what, tools::TREE)?;
     context.cache.require_space(what, TREE_SPACE)?;
     let scripts = write_scripts(&context.cache)?;
-    let command = as_root(&scripts.path().join("tree.sh"), &apt.config, &context.cancel).await?;
-    let command = command.arg(&work).arg(&out).arg(apt::MACHINES).arg(scripts.path()).arg(&apt.sources);
+    let command = as_root(
+        &scripts.path().join("tree.sh"),
+        &apt.config,
+        &context.cancel,
+    )
+    .await?;
+    let command = command
+        .arg(&work)
+        .arg(&out)
+        .arg(apt::MACHINES)
+        .arg(scripts.path())
+        .arg(&apt.sources);
     script::run(what, command, "tree", context).await?;
     Ok(out)
 }
 
-/// The folders with the programs of Kubernetes, containerd, etcd and CoreDNS. Empty for Debian's programs, which are in the tree, and
-/// without CoreDNS.
+/// The folders with the programs of Kubernetes, containerd, etcd and CoreDNS. Empty for Debian's
+/// programs, which are in the tree, and without CoreDNS.
 fn program_folders(software: &Software) -> [&Path; 4] {
     let programs = [
         Some(&software.kubernetes.programs),
@@ -235,23 +316,39 @@ fn program_folders(software: &Software) -> [&Path; 4] {
         Some(&software.etcd),
         software.coredns.as_ref(),
     ];
-    programs.map(|it| it.and_then(|programs| programs.folder.as_deref()).unwrap_or(Path::new("")))
+    programs.map(|it| {
+        it.and_then(|programs| programs.folder.as_deref())
+            .unwrap_or(Path::new(""))
+    })
 }
 
 /// The folder where the docker engine keeps its images, if it is on this host.
 async fn docker_root(cancel: &CancellationToken) -> Result<Option<PathBuf>, ArtifactError> {
-    let info =
-        Command::new("docker").args(["info", "--format", "{{.DockerRootDir}}"]).deadline(Duration::from_secs(20));
-    let info = info.run_async(cancel).await.map_err(ArtifactError::command("find Docker's data folder"))?;
+    let info = Command::new("docker")
+        .args(["info", "--format", "{{.DockerRootDir}}"])
+        .deadline(Duration::from_secs(20));
+    let info = info
+        .run_async(cancel)
+        .await
+        .map_err(ArtifactError::command("find Docker's data folder"))?;
     Ok(Some(PathBuf::from(info.stdout.trim())).filter(|root| root.is_dir()))
 }
 
 /// Writes the scripts to a temporary folder in the cache.
 fn write_scripts(cache: &Cache) -> Result<TempDir, ArtifactError> {
-    let folder = tempfile::Builder::new().prefix("scripts-").suffix(".part").tempdir_in(cache.folder(NODE));
-    let folder = folder.map_err(ArtifactError::file("create a folder in", &cache.folder(NODE)))?;
+    let folder = tempfile::Builder::new()
+        .prefix("scripts-")
+        .suffix(".part")
+        .tempdir_in(cache.folder(NODE));
+    let folder = folder.map_err(ArtifactError::file(
+        "create a folder in",
+        &cache.folder(NODE),
+    ))?;
     let write = || {
-        for (name, content) in [TREE_FILES, IMAGE_FILES, VM_FILES, BOX_FILES, BUNDLE_FILES].into_iter().flatten() {
+        for (name, content) in [TREE_FILES, IMAGE_FILES, VM_FILES, BOX_FILES, BUNDLE_FILES]
+            .into_iter()
+            .flatten()
+        {
             std::fs::write(folder.path().join(name), content)?;
         }
         std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))
@@ -272,9 +369,19 @@ mod tests {
 
     fn software(change: impl FnOnce(&mut Software)) -> Software {
         let kubernetes = kubernetes("1.20.2", &["r/pause:3.2"]);
-        let etcd =
-            Programs { version: Version::new(3, 5, 16), source: "test".into(), folder: None, sha256: BTreeMap::new() };
-        let mut software = Software { kubernetes, containerd: etcd.clone(), etcd, coredns: None, calico: None };
+        let etcd = Programs {
+            version: Version::new(3, 5, 16),
+            source: "test".into(),
+            folder: None,
+            sha256: BTreeMap::new(),
+        };
+        let mut software = Software {
+            kubernetes,
+            containerd: etcd.clone(),
+            etcd,
+            coredns: None,
+            calico: None,
+        };
         change(&mut software);
         software
     }
@@ -282,7 +389,10 @@ mod tests {
     #[test]
     fn the_name_of_an_image_depends_only_on_its_content() {
         let name = Form::Image.reference(&software(|_| {}));
-        assert!(name.starts_with("quorate/node:") && name.len() == "quorate/node:".len() + KEY, "{name}");
+        assert!(
+            name.starts_with("quorate/node:") && name.len() == "quorate/node:".len() + KEY,
+            "{name}"
+        );
         let elsewhere = software(|it| {
             it.kubernetes.programs.folder = Some("/other".into());
             it.kubernetes.programs.source = "elsewhere".into();
@@ -291,19 +401,33 @@ mod tests {
         assert_eq!(Form::Image.reference(&elsewhere), name);
         let coredns = |version| {
             software(|it| {
-                it.kubernetes.images.push("r/coredns/coredns:v1.12.1".into());
-                it.coredns = Some(Programs { version, ..it.etcd.clone() });
+                it.kubernetes
+                    .images
+                    .push("r/coredns/coredns:v1.12.1".into());
+                it.coredns = Some(Programs {
+                    version,
+                    ..it.etcd.clone()
+                });
             })
         };
-        assert_eq!(coredns(Version::new(1, 8, 4)).images(), ["r/pause:3.2", "r/coredns/coredns:1.8.4"]);
+        assert_eq!(
+            coredns(Version::new(1, 8, 4)).images(),
+            ["r/pause:3.2", "r/coredns/coredns:1.8.4"]
+        );
         let others = [
             coredns(Version::new(1, 8, 4)),
-            software(|it| it.kubernetes.programs.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into()),
+            software(|it| {
+                it.kubernetes.programs.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into()
+            }),
             software(|it| it.kubernetes.images = vec!["r/pause:3.6".into()]),
             software(|it| it.etcd.sha256 = [("etcd".to_owned(), "ac".to_owned())].into()),
             software(|it| it.containerd.sha256 = [("ctr".to_owned(), "ad".to_owned())].into()),
         ];
-        assert!(others.iter().all(|other| Form::Image.reference(other) != name));
+        assert!(
+            others
+                .iter()
+                .all(|other| Form::Image.reference(other) != name)
+        );
     }
 
     #[test]
@@ -314,11 +438,25 @@ mod tests {
 
     #[test]
     fn all_files_of_the_tree_are_embedded() {
-        let text = |name: &str| TREE_FILES.iter().find(|(file, _)| *file == name).map(|(_, text)| *text).unwrap();
+        let text = |name: &str| {
+            TREE_FILES
+                .iter()
+                .find(|(file, _)| *file == name)
+                .map(|(_, text)| *text)
+                .unwrap()
+        };
         for line in text("files.txt").lines() {
-            let [mode, from, to] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
-            assert!(TREE_FILES.iter().any(|(name, _)| *name == from), "{from} is not embedded");
-            assert!(matches!(mode, "644" | "755") && to.starts_with('/'), "{line}");
+            let [mode, from, to] = line.split(' ').collect::<Vec<_>>()[..] else {
+                panic!("{line}")
+            };
+            assert!(
+                TREE_FILES.iter().any(|(name, _)| *name == from),
+                "{from} is not embedded"
+            );
+            assert!(
+                matches!(mode, "644" | "755") && to.starts_with('/'),
+                "{line}"
+            );
         }
     }
 }

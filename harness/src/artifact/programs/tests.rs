@@ -12,7 +12,10 @@ use crate::artifact::source::tests::{context, obtain_from, refusal};
 use crate::process::Command;
 
 fn needed_by(kubernetes_version: &str, tag: &str) -> Needed {
-    Needed::etcd(&kubernetes(kubernetes_version, &[&format!("r.k8s.io/etcd:{tag}")]))
+    Needed::etcd(&kubernetes(
+        kubernetes_version,
+        &[&format!("r.k8s.io/etcd:{tag}")],
+    ))
 }
 
 fn program(name: &str, version: &str) -> String {
@@ -27,18 +30,32 @@ pub(in crate::artifact) fn fake_etcd(path: &Path, version: &str) {
     }
 }
 
-/// Lets `install` write a program: a file cannot be executed while this process has it open for writing.
+/// Lets `install` write a program: a file cannot be executed while this process has it open for
+/// writing.
 fn install(path: &Path, program: String) {
-    let install = Command::new("install").args(["-m", "755", "/dev/stdin"]).arg(path);
-    install.stdin(program).run(&CancellationToken::new()).unwrap();
+    let install = Command::new("install")
+        .args(["-m", "755", "/dev/stdin"])
+        .arg(path);
+    install
+        .stdin(program)
+        .run(&CancellationToken::new())
+        .unwrap();
 }
 
 fn site(version: &str, programs: &[&str]) -> Site {
     let folder = format!("etcd-v{version}-linux-{}", architecture());
-    let files = programs.iter().map(|name| (format!("{folder}/{name}"), program(name, version)));
+    let files = programs
+        .iter()
+        .map(|name| (format!("{folder}/{name}"), program(name, version)));
     let (content, name) = (archive(files), format!("{folder}.tar.gz"));
     let mut sums = Vec::new();
-    writeln!(sums, "{}  etcd-v{version}-darwin.zip\n{:x}  {name}", "0".repeat(64), Sha256::digest(&content)).unwrap();
+    writeln!(
+        sums,
+        "{}  etcd-v{version}-darwin.zip\n{:x}  {name}",
+        "0".repeat(64),
+        Sha256::digest(&content)
+    )
+    .unwrap();
     let mut site = Site::default();
     site.files.insert(format!("/v{version}/SHA256SUMS"), sums);
     site.files.insert(format!("/v{version}/{name}"), content);
@@ -59,7 +76,10 @@ fn the_needed_etcd_depends_on_the_version_of_kubernetes() {
         ("1.36.2", "3.6.8-0", "3.6.8", "3.6.0"),
     ] {
         let needed = needed_by(kubernetes, tag);
-        assert_eq!((needed.preferred, needed.oldest), (preferred.parse().unwrap(), oldest.parse().unwrap()));
+        assert_eq!(
+            (needed.preferred, needed.oldest),
+            (preferred.parse().unwrap(), oldest.parse().unwrap())
+        );
     }
 }
 
@@ -67,9 +87,15 @@ fn the_needed_etcd_depends_on_the_version_of_kubernetes() {
 async fn debians_etcd_is_used_only_if_it_is_new_enough() {
     let (_temp, cache) = cache();
     let sources = [Source::Debian, Source::Cache];
-    let old = obtain_from(&sources, &needed_by("1.20.2", "3.4.13-0"), &cache).await.unwrap();
+    let old = obtain_from(&sources, &needed_by("1.20.2", "3.4.13-0"), &cache)
+        .await
+        .unwrap();
     assert_eq!((old.version, old.folder), (Version::new(3, 5, 16), None));
-    insta::assert_snapshot!(obtain_from(&sources, &needed_by("1.36.2", "3.6.8-0"), &cache).await.unwrap_err());
+    insta::assert_snapshot!(
+        obtain_from(&sources, &needed_by("1.36.2", "3.6.8-0"), &cache)
+            .await
+            .unwrap_err()
+    );
 }
 
 #[tokio::test]
@@ -78,12 +104,20 @@ async fn a_folder_must_have_programs_that_are_new_enough() {
     let needed = needed_by("1.36.2", "3.6.8-0");
     let path = temp.path().join("etcd");
     let source = Source::Folder(path.clone());
-    assert_eq!(refusal(source.clone(), &needed, &cache).await, "is not a folder");
+    assert_eq!(
+        refusal(source.clone(), &needed, &cache).await,
+        "is not a folder"
+    );
     fake_etcd(&path, "3.5.30");
     assert_eq!(refusal(source.clone(), &needed, &cache).await, "has 3.5.30");
     fake_etcd(&path, "3.6.1");
-    let etcd = obtain_from(std::slice::from_ref(&source), &needed, &cache).await.unwrap();
-    assert_eq!((etcd.version, etcd.sha256.len()), (Version::new(3, 6, 1), 2));
+    let etcd = obtain_from(std::slice::from_ref(&source), &needed, &cache)
+        .await
+        .unwrap();
+    assert_eq!(
+        (etcd.version, etcd.sha256.len()),
+        (Version::new(3, 6, 1), 2)
+    );
     std::fs::remove_file(path.join("etcdctl")).unwrap();
     assert_eq!(refusal(source, &needed, &cache).await, "lacks etcdctl");
 }
@@ -93,13 +127,16 @@ async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
     let (temp, cache) = cache();
     let folder = Source::Folder(temp.path().join("containerd"));
     for name in CONTAINERD.programs {
-        let text = "#!/bin/sh\necho containerd github.com/containerd/containerd/v2 v2.3.8 0f1c2b3\n";
+        let text =
+            "#!/bin/sh\necho containerd github.com/containerd/containerd/v2 v2.3.8 0f1c2b3\n";
         create_folder(&temp.path().join("containerd")).unwrap();
         install(&temp.path().join("containerd").join(name), text.to_owned());
     }
     for (kubernetes_version, version) in [("1.37.2", "1.7.24"), ("1.38.0", "2.3.8")] {
         let needed = Needed::containerd(&kubernetes(kubernetes_version, &[]));
-        let containerd = obtain_from(&[Source::Debian, folder.clone()], &needed, &cache).await.unwrap();
+        let containerd = obtain_from(&[Source::Debian, folder.clone()], &needed, &cache)
+            .await
+            .unwrap();
         assert_eq!(containerd.version.to_string(), version);
     }
 }
@@ -111,10 +148,25 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
     let needed = needed_by("1.36.2", "3.6.8-0");
     let mirror = [Source::Debian, Source::Mirror(url.clone())];
     let etcd = obtain_from(&mirror, &needed, &cache).await.unwrap();
-    assert_eq!((&etcd.version, &etcd.source), (&Version::new(3, 6, 8), &url));
+    assert_eq!(
+        (&etcd.version, &etcd.source),
+        (&Version::new(3, 6, 8), &url)
+    );
     let folder = etcd.folder.clone().unwrap();
-    assert_eq!(std::fs::metadata(folder.join("etcdutl")).unwrap().permissions().mode() & 0o777, 0o755);
-    assert!(std::fs::read_dir(&folder).unwrap().flatten().all(|entry| entry.path().extension().is_none()));
+    assert_eq!(
+        std::fs::metadata(folder.join("etcdutl"))
+            .unwrap()
+            .permissions()
+            .mode()
+            & 0o777,
+        0o755
+    );
+    assert!(
+        std::fs::read_dir(&folder)
+            .unwrap()
+            .flatten()
+            .all(|entry| entry.path().extension().is_none())
+    );
     for sources in [&mirror[..], &[Source::Cache]] {
         assert_eq!(obtain_from(sources, &needed, &cache).await.unwrap(), etcd);
     }
@@ -125,16 +177,29 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
 async fn a_damaged_or_incomplete_release_is_refused() {
     let needed = needed_by("1.36.2", "3.6.8-0");
     let mut tampered = site("3.6.8", ETCD.programs);
-    tampered.files.values_mut().filter(|content| content.starts_with(&[0x1f, 0x8b])).for_each(|it| it.push(0));
+    tampered
+        .files
+        .values_mut()
+        .filter(|content| content.starts_with(&[0x1f, 0x8b]))
+        .for_each(|it| it.push(0));
     let (_temp, cache) = cache();
-    let error = obtain_from(&[Source::Mirror(tampered.serve().0)], &needed, &cache).await.unwrap_err();
-    assert!(error.to_string().contains("has the wrong checksum"), "{error}");
+    let error = obtain_from(&[Source::Mirror(tampered.serve().0)], &needed, &cache)
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains("has the wrong checksum"),
+        "{error}"
+    );
 
     let incomplete = Source::Mirror(site("3.6.8", &["etcd"]).serve().0);
     assert_eq!(refusal(incomplete, &needed, &cache).await, "lacks etcdctl");
 
     let older = Source::Mirror(site("3.6.7", ETCD.programs).serve().0);
-    assert!(refusal(older, &needed, &cache).await.ends_with("/v3.6.8/SHA256SUMS: 404 Not Found"));
+    assert!(
+        refusal(older, &needed, &cache)
+            .await
+            .ends_with("/v3.6.8/SHA256SUMS: 404 Not Found")
+    );
 }
 
 fn fake_coredns(path: &Path, version: &str) {
@@ -151,9 +216,18 @@ fn coredns_program(version: &str) -> String {
 async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
     let (_temp, cache) = cache();
     let needed = Needed::coredns(&kubernetes("1.34.3", &["r.k8s.io/coredns/coredns:v1.12.1"]));
-    let version = async |source: Source| obtain_from(&[source], &needed, &cache).await.unwrap().version.to_string();
+    let version = async |source: Source| {
+        obtain_from(&[source], &needed, &cache)
+            .await
+            .unwrap()
+            .version
+            .to_string()
+    };
     fake_coredns(&cache.folder("coredns").join("mirror-x-v1.11.3"), "1.11.3");
-    assert_eq!(refusal(Source::Cache, &needed, &cache).await, "does not have 1.12.1");
+    assert_eq!(
+        refusal(Source::Cache, &needed, &cache).await,
+        "does not have 1.12.1"
+    );
     fake_coredns(&cache.folder("coredns").join("conda-forge-v1.8.4"), "1.8.4");
     for source in [Source::Cache, Source::CondaForge] {
         assert_eq!(version(source).await, "1.8.4");
@@ -163,10 +237,15 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
     let content = archive([("coredns".to_owned(), coredns_program("1.12.1"))]);
     let mut site = Site::default();
     let sum = format!("{:x}  {name}\n", Sha256::digest(&content));
-    site.files.insert(format!("/v1.12.1/{name}.sha256"), sum.into_bytes());
+    site.files
+        .insert(format!("/v1.12.1/{name}.sha256"), sum.into_bytes());
     site.files.insert(format!("/v1.12.1/{name}"), content);
     let (url, site) = site.serve();
-    for source in [Source::Mirror(url.clone()), Source::Mirror(url), Source::Cache] {
+    for source in [
+        Source::Mirror(url.clone()),
+        Source::Mirror(url),
+        Source::Cache,
+    ] {
         assert_eq!(version(source).await, "1.12.1");
     }
     assert_eq!(site.asked_for("/v1.12.1/").len(), 2);
@@ -175,14 +254,35 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
 #[tokio::test]
 async fn a_cluster_can_do_without_dns_unless_the_scenario_needs_it() {
     let (_temp, cache) = cache();
-    let kubernetes = kubernetes("1.34.3", &["r.k8s.io/coredns/coredns:v1.12.1", "r.k8s.io/etcd:3.6.5-0"]);
+    let kubernetes = kubernetes(
+        "1.34.3",
+        &["r.k8s.io/coredns/coredns:v1.12.1", "r.k8s.io/etcd:3.6.5-0"],
+    );
     let context = context(&cache);
     // No source had it a moment ago, so this does not wait for the network.
     std::fs::write(context.cache.folder("coredns").join("unavailable"), "").unwrap();
-    assert_eq!(coredns(&kubernetes, &[], false, &context).await.unwrap(), None);
+    assert_eq!(
+        coredns(&kubernetes, &[], false, &context).await.unwrap(),
+        None
+    );
     let sources = [Source::Cache, Source::Debian];
-    assert_eq!(coredns(&kubernetes, &sources, false, &context).await.unwrap(), None);
-    assert!(coredns(&kubernetes, &[Source::Cache], false, &context).await.is_err());
-    let error = coredns(&kubernetes, &sources, true, &context).await.unwrap_err().to_string();
-    assert!(error.contains("\n    cache: does not have 1.12.1\n    debian: does not have 1.12.1\n"), "{error}");
+    assert_eq!(
+        coredns(&kubernetes, &sources, false, &context)
+            .await
+            .unwrap(),
+        None
+    );
+    assert!(
+        coredns(&kubernetes, &[Source::Cache], false, &context)
+            .await
+            .is_err()
+    );
+    let error = coredns(&kubernetes, &sources, true, &context)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("\n    cache: does not have 1.12.1\n    debian: does not have 1.12.1\n"),
+        "{error}"
+    );
 }

@@ -11,21 +11,35 @@ fn of(rows: &[Vec<f64>], series: usize) -> Baseline {
 }
 
 fn judged(before: &[f64], after: &[f64]) -> Finding {
-    compare(&baseline(before, 1), None, &baseline(after, 2)).unwrap().findings.remove(0)
+    compare(&baseline(before, 1), None, &baseline(after, 2))
+        .unwrap()
+        .findings
+        .remove(0)
 }
 
 /// The share of random comparisons for which `condition` holds.
-fn share(trials: u64, sizes: (usize, usize), factor: f64, condition: impl Fn(&Comparison) -> bool) -> f64 {
+fn share(
+    trials: u64,
+    sizes: (usize, usize),
+    factor: f64,
+    condition: impl Fn(&Comparison) -> bool,
+) -> f64 {
     let trial = |seed: &u64| {
         let mut noise = Noise::new(*seed);
-        let (before, after) = (noise.rows(sizes.0, IDS.len(), 1.0), noise.rows(sizes.1, IDS.len(), factor));
+        let (before, after) = (
+            noise.rows(sizes.0, IDS.len(), 1.0),
+            noise.rows(sizes.1, IDS.len(), factor),
+        );
         condition(&compare(&of(&before, 1), None, &of(&after, 2)).unwrap())
     };
     (0..trials).filter(trial).count() as f64 / trials as f64
 }
 
 fn finds_change(comparison: &Comparison) -> bool {
-    comparison.findings.iter().any(|finding| finding.p.is_some_and(|p| p <= ALPHA))
+    comparison
+        .findings
+        .iter()
+        .any(|finding| finding.p.is_some_and(|p| p <= ALPHA))
 }
 
 #[test]
@@ -47,7 +61,12 @@ fn false_alarms_are_even_rarer_because_of_the_limit() {
 
 #[test]
 fn a_figure_that_is_fifty_percent_worse_is_a_regression() {
-    for (sizes, power) in [((5, 3), 0.8), ((5, 5), 0.9), ((10, 2), 0.7), ((10, 3), 0.95)] {
+    for (sizes, power) in [
+        ((5, 3), 0.8),
+        ((5, 5), 0.9),
+        ((10, 2), 0.7),
+        ((10, 3), 0.95),
+    ] {
         let share = share(100, sizes, 1.5, Comparison::regressed);
         assert!(share >= power, "{sizes:?}: {share}");
     }
@@ -55,7 +74,12 @@ fn a_figure_that_is_fifty_percent_worse_is_a_regression() {
 
 #[test]
 fn a_change_of_thirty_percent_is_detected() {
-    for (sizes, power) in [((5, 5), 0.5), ((10, 3), 0.6), ((10, 5), 0.8), ((10, 10), 0.9)] {
+    for (sizes, power) in [
+        ((5, 5), 0.5),
+        ((10, 3), 0.6),
+        ((10, 5), 0.8),
+        ((10, 10), 0.9),
+    ] {
         let share = share(20, sizes, 1.3, finds_change);
         assert!(share >= power, "{sizes:?}: {share}");
     }
@@ -73,11 +97,30 @@ fn too_few_runs_prove_nothing() {
         (1, 1, Some(49)),
     ] {
         let rows = |runs, value| vec![vec![value; IDS.len()]; runs];
-        let found = compare(&of(&rows(before, 10.0), 1), None, &of(&rows(after, 99.0), 2)).unwrap();
+        let found = compare(
+            &of(&rows(before, 10.0), 1),
+            None,
+            &of(&rows(after, 99.0), 2),
+        )
+        .unwrap();
         assert_eq!(found.needed, expected, "{before} and {after}");
-        assert_eq!(found.regressed(), expected.is_none(), "{before} and {after}");
-        let judgement = if expected.is_none() { Judgement::Regressed } else { Judgement::Unclear };
-        assert!(found.findings.iter().all(|finding| finding.judgement == judgement), "{before} and {after}");
+        assert_eq!(
+            found.regressed(),
+            expected.is_none(),
+            "{before} and {after}"
+        );
+        let judgement = if expected.is_none() {
+            Judgement::Regressed
+        } else {
+            Judgement::Unclear
+        };
+        assert!(
+            found
+                .findings
+                .iter()
+                .all(|finding| finding.judgement == judgement),
+            "{before} and {after}"
+        );
     }
 }
 
@@ -87,8 +130,11 @@ fn the_default_number_of_runs_is_the_smallest_that_detects_a_regression() {
         let mut noise = Noise::new(1);
         let before = of(&noise.rows(earlier, IDS.len(), 1.0), 1);
         let runs = runs_for(&before).unwrap();
-        let mut regressed =
-            |runs, factor| compare(&before, None, &of(&noise.rows(runs, IDS.len(), factor), 2)).unwrap().regressed();
+        let mut regressed = |runs, factor| {
+            compare(&before, None, &of(&noise.rows(runs, IDS.len(), factor), 2))
+                .unwrap()
+                .regressed()
+        };
         assert!(regressed(runs, 3.0) && !regressed(runs, 1.0), "{earlier}");
         assert!(runs == 1 || !regressed(runs - 1, 3.0), "{earlier}");
     }
@@ -115,7 +161,11 @@ fn direction_and_limit_decide_what_a_change_means() {
         (Worse::Either, 0.5, Judgement::Tolerated),
         (Worse::Higher, 0.0, Judgement::Same),
     ] {
-        assert_eq!(judge(worse, change, 1.0, true), expected, "{worse:?} {change}");
+        assert_eq!(
+            judge(worse, change, 1.0, true),
+            expected,
+            "{worse:?} {change}"
+        );
     }
 }
 
@@ -132,8 +182,14 @@ fn an_outlier_does_not_move_the_estimate() {
 
 #[test]
 fn a_finding_has_the_size_of_the_change() {
-    let found = judged(&[10.0, 10.1, 9.9, 10.2, 9.8], &[15.0, 15.1, 14.9, 15.2, 14.8]);
-    assert_eq!((found.unit, found.judgement), (Unit::Seconds, Judgement::Regressed));
+    let found = judged(
+        &[10.0, 10.1, 9.9, 10.2, 9.8],
+        &[15.0, 15.1, 14.9, 15.2, 14.8],
+    );
+    assert_eq!(
+        (found.unit, found.judgement),
+        (Unit::Seconds, Judgement::Regressed)
+    );
     assert!((found.change.unwrap() - 5.0).abs() < 1e-9 && (found.allowed - 2.5).abs() < 1e-9);
 }
 
@@ -143,7 +199,11 @@ fn a_figure_that_one_side_lacks_is_absent() {
     let gone = before.figures[0].clone();
     before.figures.insert("gone".to_owned(), gone);
     let found = compare(&before, None, &baseline(&[1.0, 2.0], 2)).unwrap();
-    let judgements: Vec<_> = found.findings.iter().map(|finding| finding.judgement).collect();
+    let judgements: Vec<_> = found
+        .findings
+        .iter()
+        .map(|finding| finding.judgement)
+        .collect();
     assert_eq!(judgements, [Judgement::Same, Judgement::Absent]);
 }
 
@@ -151,11 +211,18 @@ fn a_figure_that_one_side_lacks_is_absent() {
 fn another_scenario_is_an_error_and_different_settings_are_listed() {
     let before = baseline(&[1.0, 2.0], 1);
     let mut after = before.clone();
-    after.made_of.insert("load-balancer.fall".to_owned(), "10".to_owned());
+    after
+        .made_of
+        .insert("load-balancer.fall".to_owned(), "10".to_owned());
     let found = compare(&before, Some("b.yaml".to_owned()), &after).unwrap();
-    assert_eq!(found.differences[0].to_string(), "load-balancer.fall: 3 → 10");
+    assert_eq!(
+        found.differences[0].to_string(),
+        "load-balancer.fall: 3 → 10"
+    );
     after.scenario = "other".to_owned();
     assert!(
-        compare(&before, None, &after).unwrap_err().starts_with("cannot compare scenario other with scenario kill")
+        compare(&before, None, &after)
+            .unwrap_err()
+            .starts_with("cannot compare scenario other with scenario kill")
     );
 }

@@ -5,7 +5,10 @@ use crate::scenario::Rendering;
 
 /// The errors or the warnings about a scenario.
 fn problems(text: &str) -> String {
-    loaded(text).map_or_else(|errors| errors, |loaded| loaded.warnings.render(Rendering::Plain))
+    loaded(text).map_or_else(
+        |errors| errors,
+        |loaded| loaded.warnings.render(Rendering::Plain),
+    )
 }
 
 /// Why the steps of a scenario cannot work. Empty if they can.
@@ -16,24 +19,52 @@ fn refusal(text: &str) -> String {
 
 #[test]
 fn invariants_have_plain_words() {
-    let text = "always: [{ watch: { none-missed: true, none-repeated: true } }]\nsteps: [{ hold: 1s }]";
-    let words: Vec<_> = scenario(text).unwrap().always.iter().map(|always| always.invariant.to_string()).collect();
-    assert_eq!(words, ["a watch misses no acknowledged write to the API", "a watch repeats no write to the API"]);
+    let text =
+        "always: [{ watch: { none-missed: true, none-repeated: true } }]\nsteps: [{ hold: 1s }]";
+    let words: Vec<_> = scenario(text)
+        .unwrap()
+        .always
+        .iter()
+        .map(|always| always.invariant.to_string())
+        .collect();
+    assert_eq!(
+        words,
+        [
+            "a watch misses no acknowledged write to the API",
+            "a watch repeats no write to the API"
+        ]
+    );
 }
 
 #[test]
 fn checks_have_plain_words() {
     for (check, words) in [
-        ("not: { api: unreachable }", "the API reachable through the balancer"),
+        (
+            "not: { api: unreachable }",
+            "the API reachable through the balancer",
+        ),
         ("not: { etcd: leaderless }", "etcd with a leader"),
         ("not: { etcd: alarmed }", "no etcd alarm"),
-        ("not: { writes: stopped }", "some write to the API acknowledged"),
+        (
+            "not: { writes: stopped }",
+            "some write to the API acknowledged",
+        ),
         ("etcd: healthy", "etcd healthy with 3 members"),
-        ("certificates: valid, for: 30d", "all certificates valid for 30d"),
-        ("pods: connected, of: sh-cgi, port: 80", "the pods of sh-cgi connected on port 80"),
+        (
+            "certificates: valid, for: 30d",
+            "all certificates valid for 30d",
+        ),
+        (
+            "pods: connected, of: sh-cgi, port: 80",
+            "the pods of sh-cgi connected on port 80",
+        ),
     ] {
-        let scenario = scenario(&format!("steps: [{{ expect: {{ {check}, within: 1m }} }}]")).unwrap();
-        assert_eq!(scenario.steps[0].to_string(), format!("expect {words} within 1m"));
+        let scenario =
+            scenario(&format!("steps: [{{ expect: {{ {check}, within: 1m }} }}]")).unwrap();
+        assert_eq!(
+            scenario.steps[0].to_string(),
+            format!("expect {words} within 1m")
+        );
     }
 }
 
@@ -45,15 +76,29 @@ fn a_check_that_an_active_fault_makes_false_is_refused() {
         ("kill: master1", "api: unreachable, on: master1", false),
         ("kill: master1", "certificates: valid", true),
         ("kill: master1", "etcd: healthy", true),
-        ("kill: master1", "daemonset: sh-cgi, pods: one-per-master", true),
-        ("kill: worker1", "daemonset: sh-cgi, pods: one-per-master", false),
+        (
+            "kill: master1",
+            "daemonset: sh-cgi, pods: one-per-master",
+            true,
+        ),
+        (
+            "kill: worker1",
+            "daemonset: sh-cgi, pods: one-per-master",
+            false,
+        ),
         ("kill: worker1", "nodes: ready", true),
         ("kill: masters", "api: reachable", true),
         ("kill: masters", "writes: acknowledged", true),
         ("kill: masters", "controllers: working", true),
     ] {
-        let problems = refusal(&format!("steps: [{{ {fault} }}, {{ expect: {{ {check}, within: 1m }} }}]"));
-        assert_eq!(problems.contains("this check will fail"), is_refused, "{fault}, {check}: {problems}");
+        let problems = refusal(&format!(
+            "steps: [{{ {fault} }}, {{ expect: {{ {check}, within: 1m }} }}]"
+        ));
+        assert_eq!(
+            problems.contains("this check will fail"),
+            is_refused,
+            "{fault}, {check}: {problems}"
+        );
     }
 }
 
@@ -66,7 +111,8 @@ fn a_check_of_chosen_machines_needs_machines_of_the_right_kind() {
         ("one-worker", "deployment: web, pods: 4, on: chosen", false),
         ("vip-holder", "deployment: web, pods: 4, on: chosen", true),
     ] {
-        let text = format!("steps: [{{ reboot: {target} }}, {{ expect: {{ {check}, within: 1m }} }}]");
+        let text =
+            format!("steps: [{{ reboot: {target} }}, {{ expect: {{ {check}, within: 1m }} }}]");
         assert_eq!(!refusal(&text).is_empty(), is_refused, "{text}");
     }
 }
@@ -83,13 +129,30 @@ fn mistakes_in_invariants_are_explained() {
         ("node: balancer1, is: ready", "is not a master or a worker"),
         ("api: { connection: new }", "has no limit"),
         ("api: { latency-p99-below: 4s }", "this limit always holds"),
-        ("http: { url: 'ftp://master1/', outage-below: 5s }", "is not a valid url"),
-        ("tcp: { address: master1, outage-below: 5s }", "is not a valid address"),
-        ("lookup: { name: 'master1:53', outage-below: 5s }", "is not a valid name"),
-        ("lookup: { name: web.default.svc, outage-below: 5s }", "is not a machine"),
-        ("lookup: { name: example.com, from: worker1, outage-below: 5s }", "is not a machine"),
+        (
+            "http: { url: 'ftp://master1/', outage-below: 5s }",
+            "is not a valid url",
+        ),
+        (
+            "tcp: { address: master1, outage-below: 5s }",
+            "is not a valid address",
+        ),
+        (
+            "lookup: { name: 'master1:53', outage-below: 5s }",
+            "is not a valid name",
+        ),
+        (
+            "lookup: { name: web.default.svc, outage-below: 5s }",
+            "is not a machine",
+        ),
+        (
+            "lookup: { name: example.com, from: worker1, outage-below: 5s }",
+            "is not a machine",
+        ),
     ] {
-        let problems = problems(&format!("always: [{{ {invariant} }}]\nsteps: [{{ hold: 1s }}]"));
+        let problems = problems(&format!(
+            "always: [{{ {invariant} }}]\nsteps: [{{ hold: 1s }}]"
+        ));
         assert!(problems.contains(problem), "{invariant}: {problems}");
     }
 }
@@ -105,7 +168,11 @@ fn correct_invariants_get_no_warning() {
           - tcp: { address: '172.27.11.10:80', outage-below: 5s }
           - lookup: { name: web.default.svc, from: worker1, outage-below: 5s }
         steps: [{ hold: 1s }]";
-    assert!(loaded(text).unwrap().warnings.is_empty(), "{}", problems(text));
+    assert!(
+        loaded(text).unwrap().warnings.is_empty(),
+        "{}",
+        problems(text)
+    );
 }
 
 #[test]
@@ -113,10 +180,22 @@ fn all_namespaces_are_watched_only_for_an_object_outside_the_default_one() {
     for (check, expected) in [
         ("deployment: web, pods: 4", false),
         ("deployment: kube-system/coredns, pods: 2", true),
-        ("daemonset: kube-system/kube-proxy, pods: one-per-node", true),
+        (
+            "daemonset: kube-system/kube-proxy, pods: one-per-node",
+            true,
+        ),
         ("pods: connected, of: kube-system/kube-proxy", true),
     ] {
-        let scenario = scenario(&format!("always: [{{ {check} }}]\nsteps: [{{ hold: 1s }}]")).unwrap();
-        assert_eq!(scenario.always[0].invariant.check().unwrap().needs_all_namespaces(), expected, "{check}");
+        let scenario =
+            scenario(&format!("always: [{{ {check} }}]\nsteps: [{{ hold: 1s }}]")).unwrap();
+        assert_eq!(
+            scenario.always[0]
+                .invariant
+                .check()
+                .unwrap()
+                .needs_all_namespaces(),
+            expected,
+            "{check}"
+        );
     }
 }

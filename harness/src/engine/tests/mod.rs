@@ -1,5 +1,5 @@
-//! Tests of verdicts, without machines: the text of a scenario and a timeline of troubles go in, and the report comes out. The clock is
-//! paused, so minutes pass in milliseconds.
+//! Tests of verdicts, without machines: the text of a scenario and a timeline of troubles go in,
+//! and the report comes out. The clock is paused, so minutes pass in milliseconds.
 
 mod attacks;
 mod language;
@@ -30,11 +30,21 @@ fn scenario(text: &str) -> Result<Scenario, String> {
 fn loaded(text: &str) -> Result<Loaded, String> {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
-    let topology = if text.contains("topology:") { "" } else { "topology: ./cluster.yaml\n" };
+    let topology = if text.contains("topology:") {
+        ""
+    } else {
+        "topology: ./cluster.yaml\n"
+    };
     write("cluster.yaml", include_str!("cluster.yaml"));
     write("workload.yaml", include_str!("workload.yaml"));
-    write("scenario.yaml", &format!("name: scripted\n{topology}{}", textwrap::dedent(text)));
-    let loaded = load(&folder.path().join("scenario.yaml"), &LoadOptions::default());
+    write(
+        "scenario.yaml",
+        &format!("name: scripted\n{topology}{}", textwrap::dedent(text)),
+    );
+    let loaded = load(
+        &folder.path().join("scenario.yaml"),
+        &LoadOptions::default(),
+    );
     loaded.map_err(|problems| problems.render(Rendering::Plain))
 }
 
@@ -45,7 +55,11 @@ fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
 
 /// Runs a scenario in the scripted world, and returns its event log.
 fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
     runtime.block_on(async {
         let recorder = Recorder::simulated("2026-11-23T06:00:00Z".parse().unwrap());
         let mut events = recorder.follow();
@@ -74,7 +88,10 @@ fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
 /// Asserts the verdict of a scenario, and a part of its reason.
 #[track_caller]
 fn assert_verdict(text: &str, timeline: &Timeline, verdict: Verdict, reason: &str) -> Summary {
-    let summary = play(&scenario(text).unwrap_or_else(|problems| panic!("{problems}")), timeline);
+    let summary = play(
+        &scenario(text).unwrap_or_else(|problems| panic!("{problems}")),
+        timeline,
+    );
     assert!(
         summary.verdict == verdict && summary.reason.contains(reason),
         "{text}\n{timeline:?}\nexpected {verdict}: …{reason}…\n but got {}: {}",

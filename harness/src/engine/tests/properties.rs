@@ -1,4 +1,5 @@
-//! What must hold for every check and limit. They come from the tables of the language, so a new one is covered without a change here.
+//! What must hold for every check and limit. They come from the tables of the language, so a new
+//! one is covered without a change here.
 
 use proptest::prelude::*;
 
@@ -9,20 +10,35 @@ use crate::event::Verdict::{self, Broken, Failed, Passed};
 use crate::report::Summary;
 use crate::syntax::table::Field;
 
-/// The places in which a check can stand. A harmless fault comes first, because some checks refer to one.
+/// The places in which a check can stand. A harmless fault comes first, because some checks refer
+/// to one.
 const PLACES: [(&str, &str); 3] = [
-    ("expect", "steps: [FAULT, { hold: 1s }, { expect: { CHECK, within: 30s } }]"),
+    (
+        "expect",
+        "steps: [FAULT, { hold: 1s }, { expect: { CHECK, within: 30s } }]",
+    ),
     ("hold", "steps: [FAULT, { hold: { CHECK, for: TIME } }]"),
-    ("always", "always: [{ CHECK }]\nsteps: [FAULT, { hold: TIME }]"),
+    (
+        "always",
+        "always: [{ CHECK }]\nsteps: [FAULT, { hold: TIME }]",
+    ),
 ];
-/// It stays active, so that the gate is not repeated: the gate would notice what the check has missed.
+/// It stays active, so that the gate is not repeated: the gate would notice what the check has
+/// missed.
 const FAULT: &str = "{ stop-unit: { on: master1, unit: cron } }";
 
-/// All ways to write a key: with each of its words or else with its example, and not at all if it is optional.
+/// All ways to write a key: with each of its words or else with its example, and not at all if it
+/// is optional.
 fn spellings(field: &Field) -> Vec<String> {
     let schema = (field.schema)();
-    let words = schema["enum"].as_array().into_iter().flatten().filter_map(|word| word.as_str());
-    let mut spellings: Vec<String> = words.map(|word| format!("{}: {word}, ", field.name)).collect();
+    let words = schema["enum"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|word| word.as_str());
+    let mut spellings: Vec<String> = words
+        .map(|word| format!("{}: {word}, ", field.name))
+        .collect();
     if spellings.is_empty() {
         spellings.push(format!("{}, ", field.example));
     }
@@ -33,27 +49,52 @@ fn spellings(field: &Field) -> Vec<String> {
 /// All checks as scenarios write them, each with its negation.
 fn checks() -> Vec<[String; 2]> {
     let mut all = Vec::new();
-    for table in key::INVARIANT.tables.iter().filter(|table| table.fields[0].name != "not") {
-        let mut checks = table.fields.iter().fold(vec![String::new()], |starts, field| {
-            let ends = spellings(field);
-            starts.iter().flat_map(|start| ends.iter().map(move |end| format!("{start}{end}"))).collect()
-        });
-        checks.iter_mut().for_each(|check| check.truncate(check.len() - ", ".len()));
+    for table in key::INVARIANT
+        .tables
+        .iter()
+        .filter(|table| table.fields[0].name != "not")
+    {
+        let mut checks = table
+            .fields
+            .iter()
+            .fold(vec![String::new()], |starts, field| {
+                let ends = spellings(field);
+                starts
+                    .iter()
+                    .flat_map(|start| ends.iter().map(move |end| format!("{start}{end}")))
+                    .collect()
+            });
+        checks
+            .iter_mut()
+            .for_each(|check| check.truncate(check.len() - ", ".len()));
         checks.retain(|check| scenario(&text(PLACES[0].1, check, "1s")).is_ok());
-        assert!(!checks.is_empty(), "`{}` needs an example that works with cluster.yaml", table.fields[0].name);
-        all.extend(checks.into_iter().map(|check| [check.clone(), format!("not: {{ {check} }}")]));
+        assert!(
+            !checks.is_empty(),
+            "`{}` needs an example that works with cluster.yaml",
+            table.fields[0].name
+        );
+        all.extend(
+            checks
+                .into_iter()
+                .map(|check| [check.clone(), format!("not: {{ {check} }}")]),
+        );
     }
     all
 }
 
 fn text(place: &str, check: &str, time: &str) -> String {
-    place.replace("CHECK", check).replace("FAULT", FAULT).replace("TIME", time)
+    place
+        .replace("CHECK", check)
+        .replace("FAULT", FAULT)
+        .replace("TIME", time)
 }
 
 /// The verdict, unless the check cannot stand in this place.
 fn verdict(place: &str, check: &str, time: &str, timeline: &Timeline) -> Option<(Verdict, String)> {
     let scenario = match scenario(&text(place, check, time)) {
-        Err(problem) if problem.contains("cannot be an invariant") || problem.contains("`for`") => return None,
+        Err(problem) if problem.contains("cannot be an invariant") || problem.contains("`for`") => {
+            return None;
+        }
         scenario => scenario.unwrap(),
     };
     let summary = play(&scenario, timeline);
@@ -62,10 +103,12 @@ fn verdict(place: &str, check: &str, time: &str, timeline: &Timeline) -> Option<
 
 /// Each check or its negation, whichever is true of a healthy cluster, and then the other one.
 fn true_and_false() -> impl Iterator<Item = [String; 2]> {
-    checks().into_iter().map(|[check, negation]| match verdict(PLACES[0].1, &check, "", &[]) {
-        Some((Passed, _)) => [check, negation],
-        _ => [negation, check],
-    })
+    checks().into_iter().map(
+        |[check, negation]| match verdict(PLACES[0].1, &check, "", &[]) {
+            Some((Passed, _)) => [check, negation],
+            _ => [negation, check],
+        },
+    )
 }
 
 #[test]
@@ -74,7 +117,9 @@ fn on_a_healthy_cluster_a_check_passes_everywhere_and_its_negation_fails_everywh
     for [right, wrong] in true_and_false() {
         for (name, place) in PLACES {
             for (check, expected) in [(&right, Passed), (&wrong, Failed)] {
-                let Some((verdict, reason)) = verdict(place, check, "1s", &[]) else { continue };
+                let Some((verdict, reason)) = verdict(place, check, "1s", &[]) else {
+                    continue;
+                };
                 assert_eq!(verdict, expected, "{name}: {check}: {reason}");
             }
         }
@@ -87,7 +132,9 @@ fn on_a_healthy_cluster_a_check_passes_everywhere_and_its_negation_fails_everywh
 fn without_observers_neither_a_check_nor_its_negation_gets_a_verdict() {
     for check in checks().into_iter().flatten() {
         for (name, place) in PLACES {
-            let Some((verdict, reason)) = verdict(place, &check, "1s", &[(0.0..f64::MAX, Trouble::Silent)]) else {
+            let Some((verdict, reason)) =
+                verdict(place, &check, "1s", &[(0.0..f64::MAX, Trouble::Silent)])
+            else {
                 continue;
             };
             assert_eq!(verdict, Broken, "{name}: {check}: {reason}");
@@ -102,11 +149,15 @@ fn a_check_that_must_stay_true_never_passes_if_its_observers_fall_silent() {
             // Until the end, and for a while only.
             for (time, silence) in [("3s", 22.0..f64::MAX), ("45s", 22.0..60.0)] {
                 let place = place.replace("FAULT, ", "FAULT, { hold: 21s }, ");
-                let Some((verdict, reason)) = verdict(&place, &check, time, &[(silence.clone(), Trouble::Silent)])
+                let Some((verdict, reason)) =
+                    verdict(&place, &check, time, &[(silence.clone(), Trouble::Silent)])
                 else {
                     continue;
                 };
-                assert_eq!(verdict, Broken, "{name}: {check}, silent at {silence:?}: {reason}");
+                assert_eq!(
+                    verdict, Broken,
+                    "{name}: {check}, silent at {silence:?}: {reason}"
+                );
             }
         }
     }
@@ -123,10 +174,19 @@ fn every_limit_passes_on_a_healthy_cluster_however_short_the_scenario() {
 #[test]
 fn no_limit_passes_if_its_client_falls_silent() {
     for limit in invariant::examples() {
-        for (time, silence) in
-            [("1s", -1e-9..f64::MAX), ("1s", 0.0..f64::MAX), ("50s", 49.0..f64::MAX), ("45s", 5.0..40.0)]
-        {
-            let (verdict, reason) = verdict(PLACES[2].1, &limit, time, &[(silence.clone(), Trouble::Silent)]).unwrap();
+        for (time, silence) in [
+            ("1s", -1e-9..f64::MAX),
+            ("1s", 0.0..f64::MAX),
+            ("50s", 49.0..f64::MAX),
+            ("45s", 5.0..40.0),
+        ] {
+            let (verdict, reason) = verdict(
+                PLACES[2].1,
+                &limit,
+                time,
+                &[(silence.clone(), Trouble::Silent)],
+            )
+            .unwrap();
             assert_eq!(verdict, Broken, "{limit}, silent at {silence:?}: {reason}");
         }
     }
@@ -135,7 +195,11 @@ fn no_limit_passes_if_its_client_falls_silent() {
 /// Whether the numbers of a report exceed a limit.
 fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
     let requests = |on: &Traffic| match on {
-        Traffic::App(app) => summary.apps.iter().find(|it| it.name == app.to_string()).map(|it| it.requests.clone()),
+        Traffic::App(app) => summary
+            .apps
+            .iter()
+            .find(|it| it.name == app.to_string())
+            .map(|it| it.requests.clone()),
         _ => summary.api.clone(),
     };
     let writes = summary.observed.writes.clone().unwrap_or_default();
@@ -143,13 +207,18 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
     match limit {
         Invariant::OutageBelow(Traffic::Writes, bound) => writes.longest_gap >= bound.as_secs_f64(),
         Invariant::OutageBelow(Traffic::Watch, bound) => watch.longest_gap >= bound.as_secs_f64(),
-        Invariant::OutageBelow(on, bound) => requests(on).is_some_and(|it| it.longest_outage >= bound.as_secs_f64()),
+        Invariant::OutageBelow(on, bound) => {
+            requests(on).is_some_and(|it| it.longest_outage >= bound.as_secs_f64())
+        }
         Invariant::ErrorShareBelow(on, bound) => {
             requests(on).is_some_and(|it| 100.0 * it.failed as f64 / it.samples as f64 >= bound.0)
         }
         Invariant::LatencyBelow(on, bound) => {
-            let latency =
-                if *on == Traffic::Writes { writes.latency_ms } else { requests(on).and_then(|it| it.latency_ms) };
+            let latency = if *on == Traffic::Writes {
+                writes.latency_ms
+            } else {
+                requests(on).and_then(|it| it.latency_ms)
+            };
             latency.is_some_and(|it| it.p99 >= bound.as_secs_f64() * 1e3)
         }
         Invariant::WritesNoneLost => writes.lost > Some(0),
@@ -162,10 +231,21 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
 fn troubles() -> impl Strategy<Value = Vec<(std::ops::Range<f64>, Trouble)>> {
     use Trouble::*;
     let trouble = prop::sample::select(
-        &[ApiDown, ApiFrozen, ApiFlaky, ApiSlow, ReadOnly, AppDown, WatchStalls, WatchErrs, WriteLost][..],
+        &[
+            ApiDown,
+            ApiFrozen,
+            ApiFlaky,
+            ApiSlow,
+            ReadOnly,
+            AppDown,
+            WatchStalls,
+            WatchErrs,
+            WriteLost,
+        ][..],
     );
     prop::collection::vec(
-        (1.0..15.0, 0.1..35.0, trouble).prop_map(|(at, lasts, it): (f64, f64, _)| (at..at + lasts, it)),
+        (1.0..15.0, 0.1..35.0, trouble)
+            .prop_map(|(at, lasts, it): (f64, f64, _)| (at..at + lasts, it)),
         1..4,
     )
 }

@@ -22,7 +22,10 @@ fn invariants_hold_from_the_first_step() {
     let reason = "the API did not answer through the balancer for 5.0 s (limit 5s); last error: connection refused; failed requests: 21 reached no server";
     let summary = assert_verdict(text, &[], Failed, reason);
     assert_eq!(summary.reason, reason);
-    assert!(summary.run.seconds < 10.0, "the run must end as soon as the limit is reached");
+    assert!(
+        summary.run.seconds < 10.0,
+        "the run must end as soon as the limit is reached"
+    );
 }
 
 #[test]
@@ -37,27 +40,53 @@ fn a_fault_waits_until_the_invariants_are_watched() {
 #[test]
 fn what_the_cluster_hides_for_too_long_has_failed() {
     let text = |time| {
-        format!("always: [{{ nodes: ready }}]\nsteps: [{{ kill: masters }}, {{ hold: {time} }}, {{ start: masters }}]")
+        format!(
+            "always: [{{ nodes: ready }}]\nsteps: [{{ kill: masters }}, {{ hold: {time} }}, {{ start: masters }}]"
+        )
     };
-    let reason =
-        "expected all nodes Ready at all times, but nobody could tell for 30s: the API has not reported nodes since";
+    let reason = "expected all nodes Ready at all times, but nobody could tell for 30s: the API has not reported nodes since";
     let summary = assert_verdict(&text("90s"), &[], Failed, reason);
     let violation = summary.always[0].violation.as_ref().unwrap();
     assert_eq!((violation.at - violation.begun).round(), 30.0);
     assert_verdict(&text("15s"), &[], Passed, "");
     let text = "steps: [{ hold: { controllers: working, for: 1m } }]";
-    assert_verdict(text, &[(5.0..40.0, ApiDown)], Failed, "nobody could tell for 30s: the API could not be asked");
-    assert_verdict(text, &[(5.0..25.0, ApiDown), (30.0..50.0, ApiDown)], Passed, "");
+    assert_verdict(
+        text,
+        &[(5.0..40.0, ApiDown)],
+        Failed,
+        "nobody could tell for 30s: the API could not be asked",
+    );
+    assert_verdict(
+        text,
+        &[(5.0..25.0, ApiDown), (30.0..50.0, ApiDown)],
+        Passed,
+        "",
+    );
 }
 
 #[test]
 fn a_watch_that_hangs_is_blamed_on_the_cluster_if_clients_get_no_answer_either() {
     let text = "steps: [{ hold: 1s }, { expect: { nodes: ready, within: 10s } }]";
-    assert_verdict(text, &[(0.0..EVER, ApiFrozen)], Failed, "nobody could tell: the API has not listed nodes");
+    assert_verdict(
+        text,
+        &[(0.0..EVER, ApiFrozen)],
+        Failed,
+        "nobody could tell: the API has not listed nodes",
+    );
     let text = "steps: [{ hold: { nodes: ready, for: 1m } }]";
-    assert_verdict(text, &[(5.0..EVER, ApiFrozen)], Failed, "the API has not reported nodes since");
+    assert_verdict(
+        text,
+        &[(5.0..EVER, ApiFrozen)],
+        Failed,
+        "the API has not reported nodes since",
+    );
     // Requests that failed long ago explain nothing.
-    assert_verdict(text, &[(1.0..3.0, ApiDown), (15.0..EVER, Silent)], Broken, "nobody could tell for 30s");
+    assert_verdict(
+        text,
+        &[(1.0..3.0, ApiDown), (15.0..EVER, Silent)],
+        Broken,
+        "nobody could tell for 30s",
+    );
 }
 
 #[test]
@@ -68,10 +97,16 @@ fn an_invariant_needs_new_evidence_at_the_end() {
 
 #[test]
 fn a_dead_node_does_not_count_as_ready_while_the_api_says_so() {
-    let text = "always: [{ nodes: ready }]\nsteps: [{ kill: worker1 }, { hold: 40s }, { start: worker1 }]";
+    let text =
+        "always: [{ nodes: ready }]\nsteps: [{ kill: worker1 }, { hold: 40s }, { start: worker1 }]";
     assert_verdict(text, &[], Failed, "nobody has heard from worker1 since");
     let text = "steps: [{ kill: worker1 }, { expect: { deployment: web, pods: 4, within: 5s } }]";
-    assert_verdict(text, &[], Failed, "but the API still reports them as running");
+    assert_verdict(
+        text,
+        &[],
+        Failed,
+        "but the API still reports them as running",
+    );
 }
 
 #[test]
@@ -88,7 +123,12 @@ fn commands_that_follow_each_other_do_not_make_a_healthy_cluster_fail() {
 #[test]
 fn a_time_limit_that_is_too_short_for_evidence_does_not_blame_the_cluster() {
     let text = "steps: [{ run: { command: sleep 1, within: 1m } }, { expect: { nodes: ready, within: 2s } }]";
-    assert_verdict(text, &[], Broken, "the time was too short to tell: nobody has heard from master1");
+    assert_verdict(
+        text,
+        &[],
+        Broken,
+        "the time was too short to tell: nobody has heard from master1",
+    );
     assert_verdict(
         "steps: [{ expect: { writes: stopped, within: 1s } }]",
         &[(0.0..EVER, ReadOnly)],
@@ -99,15 +139,28 @@ fn a_time_limit_that_is_too_short_for_evidence_does_not_blame_the_cluster() {
 
 #[test]
 fn etcd_is_neither_leaderless_nor_unhealthy_because_quorate_cannot_reach_it() {
-    for check in ["etcd: leaderless", "not: { etcd: healthy }", "not: { etcd: alarmed }", "etcd: healthy"] {
+    for check in [
+        "etcd: leaderless",
+        "not: { etcd: healthy }",
+        "not: { etcd: alarmed }",
+        "etcd: healthy",
+    ] {
         let text = format!("steps: [{{ expect: {{ {check}, within: 30s }} }}]");
-        assert_verdict(&text, &[(0.0..EVER, EtcdUnreached)], Broken, "cannot reach the etcd member on master1");
+        assert_verdict(
+            &text,
+            &[(0.0..EVER, EtcdUnreached)],
+            Broken,
+            "cannot reach the etcd member on master1",
+        );
     }
 }
 
 #[test]
 fn a_machine_or_process_that_is_seen_to_be_down_is_evidence() {
-    for fault in ["kill: [master1, master2]", "stop-service: { service: etcd, on: masters }"] {
+    for fault in [
+        "kill: [master1, master2]",
+        "stop-service: { service: etcd, on: masters }",
+    ] {
         let text = format!(
             "
             steps:
@@ -123,42 +176,97 @@ fn a_machine_or_process_that_is_seen_to_be_down_is_evidence() {
 
 #[test]
 fn an_error_of_quorate_proves_nothing_either_way() {
-    for check in ["pods: connected, of: sh-cgi", "not: { pods: connected, of: sh-cgi }"] {
+    for check in [
+        "pods: connected, of: sh-cgi",
+        "not: { pods: connected, of: sh-cgi }",
+    ] {
         let text = format!("steps: [{{ expect: {{ {check}, within: 30s }} }}]");
-        assert_verdict(&text, &[(0.0..EVER, ScriptsFail)], Broken, "nobody could tell: nsenter: command not found");
+        assert_verdict(
+            &text,
+            &[(0.0..EVER, ScriptsFail)],
+            Broken,
+            "nobody could tell: nsenter: command not found",
+        );
     }
     let text = "always: [{ dns: resolves }]\nsteps: [{ hold: 1m }]";
-    let summary = assert_verdict(text, &[(5.0..50.0, ScriptsFail)], Broken, "nobody could tell for 30s: nsenter");
+    let summary = assert_verdict(
+        text,
+        &[(5.0..50.0, ScriptsFail)],
+        Broken,
+        "nobody could tell for 30s: nsenter",
+    );
     assert_eq!(summary.always[0].violation, None);
     let text = "always: [{ api: { from: worker1, outage-below: 5s } }]\nsteps: [{ hold: 20s }]";
-    assert_verdict(text, &[(5.0..12.0, ScriptsFail)], Broken, " s, nsenter: command not found");
+    assert_verdict(
+        text,
+        &[(5.0..12.0, ScriptsFail)],
+        Broken,
+        " s, nsenter: command not found",
+    );
     assert_verdict(text, &[(5.0..8.0, ScriptsFail)], Passed, "");
-    assert_verdict(text, &[(0.0..EVER, ScriptsFail)], Broken, "nsenter: command not found");
+    assert_verdict(
+        text,
+        &[(0.0..EVER, ScriptsFail)],
+        Broken,
+        "nsenter: command not found",
+    );
 }
 
 #[test]
 fn requests_that_hang_are_an_outage_even_if_none_fails() {
     let text = "always: [{ api: { outage-below: 1s } }]\nsteps: [{ hold: 5s }, { run: { command: sleep 3, within: 30s } }, { hold: 5s }]";
-    let summary = assert_verdict(text, &[(5.0..8.0, ApiFrozen)], Failed, "for 3.0 s (limit 1s); the requests hung");
-    assert_eq!(summary.api.map(|api| (api.failed, api.longest_outage)), Some((0, 3.0)));
+    let summary = assert_verdict(
+        text,
+        &[(5.0..8.0, ApiFrozen)],
+        Failed,
+        "for 3.0 s (limit 1s); the requests hung",
+    );
+    assert_eq!(
+        summary.api.map(|api| (api.failed, api.longest_outage)),
+        Some((0, 3.0))
+    );
 }
 
 #[test]
 fn a_share_of_errors_is_no_outage() {
     let timeline = [(2.0..12.0, ApiFlaky)];
-    let summary =
-        assert_verdict("always: [{ api: { outage-below: 1s } }]\nsteps: [{ hold: 20s }]", &timeline, Passed, "");
-    assert_eq!(summary.api.map(|api| (api.longest_outage, api.spells.len())), Some((0.0, 1)));
+    let summary = assert_verdict(
+        "always: [{ api: { outage-below: 1s } }]\nsteps: [{ hold: 20s }]",
+        &timeline,
+        Passed,
+        "",
+    );
+    assert_eq!(
+        summary
+            .api
+            .map(|api| (api.longest_outage, api.spells.len())),
+        Some((0.0, 1))
+    );
     let text = "always: [{ api: { error-share-below: 10% } }]\nsteps: [{ hold: 20s }]";
-    assert_verdict(text, &timeline, Failed, "% of the requests to the API failed (limit 10 %): 13 of ");
+    assert_verdict(
+        text,
+        &timeline,
+        Failed,
+        "% of the requests to the API failed (limit 10 %): 13 of ",
+    );
 }
 
 #[test]
 fn an_outage_that_is_under_way_at_the_end_must_end_in_time() {
-    for limit in ["api: { outage-below: 90s }", "writes: { pause-below: 90s }", "watch: { gap-below: 90s }"] {
-        let text =
-            format!("always: [{{ {limit} }}]\nsteps: [{{ stop-unit: {{ on: master1, unit: cron }} }}, {{ hold: 5s }}]");
-        assert_verdict(&text, &[(4.0..EVER, ApiDown)], Failed, "for 90.0 s (limit 1m30s)");
+    for limit in [
+        "api: { outage-below: 90s }",
+        "writes: { pause-below: 90s }",
+        "watch: { gap-below: 90s }",
+    ] {
+        let text = format!(
+            "always: [{{ {limit} }}]\nsteps: [{{ stop-unit: {{ on: master1, unit: cron }} }}, {{ hold: 5s }}]"
+        );
+        assert_verdict(
+            &text,
+            &[(4.0..EVER, ApiDown)],
+            Failed,
+            "for 90.0 s (limit 1m30s)",
+        );
         assert_verdict(&text, &[(4.0..85.0, ApiDown)], Passed, "");
     }
 }
@@ -166,9 +274,21 @@ fn an_outage_that_is_under_way_at_the_end_must_end_in_time() {
 #[test]
 fn a_run_that_needs_more_samples_waits_for_them() {
     let text = "always: [{ writes: { latency-p99-below: 3s } }]\nsteps: [{ expect: { nodes: ready, within: 5m } }]";
-    assert_eq!(assert_verdict(text, &[], Passed, "").observed.writes.unwrap().acknowledged, 40);
+    assert_eq!(
+        assert_verdict(text, &[], Passed, "")
+            .observed
+            .writes
+            .unwrap()
+            .acknowledged,
+        40
+    );
     let text = "always: [{ api: { latency-p99-below: 3s } }]\nsteps: [{ kill: masters }]";
-    assert_verdict(text, &[], Failed, "of the 40 requests that it needs were answered");
+    assert_verdict(
+        text,
+        &[],
+        Failed,
+        "of the 40 requests that it needs were answered",
+    );
 }
 
 #[test]
@@ -178,7 +298,10 @@ fn writes_that_nobody_can_read_back_are_not_known_to_be_there() {
     let text = "always: [{ writes: { none-lost: true } }]\nsteps: [{ hold: 1s }]";
     assert_verdict(text, &[(0.0..EVER, WriteLost)], Failed, "1 lost of ");
     assert!(
-        assert_verdict("steps: [{ kill: masters }]", &[], Passed, "").run.seconds < 5.0,
+        assert_verdict("steps: [{ kill: masters }]", &[], Passed, "")
+            .run
+            .seconds
+            < 5.0,
         "nothing needs the writes"
     );
 }
@@ -194,7 +317,12 @@ fn the_gate_includes_the_workload() {
         "the cluster is unhealthy: still failing after 3m: Workload",
     );
     assert!(summary.faults.is_empty());
-    assert_verdict(text, &[(0.0..EVER, unwell)], Failed, "after the last step: still failing after 6m");
+    assert_verdict(
+        text,
+        &[(0.0..EVER, unwell)],
+        Failed,
+        "after the last step: still failing after 6m",
+    );
     // kubelet waits up to five minutes before it starts a container again.
     assert_verdict(text, &[(0.0..310.0, unwell)], Passed, "");
     assert_verdict(
@@ -203,8 +331,18 @@ fn the_gate_includes_the_workload() {
         Broken,
         "expected all nodes Ready: worker2 has been NotReady",
     );
-    assert_verdict(text, &[(0.0..EVER, TestsFail)], Failed, "after the last step: expected controllers working");
-    let clocks = assert_verdict(text, &[(BEFORE..EVER, Unwell(Inspection::Clocks))], Broken, "Clocks is unwell");
+    assert_verdict(
+        text,
+        &[(0.0..EVER, TestsFail)],
+        Failed,
+        "after the last step: expected controllers working",
+    );
+    let clocks = assert_verdict(
+        text,
+        &[(BEFORE..EVER, Unwell(Inspection::Clocks))],
+        Broken,
+        "Clocks is unwell",
+    );
     assert!(clocks.run.seconds < 5.0, "waiting does not correct a clock");
 }
 
@@ -221,7 +359,10 @@ fn a_pod_that_has_ended_is_no_replica() {
 #[test]
 fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
     for (invariant, missing) in [
-        ("http: { url: 'http://master1/', outage-below: 5s, error-share-below: 1% }", AppDown),
+        (
+            "http: { url: 'http://master1/', outage-below: 5s, error-share-below: 1% }",
+            AppDown,
+        ),
         ("deployment: late, pods: 4", Undeployed),
     ] {
         let text = format!(
@@ -230,62 +371,148 @@ fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
         let summary = assert_verdict(&text, &[(BEFORE..50.0, missing)], Passed, "");
         assert!(summary.faults[0].begun > 50.0, "the fault must wait for it");
         assert!(summary.apps.iter().all(|app| app.requests.failed == 0));
-        assert_verdict(&text, &[(BEFORE..50.0, missing), (60.0..70.0, missing)], Failed, "");
-        let never =
-            assert_verdict(&text, &[(BEFORE..EVER, missing)], Broken, "step 2 (line 4, kill master2): cannot watch `");
+        assert_verdict(
+            &text,
+            &[(BEFORE..50.0, missing), (60.0..70.0, missing)],
+            Failed,
+            "",
+        );
+        let never = assert_verdict(
+            &text,
+            &[(BEFORE..EVER, missing)],
+            Broken,
+            "step 2 (line 4, kill master2): cannot watch `",
+        );
         assert!(never.faults.is_empty());
         // If it is there already, or in a moment, a command must not break it.
-        assert_verdict(&text, &[(BEFORE..2.0, missing), (10.0..20.0, missing)], Failed, "");
-        let without_fault =
-            format!("always: [{{ {invariant} }}]\nsteps: [{{ run: {{ command: sleep 1, within: 1m }} }}]");
-        assert_verdict(&without_fault, &[(BEFORE..EVER, missing)], Broken, "cannot watch `");
+        assert_verdict(
+            &text,
+            &[(BEFORE..2.0, missing), (10.0..20.0, missing)],
+            Failed,
+            "",
+        );
+        let without_fault = format!(
+            "always: [{{ {invariant} }}]\nsteps: [{{ run: {{ command: sleep 1, within: 1m }} }}]"
+        );
+        assert_verdict(
+            &without_fault,
+            &[(BEFORE..EVER, missing)],
+            Broken,
+            "cannot watch `",
+        );
     }
 }
 
 #[test]
 fn an_application_that_no_step_brings_up_must_work_before_the_first_step() {
-    let text = "always: [{ tcp: { address: 'master1:80', outage-below: 5s } }]\nsteps: [{ hold: 1m }]";
-    let summary =
-        assert_verdict(text, &[(BEFORE..40.0, AppDown)], Broken, "master1:80 never worked: connection refused");
+    let text =
+        "always: [{ tcp: { address: 'master1:80', outage-below: 5s } }]\nsteps: [{ hold: 1m }]";
+    let summary = assert_verdict(
+        text,
+        &[(BEFORE..40.0, AppDown)],
+        Broken,
+        "master1:80 never worked: connection refused",
+    );
     assert_eq!(summary.steps[0].start, None);
     let text = "always: [{ deployment: web, pods: 3 }]\nsteps: [{ run: { command: sleep 1, within: 1m } }]";
-    assert_verdict(text, &[], Failed, "expected 3 pods of web at all times, but the Deployment `web` has 4 pods");
+    assert_verdict(
+        text,
+        &[],
+        Failed,
+        "expected 3 pods of web at all times, but the Deployment `web` has 4 pods",
+    );
 }
 
 #[test]
 fn a_client_without_power_has_no_outage() {
-    let text =
-        |steps| format!("always: [{{ api: {{ from: worker1, outage-below: 5s }} }}]\nsteps: [{{ hold: 2s }}, {steps}]");
-    assert_verdict(&text("{ kill: worker1 }, { hold: 1m }, { start: worker1 }"), &[], Passed, "");
+    let text = |steps| {
+        format!(
+            "always: [{{ api: {{ from: worker1, outage-below: 5s }} }}]\nsteps: [{{ hold: 2s }}, {steps}]"
+        )
+    };
+    assert_verdict(
+        &text("{ kill: worker1 }, { hold: 1m }, { start: worker1 }"),
+        &[],
+        Passed,
+        "",
+    );
     assert_verdict(&text("{ kill: worker1 }"), &[], Passed, "");
     // Neither the fault of another machine nor one at another time is an excuse.
     let fails = [(10.0..20.0, ScriptsFail)];
-    assert_verdict(&text("{ kill: worker2 }, { hold: 30s }"), &fails, Broken, "nsenter");
-    assert_verdict(&text("{ kill: worker1 }, { start: worker1 }, { hold: 30s }"), &fails, Broken, "nsenter");
-    assert_verdict(&text("{ hold: 30s }, { kill: worker1 }"), &fails, Broken, "nsenter");
-    assert_verdict(&text("{ stop-unit: { on: worker1, unit: cron } }, { hold: 30s }"), &fails, Broken, "nsenter");
+    assert_verdict(
+        &text("{ kill: worker2 }, { hold: 30s }"),
+        &fails,
+        Broken,
+        "nsenter",
+    );
+    assert_verdict(
+        &text("{ kill: worker1 }, { start: worker1 }, { hold: 30s }"),
+        &fails,
+        Broken,
+        "nsenter",
+    );
+    assert_verdict(
+        &text("{ hold: 30s }, { kill: worker1 }"),
+        &fails,
+        Broken,
+        "nsenter",
+    );
+    assert_verdict(
+        &text("{ stop-unit: { on: worker1, unit: cron } }, { hold: 30s }"),
+        &fails,
+        Broken,
+        "nsenter",
+    );
 }
 
 #[test]
 fn a_host_that_does_not_let_quorate_run_is_not_blamed_on_the_cluster() {
     let text = |limit| {
-        format!("always: [{{ api: {{ outage-below: {limit}, error-share-below: 1% }} }}]\nsteps: [{{ hold: 30s }}]")
+        format!(
+            "always: [{{ api: {{ outage-below: {limit}, error-share-below: 1% }} }}]\nsteps: [{{ hold: 30s }}]"
+        )
     };
     // Requests are under way when it begins, and have run into their time limit when it ends.
     let timeline = [(4.8..5.1, ApiFrozen), (5.0..11.0, Stall)];
-    assert_verdict(&text("5s"), &timeline, Broken, "the host did not let Quorate run");
-    assert_eq!(assert_verdict(&text("15s"), &timeline, Passed, "").api.unwrap().failed, 0);
+    assert_verdict(
+        &text("5s"),
+        &timeline,
+        Broken,
+        "the host did not let Quorate run",
+    );
+    assert_eq!(
+        assert_verdict(&text("15s"), &timeline, Passed, "")
+            .api
+            .unwrap()
+            .failed,
+        0
+    );
     let text = "steps: [{ expect: { node: worker1, is: not-ready, within: 10s } }]";
-    assert_verdict(text, &[(5.0..12.0, Stall), (8.0..EVER, NotReady("worker1"))], Broken, "for a part of this time");
+    assert_verdict(
+        text,
+        &[(5.0..12.0, Stall), (8.0..EVER, NotReady("worker1"))],
+        Broken,
+        "for a part of this time",
+    );
     assert_verdict(text, &[(2.0..3.5, Stall)], Failed, "worker1 is still Ready");
 }
 
 #[test]
 fn hold_notices_a_single_moment_in_which_its_check_is_false() {
     let text = "steps: [{ hold: { api: reachable, for: 20s } }]";
-    assert_verdict(text, &[(10.0..10.25, ApiDown)], Failed, "connection refused; 1 of 41 requests since");
+    assert_verdict(
+        text,
+        &[(10.0..10.25, ApiDown)],
+        Failed,
+        "connection refused; 1 of 41 requests since",
+    );
     let text = "steps: [{ hold: { nodes: ready, for: 20s } }]";
-    assert_verdict(text, &[(10.0..10.25, NotReady("master1"))], Failed, "master1 has been NotReady");
+    assert_verdict(
+        text,
+        &[(10.0..10.25, NotReady("master1"))],
+        Failed,
+        "master1 has been NotReady",
+    );
 }
 
 #[test]
@@ -294,7 +521,12 @@ fn hold_waits_for_its_check_only_at_the_beginning() {
     let summary = assert_verdict(text, &[(0.0..20.0, TestsFail)], Passed, "");
     assert!(summary.steps[0].seconds > Some(30.0));
     assert_verdict(text, &[(0.0..30.0, TestsFail)], Failed, "the test failed");
-    assert_verdict(text, &[(5.0..15.0, ScriptsFail), (15.0..20.0, TestsFail)], Failed, "the test failed");
+    assert_verdict(
+        text,
+        &[(5.0..15.0, ScriptsFail), (15.0..20.0, TestsFail)],
+        Failed,
+        "the test failed",
+    );
 }
 
 #[test]
@@ -311,19 +543,37 @@ fn expect_gives_a_check_exactly_its_time() {
 
 #[test]
 fn an_invariant_about_chosen_machines_applies_from_the_choice() {
-    let text = |steps| format!("always: [{{ node: chosen, is: ready }}]\nsteps: [{{ hold: 1m }}{steps}]");
-    assert_verdict(&text(", { restart-service: { service: kubelet, on: one-worker } }"), &[], Passed, "");
-    assert_verdict(&text(", { kill: one-worker }, { hold: 1m }"), &[], Failed, "nobody has heard from worker");
+    let text =
+        |steps| format!("always: [{{ node: chosen, is: ready }}]\nsteps: [{{ hold: 1m }}{steps}]");
+    assert_verdict(
+        &text(", { restart-service: { service: kubelet, on: one-worker } }"),
+        &[],
+        Passed,
+        "",
+    );
+    assert_verdict(
+        &text(", { kill: one-worker }, { hold: 1m }"),
+        &[],
+        Failed,
+        "nobody has heard from worker",
+    );
     assert_verdict(&text(""), &[], Broken, "no machine has been chosen");
 }
 
 #[test]
 fn a_violation_stops_an_upgrade_and_further_faults_but_not_a_command() {
-    let text = |step| format!("always: [{{ api: {{ outage-below: 5s }} }}]\nsteps: [{step}, {{ kill: master2 }}]");
-    for (step, seconds) in [("{ upgrade: master1 }", 10.0), ("{ run: { command: sleep 60, within: 2m } }", 60.0)] {
+    let text = |step| {
+        format!("always: [{{ api: {{ outage-below: 5s }} }}]\nsteps: [{step}, {{ kill: master2 }}]")
+    };
+    for (step, seconds) in [
+        ("{ upgrade: master1 }", 10.0),
+        ("{ run: { command: sleep 60, within: 2m } }", 60.0),
+    ] {
         let summary = assert_verdict(&text(step), &[(5.0..15.0, ApiDown)], Failed, "(limit 5s)");
         assert_eq!(summary.steps[0].seconds.map(f64::round), Some(seconds));
-        assert!(summary.always[0].violation.as_ref().unwrap().at < 12.0 && summary.faults.is_empty());
+        assert!(
+            summary.always[0].violation.as_ref().unwrap().at < 12.0 && summary.faults.is_empty()
+        );
     }
 }
 
@@ -335,19 +585,40 @@ fn a_command_can_fail_run_during_a_fault_or_repair_one() {
         Failed,
         "step 1 (line 3, run `false`): `false` failed",
     );
-    let during =
-        assert_verdict("steps: [{ run: { command: sleep 7, within: 1m, while: { kill: worker1 } } }]", &[], Passed, "");
-    assert_eq!(during.faults[0].over.map(|over| (over - during.faults[0].begun).round()), Some(7.0));
-    let repair =
-        |on| format!("steps: [{{ isolate: worker1 }}, {{ run: {{ command: 'true', within: 1m, repairs: {on} }} }}]");
+    let during = assert_verdict(
+        "steps: [{ run: { command: sleep 7, within: 1m, while: { kill: worker1 } } }]",
+        &[],
+        Passed,
+        "",
+    );
+    assert_eq!(
+        during.faults[0]
+            .over
+            .map(|over| (over - during.faults[0].begun).round()),
+        Some(7.0)
+    );
+    let repair = |on| {
+        format!(
+            "steps: [{{ isolate: worker1 }}, {{ run: {{ command: 'true', within: 1m, repairs: {on} }} }}]"
+        )
+    };
     assert_verdict(&repair("worker1"), &[], Failed, "not repaired: isolate");
     assert_verdict(&repair("worker2"), &[], Passed, "");
 }
 
 #[test]
 fn an_interrupted_run_has_no_verdict() {
-    for step in ["hold: 1m", "expect: { etcd: leaderless, within: 1m }", "run: { command: sleep 60, within: 2m }"] {
-        let summary = assert_verdict(&format!("steps: [{{ {step} }}]"), &[(5.0..EVER, Interrupt)], Interrupted, "");
+    for step in [
+        "hold: 1m",
+        "expect: { etcd: leaderless, within: 1m }",
+        "run: { command: sleep 60, within: 2m }",
+    ] {
+        let summary = assert_verdict(
+            &format!("steps: [{{ {step} }}]"),
+            &[(5.0..EVER, Interrupt)],
+            Interrupted,
+            "",
+        );
         assert!(summary.run.seconds < 10.0);
     }
 }
@@ -356,23 +627,55 @@ fn an_interrupted_run_has_no_verdict() {
 fn targets_are_chosen_when_their_step_runs() {
     let hit = |steps: &str| {
         let summary = assert_verdict(&format!("steps: [{steps}]"), &[], Passed, "");
-        summary.faults.iter().map(|fault| fault.machine.as_str()).collect::<Vec<_>>().join(" ")
+        summary
+            .faults
+            .iter()
+            .map(|fault| fault.machine.as_str())
+            .collect::<Vec<_>>()
+            .join(" ")
     };
     for (steps, expected) in [
-        ("{ kill: etcd-leader }, { kill: etcd-leader }", "master1 master2"),
-        ("{ isolate: master2 }, { kill: not-etcd-leader }", "master2 master3"),
-        ("{ kill: scheduler-leader }, { kill: scheduler-leader }", "master3 master2"),
-        ("{ stop-service: { service: etcd, on: master1 } }, { kill: controller-manager-leader }", "master1 master1"),
-        ("{ kill: vip-holder }, { kill: vip-holder }", "balancer1 balancer2"),
-        ("{ kill: worker-of web }, { kill: worker-of web }", "worker1 worker2"),
+        (
+            "{ kill: etcd-leader }, { kill: etcd-leader }",
+            "master1 master2",
+        ),
+        (
+            "{ isolate: master2 }, { kill: not-etcd-leader }",
+            "master2 master3",
+        ),
+        (
+            "{ kill: scheduler-leader }, { kill: scheduler-leader }",
+            "master3 master2",
+        ),
+        (
+            "{ stop-service: { service: etcd, on: master1 } }, { kill: controller-manager-leader }",
+            "master1 master1",
+        ),
+        (
+            "{ kill: vip-holder }, { kill: vip-holder }",
+            "balancer1 balancer2",
+        ),
+        (
+            "{ kill: worker-of web }, { kill: worker-of web }",
+            "worker1 worker2",
+        ),
         ("{ kill: dns-master }", "master2"),
         (
             "{ reboot: next-master }, { run: { command: 'true', on: next-master, within: 1m } }, { reboot: next-master }",
             "master1 master3",
         ),
-        ("{ reboot: master1 }, { isolate: master1 }, { kill: next-master }", "master1 master1 master2"),
-        ("{ isolate: master1 }, { kill: majority }", "master1 master2 master3"),
-        ("{ kill: one-worker as lost }, { kill: etcd-leader }, { start: lost }", "worker2 master1 worker2"),
+        (
+            "{ reboot: master1 }, { isolate: master1 }, { kill: next-master }",
+            "master1 master1 master2",
+        ),
+        (
+            "{ isolate: master1 }, { kill: majority }",
+            "master1 master2 master3",
+        ),
+        (
+            "{ kill: one-worker as lost }, { kill: etcd-leader }, { start: lost }",
+            "worker2 master1 worker2",
+        ),
     ] {
         assert_eq!(hit(steps), expected, "{steps}");
     }
@@ -381,7 +684,10 @@ fn targets_are_chosen_when_their_step_runs() {
             "{ stop-service: { service: etcd, on: [master1, master2] } }, { kill: etcd-leader }",
             "`etcd-leader`: there was none for 30s",
         ),
-        ("{ kill: worker-of db }", "none of the healthy workers runs a pod of db"),
+        (
+            "{ kill: worker-of db }",
+            "none of the healthy workers runs a pod of db",
+        ),
         (
             "{ isolate: [master2, master3] }, { kill: not-etcd-leader }",
             "too few machines without an active fault (0 of the 1 needed)",
@@ -399,8 +705,14 @@ fn a_limit_that_nobody_could_measure_is_refused() {
         ("watch: { gap-below: 500ms }", "1s"),
     ] {
         let text = format!("always: [{{ {limit} }}]\nsteps: [{{ hold: 1s }}]");
-        assert!(scenario(&text).unwrap_err().contains(&format!("-below: {least}` or more")), "{limit}");
+        assert!(
+            scenario(&text)
+                .unwrap_err()
+                .contains(&format!("-below: {least}` or more")),
+            "{limit}"
+        );
     }
-    let shortest = scenario("always: [{ api: { outage-below: 500ms } }]\nsteps: [{ hold: 5s }]").unwrap();
+    let shortest =
+        scenario("always: [{ api: { outage-below: 500ms } }]\nsteps: [{ hold: 5s }]").unwrap();
     assert_eq!(play(&shortest, &[(2.0..2.8, ApiFrozen)]).verdict, Failed);
 }

@@ -1,4 +1,5 @@
-//! A scripted world: a healthy cluster, to which the faults of the scenario and the troubles of a timeline happen.
+//! A scripted world: a healthy cluster, to which the faults of the scenario and the troubles of a
+//! timeline happen.
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
@@ -76,7 +77,8 @@ pub(super) enum Trouble {
     Interrupt,
 }
 
-/// Troubles with their times, in seconds since the cluster passed the gate. One that begins before that is there from the start.
+/// Troubles with their times, in seconds since the cluster passed the gate. One that begins before
+/// that is there from the start.
 pub(super) type Timeline = [(Range<f64>, Trouble)];
 
 /// Somebody who sends requests.
@@ -125,8 +127,14 @@ impl<'a> Script<'a> {
 
     /// When a trouble ends, in seconds from now, if it is under way.
     fn rest_of(&self, trouble: Trouble) -> Option<f64> {
-        let now = self.begun.get().map_or(-f64::MIN_POSITIVE, |begun| self.recorder.now() - begun);
-        self.timeline.iter().find(|(time, it)| *it == trouble && time.contains(&now)).map(|(time, _)| time.end - now)
+        let now = self
+            .begun
+            .get()
+            .map_or(-f64::MIN_POSITIVE, |begun| self.recorder.now() - begun);
+        self.timeline
+            .iter()
+            .find(|(time, it)| *it == trouble && time.contains(&now))
+            .map(|(time, _)| time.end - now)
     }
 
     fn has(&self, trouble: Trouble) -> bool {
@@ -138,17 +146,31 @@ impl<'a> Script<'a> {
     }
 
     fn runs(&self, service: Service, machine: &MachineName) -> bool {
-        !self.is_off(machine) && !self.faults.borrow().on(machine).any(|fault| *fault == Verb::StopService { service })
+        !self.is_off(machine)
+            && !self
+                .faults
+                .borrow()
+                .on(machine)
+                .any(|fault| *fault == Verb::StopService { service })
     }
 
     /// When a step last did this to a machine.
     fn last(&self, machine: &MachineName, is_meant: impl Fn(&Verb) -> bool) -> Option<f64> {
-        self.steps.borrow().iter().rfind(|(on, verb, _)| on == machine && is_meant(verb)).map(|(.., at)| *at)
+        self.steps
+            .borrow()
+            .iter()
+            .rfind(|(on, verb, _)| on == machine && is_meant(verb))
+            .map(|(.., at)| *at)
     }
 
     /// The machine of the etcd leader, if there is a quorum.
     fn leader(&self) -> Option<&MachineName> {
-        let members = || self.scenario.topology.members().map(|machine| &machine.name);
+        let members = || {
+            self.scenario
+                .topology
+                .members()
+                .map(|machine| &machine.name)
+        };
         let mut running = members().filter(|name| self.runs(Service::Etcd, name));
         let leader = running.next();
         leader.filter(|_| 2 * (running.count() + 1) > members().count())
@@ -189,14 +211,26 @@ impl<'a> Script<'a> {
     /// Lets each client send a request, and ends those that are answered or have waited too long.
     fn send(&self, tick: usize, waiting: &mut Vec<(Client<'a>, f64, usize)>) {
         let now = self.recorder.now();
-        let apps = self.scenario.always.iter().filter_map(|always| always.invariant.app()).map(Client::App);
+        let apps = self
+            .scenario
+            .always
+            .iter()
+            .filter_map(|always| always.invariant.app())
+            .map(Client::App);
         for client in [Client::Api, Client::Writer].into_iter().chain(apps) {
             let sends = match client {
-                Client::Writer => self.is_writing.get() && waiting.iter().all(|(other, ..)| *other != client),
+                Client::Writer => {
+                    self.is_writing.get() && waiting.iter().all(|(other, ..)| *other != client)
+                }
                 Client::App(App::ReusedConnection) => tick.is_multiple_of(4),
                 Client::App(App::FromPod(_, on) | App::ApiFromPod(on)) if self.is_off(on) => false,
-                Client::App(app @ (App::FromPod(..) | App::ApiFromPod(_))) if self.has(Trouble::ScriptsFail) => {
-                    self.recorder.record(What::Unsent { client: app.to_string(), doubt: script_error() });
+                Client::App(app @ (App::FromPod(..) | App::ApiFromPod(_)))
+                    if self.has(Trouble::ScriptsFail) =>
+                {
+                    self.recorder.record(What::Unsent {
+                        client: app.to_string(),
+                        doubt: script_error(),
+                    });
                     false
                 }
                 _ => true,
@@ -207,12 +241,19 @@ impl<'a> Script<'a> {
         }
         waiting.retain(|&(client, sent, number)| {
             let answer = self.answer(client, now - sent, number);
-            answer.map(|answer| self.record_request(client, now - sent, number, answer)).is_none()
+            answer
+                .map(|answer| self.record_request(client, now - sent, number, answer))
+                .is_none()
         });
     }
 
     /// How a request ends that has waited so many seconds, if it ends now.
-    fn answer(&self, client: Client<'_>, waited: f64, number: usize) -> Option<Result<(), &'static str>> {
+    fn answer(
+        &self,
+        client: Client<'_>,
+        waited: f64,
+        number: usize,
+    ) -> Option<Result<(), &'static str>> {
         let is_app = matches!(client, Client::App(app) if !app.address().is_empty());
         Some(match () {
             () if waited >= TIMEOUT => Err("no answer within 4s"),
@@ -223,28 +264,54 @@ impl<'a> Script<'a> {
                     Ok(())
                 }
             }
-            () if self.has(Trouble::ApiFrozen) || self.has(Trouble::ApiSlow) && waited < 2.5 => return None,
+            () if self.has(Trouble::ApiFrozen) || self.has(Trouble::ApiSlow) && waited < 2.5 => {
+                return None;
+            }
             () if !self.is_api_up() || self.has(Trouble::ApiFlaky) && number.is_multiple_of(3) => {
                 Err("connection refused")
             }
-            () if client == Client::Writer && self.has(Trouble::ReadOnly) => Err("database space exceeded"),
+            () if client == Client::Writer && self.has(Trouble::ReadOnly) => {
+                Err("database space exceeded")
+            }
             () => Ok(()),
         })
     }
 
-    fn record_request(&self, client: Client<'_>, waited: f64, number: usize, answer: Result<(), &str>) {
+    fn record_request(
+        &self,
+        client: Client<'_>,
+        waited: f64,
+        number: usize,
+        answer: Result<(), &str>,
+    ) {
         let ok = answer.is_ok();
         let error = answer.err().map(str::to_owned);
         let latency_ms = waited * 1e3;
         self.recorder.record(match client {
             Client::Api => {
-                let masters = self.scenario.topology.masters().filter(|it| self.runs(Service::KubeApiserver, &it.name));
+                let masters = self
+                    .scenario
+                    .topology
+                    .masters()
+                    .filter(|it| self.runs(Service::KubeApiserver, &it.name));
                 let masters: Vec<_> = masters.collect();
-                let server = masters.iter().cycle().nth(number % 6).filter(|_| ok).map(|it| it.name.to_string());
-                What::ApiSample { ok, status: None, latency_ms, server, error }
+                let server = masters
+                    .iter()
+                    .cycle()
+                    .nth(number % 6)
+                    .filter(|_| ok)
+                    .map(|it| it.name.to_string());
+                What::ApiSample {
+                    ok,
+                    status: None,
+                    latency_ms,
+                    server,
+                    error,
+                }
             }
             Client::Writer => {
-                self.acknowledged.set(self.acknowledged.get() + usize::from(ok));
+                self.acknowledged
+                    .set(self.acknowledged.get() + usize::from(ok));
                 What::Write {
                     seq: number as u64,
                     object: String::new(),
@@ -254,7 +321,12 @@ impl<'a> Script<'a> {
                     error,
                 }
             }
-            Client::App(app) => What::AppSample { app: app.to_string(), ok, latency_ms, error },
+            Client::App(app) => What::AppSample {
+                app: app.to_string(),
+                ok,
+                latency_ms,
+                error,
+            },
         });
     }
 
@@ -263,7 +335,10 @@ impl<'a> Script<'a> {
         let now = self.recorder.now();
         let delivers = self.is_api_up() && !self.has(Trouble::WatchStalls);
         if delivers && (tick == 0 || gap.is_some() || self.has(Trouble::WatchErrs)) {
-            self.record_stream(StreamState::Delivers, gap.take().map_or(0.0, |since| now - since));
+            self.record_stream(
+                StreamState::Delivers,
+                gap.take().map_or(0.0, |since| now - since),
+            );
         } else if !delivers && gap.is_none() {
             *gap = Some(now);
             self.record_stream(StreamState::Stalls, 0.0);
@@ -271,8 +346,15 @@ impl<'a> Script<'a> {
     }
 
     fn record_stream(&self, state: StreamState, gap: f64) {
-        let now = self.begun.get().map_or(0.0, |begun| self.recorder.now() - begun);
-        let errors = u64::from(self.timeline.iter().any(|(time, it)| *it == Trouble::WatchErrs && time.start <= now));
+        let now = self
+            .begun
+            .get()
+            .map_or(0.0, |begun| self.recorder.now() - begun);
+        let errors = u64::from(
+            self.timeline
+                .iter()
+                .any(|(time, it)| *it == Trouble::WatchErrs && time.start <= now),
+        );
         let stream = What::Stream {
             state,
             gap,
@@ -286,17 +368,30 @@ impl<'a> Script<'a> {
         self.recorder.record(stream);
     }
 
-    /// Records the states that have changed, and all of them every five seconds and after a refresh.
+    /// Records the states that have changed, and all of them every five seconds and after a
+    /// refresh.
     fn report(&self, tick: usize, reported: &mut Vec<What>) {
         let is_due = self.is_refreshed.take() || tick.is_multiple_of(20);
-        let is_changing = self.timeline.iter().any(|(_, trouble)| *trouble != Trouble::Silent)
-            || self.steps.borrow().iter().any(|(_, verb, _)| !matches!(verb, Verb::StopUnit { .. }));
+        let is_changing = self
+            .timeline
+            .iter()
+            .any(|(_, trouble)| *trouble != Trouble::Silent)
+            || self
+                .steps
+                .borrow()
+                .iter()
+                .any(|(_, verb, _)| !matches!(verb, Verb::StopUnit { .. }));
         if !is_due && !is_changing {
             return;
         }
         let states = [self.servers(), self.objects()].concat();
         // Watches say that they are up to date, but do not repeat their objects.
-        let is_repeated = |state: &What| !matches!(state, What::Node { .. } | What::Pod(_) | What::NodeLease { .. });
+        let is_repeated = |state: &What| {
+            !matches!(
+                state,
+                What::Node { .. } | What::Pod(_) | What::NodeLease { .. }
+            )
+        };
         for (index, state) in states.iter().enumerate() {
             if reported.get(index) != Some(state) || is_due && is_repeated(state) {
                 self.recorder.record(state.clone());
@@ -309,7 +404,11 @@ impl<'a> Script<'a> {
     fn servers(&self) -> Vec<What> {
         let topology = &self.scenario.topology;
         let mut states = Vec::new();
-        let mut hash = EtcdHash { revision: 1, hashes: [].into(), behind: [].into() };
+        let mut hash = EtcdHash {
+            revision: 1,
+            hashes: [].into(),
+            behind: [].into(),
+        };
         for name in topology.members().map(|machine| &machine.name) {
             let machine = name.to_string();
             let silent = |silence, error: &str| Etcd {
@@ -318,23 +417,25 @@ impl<'a> Script<'a> {
                 machine: name.to_string(),
                 ..Etcd::default()
             };
-            states.push(What::Etcd(if self.is_off(name) || self.has(Trouble::EtcdUnreached) {
-                silent(Silence::Unreached, "no answer within 2s")
-            } else if self.runs(Service::Etcd, name) {
-                hash.hashes.insert(machine.clone(), 7);
-                let leader = self.leader().map(ToString::to_string);
-                let members = Some(topology.members().count());
-                Etcd {
-                    healthy: leader.is_some(),
-                    member: Some(machine.clone()),
-                    machine,
-                    leader,
-                    members,
-                    ..Etcd::default()
-                }
-            } else {
-                silent(Silence::Down, "connection refused")
-            }));
+            states.push(What::Etcd(
+                if self.is_off(name) || self.has(Trouble::EtcdUnreached) {
+                    silent(Silence::Unreached, "no answer within 2s")
+                } else if self.runs(Service::Etcd, name) {
+                    hash.hashes.insert(machine.clone(), 7);
+                    let leader = self.leader().map(ToString::to_string);
+                    let members = Some(topology.members().count());
+                    Etcd {
+                        healthy: leader.is_some(),
+                        member: Some(machine.clone()),
+                        machine,
+                        leader,
+                        members,
+                        ..Etcd::default()
+                    }
+                } else {
+                    silent(Silence::Down, "connection refused")
+                },
+            ));
         }
         states.push(What::EtcdHash(hash));
         states.extend(topology.masters().map(|machine| {
@@ -346,21 +447,31 @@ impl<'a> Script<'a> {
                 error: (!ready).then(|| "no answer".to_owned()),
             })
         }));
-        let running =
-            topology.address_candidates().filter(|it| topology.virtual_address().is_some() && !self.is_off(&it.name));
-        states.extend(
-            (0..)
-                .zip(running)
-                .map(|(index, it)| What::VirtualAddress { machine: it.name.to_string(), held: index == 0 }),
-        );
+        let running = topology
+            .address_candidates()
+            .filter(|it| topology.virtual_address().is_some() && !self.is_off(&it.name));
+        states.extend((0..).zip(running).map(|(index, it)| What::VirtualAddress {
+            machine: it.name.to_string(),
+            held: index == 0,
+        }));
         states
     }
 
     /// What the watches see.
     fn objects(&self) -> Vec<What> {
-        let watches = [names::NODES, names::LEASES, names::COMPONENT_LEASES, names::DAEMON_SETS, names::PODS];
+        let watches = [
+            names::NODES,
+            names::LEASES,
+            names::COMPONENT_LEASES,
+            names::DAEMON_SETS,
+            names::PODS,
+        ];
         let watches = |error: Option<&str>| {
-            watches.map(|of| What::Watch { of: of.into(), connected: error.is_none(), error: error.map(str::to_owned) })
+            watches.map(|of| What::Watch {
+                of: of.into(),
+                connected: error.is_none(),
+                error: error.map(str::to_owned),
+            })
         };
         if !self.is_api_up() {
             return watches(Some("connection refused")).into();
@@ -368,27 +479,48 @@ impl<'a> Script<'a> {
         if self.has(Trouble::ApiFrozen) {
             return Vec::new();
         }
-        [self.nodes(), self.leases(), self.pods(), watches(None).into()].concat()
+        [
+            self.nodes(),
+            self.leases(),
+            self.pods(),
+            watches(None).into(),
+        ]
+        .concat()
     }
 
     fn nodes(&self) -> Vec<What> {
         let now = self.recorder.now();
         let each = self.scenario.topology.nodes().flat_map(|machine| {
             let name = &machine.name;
-            let stops = |verb: &Verb| verb.halts() || *verb == Verb::StopService { service: Service::Kubelet };
-            let stopped = self.last(name, stops).filter(|_| !self.runs(Service::Kubelet, name));
+            let stops = |verb: &Verb| {
+                verb.halts()
+                    || *verb
+                        == Verb::StopService {
+                            service: Service::Kubelet,
+                        }
+            };
+            let stopped = self
+                .last(name, stops)
+                .filter(|_| !self.runs(Service::Kubelet, name));
             let is_reported = |(_, it): &(_, Trouble)| {
                 matches!(it, Trouble::NotReady(node) if *node == name.as_str()) && self.has(*it)
             };
-            let is_lost = stopped.is_some_and(|at| now - at > GRACE) || self.timeline.iter().any(is_reported);
+            let is_lost =
+                stopped.is_some_and(|at| now - at > GRACE) || self.timeline.iter().any(is_reported);
             let ready = if is_lost { Ready::Unknown } else { Ready::True };
             // Every ten seconds.
             let age = now - (stopped.unwrap_or(now) / 10.0).floor() * 10.0;
             [
-                What::Node { node: name.to_string(), ready, reason: "scripted".to_owned(), roles: Vec::new() },
+                What::Node {
+                    node: name.to_string(),
+                    ready,
+                    reason: "scripted".to_owned(),
+                    roles: Vec::new(),
+                },
                 What::NodeLease {
                     node: name.to_string(),
-                    renewed: self.recorder.wall() - Duration::from_millis((age * 1e3).round() as u64),
+                    renewed: self.recorder.wall()
+                        - Duration::from_millis((age * 1e3).round() as u64),
                 },
             ]
         });
@@ -398,8 +530,16 @@ impl<'a> Script<'a> {
     fn leases(&self) -> Vec<What> {
         let each = [Service::KubeControllerManager, Service::KubeScheduler].map(|service| {
             // They begin at different ends, so that nobody can confuse them.
-            let mut running = self.scenario.topology.masters().filter(|it| self.runs(service, &it.name));
-            let holder = if service == Service::KubeScheduler { running.last() } else { running.next() };
+            let mut running = self
+                .scenario
+                .topology
+                .masters()
+                .filter(|it| self.runs(service, &it.name));
+            let holder = if service == Service::KubeScheduler {
+                running.last()
+            } else {
+                running.next()
+            };
             let machine = holder.map(|machine| machine.name.to_string());
             What::ComponentLease {
                 component: service.to_string(),
@@ -415,7 +555,11 @@ impl<'a> Script<'a> {
     /// `sh-cgi` runs on each master. All other workloads have four pods on the workers.
     fn pods(&self) -> Vec<What> {
         let pod = |owner: &str, index: usize, on: &MachineName, phase: &str| {
-            let booted = self.last(on, |verb| matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash)).unwrap_or(0.0);
+            let booted = self
+                .last(on, |verb| {
+                    matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash)
+                })
+                .unwrap_or(0.0);
             let age = Duration::from_millis(((self.recorder.now() - booted) * 1e3).round() as u64);
             What::Pod(Pod {
                 owner: owner.to_owned(),
@@ -429,23 +573,61 @@ impl<'a> Script<'a> {
             })
         };
         let topology = &self.scenario.topology;
-        let mut pods = vec![What::DaemonSet { name: "sh-cgi".to_owned(), exists: true, desired: 0, ready: 0 }];
-        pods.extend(topology.masters().enumerate().map(|(index, it)| pod("sh-cgi", index, &it.name, "Running")));
+        let mut pods = vec![What::DaemonSet {
+            name: "sh-cgi".to_owned(),
+            exists: true,
+            desired: 0,
+            ready: 0,
+        }];
+        pods.extend(
+            topology
+                .masters()
+                .enumerate()
+                .map(|(index, it)| pod("sh-cgi", index, &it.name, "Running")),
+        );
         for (index, worker) in self.workers().enumerate() {
-            pods.push(pod(&Replicated::Deployment.owner("web"), index, worker, "Running"));
-            pods.push(pod(&Replicated::StatefulSet.owner("db"), index, worker, "Running"));
-            let phase = if self.has(Trouble::Undeployed) { "absent" } else { "Running" };
-            pods.push(pod(&Replicated::Deployment.owner("late"), index, worker, phase));
+            pods.push(pod(
+                &Replicated::Deployment.owner("web"),
+                index,
+                worker,
+                "Running",
+            ));
+            pods.push(pod(
+                &Replicated::StatefulSet.owner("db"),
+                index,
+                worker,
+                "Running",
+            ));
+            let phase = if self.has(Trouble::Undeployed) {
+                "absent"
+            } else {
+                "Running"
+            };
+            pods.push(pod(
+                &Replicated::Deployment.owner("late"),
+                index,
+                worker,
+                phase,
+            ));
         }
         let evicted = self.workers().next().filter(|_| self.has(Trouble::Evicted));
-        pods.extend(evicted.map(|worker| pod(&Replicated::Deployment.owner("web"), 9, worker, "Failed")));
+        pods.extend(
+            evicted.map(|worker| pod(&Replicated::Deployment.owner("web"), 9, worker, "Failed")),
+        );
         pods
     }
 
     /// The workers of four pods. The first has three of them.
     fn workers(&self) -> impl Iterator<Item = &MachineName> {
-        let workers: Vec<_> = self.scenario.topology.of_role(crate::model::Role::Worker).map(|it| &it.name).collect();
-        [0, 0, 0, 1].into_iter().filter_map(move |index| workers.get(index).copied())
+        let workers: Vec<_> = self
+            .scenario
+            .topology
+            .of_role(crate::model::Role::Worker)
+            .map(|it| &it.name)
+            .collect();
+        [0, 0, 0, 1]
+            .into_iter()
+            .filter_map(move |index| workers.get(index).copied())
     }
 
     /// Waits while no observer works.
@@ -480,9 +662,15 @@ impl World for Script<'_> {
             let was_off = self.is_off(name);
             let reverted = self.faults.borrow_mut().revert(name, verb);
             self.faults.borrow_mut().add(name.clone(), verb);
-            self.steps.borrow_mut().push((name.clone(), verb.clone(), self.recorder.now()));
+            self.steps
+                .borrow_mut()
+                .push((name.clone(), verb.clone(), self.recorder.now()));
             if was_off != self.is_off(name) {
-                let state = if was_off { State::Running } else { State::Stopped };
+                let state = if was_off {
+                    State::Running
+                } else {
+                    State::Stopped
+                };
                 self.recorder.record(What::Machine {
                     machine: name.to_string(),
                     state,
@@ -505,8 +693,15 @@ impl World for Script<'_> {
 
     async fn revert(&self, on: &[MachineName]) -> Ended {
         let faults = self.faults.borrow();
-        let reverted = on.iter().flat_map(|name| faults.on(name)).map(|verb| verb.as_str().to_owned()).collect();
-        Ended { reverted, ..Ended::default() }
+        let reverted = on
+            .iter()
+            .flat_map(|name| faults.on(name))
+            .map(|verb| verb.as_str().to_owned())
+            .collect();
+        Ended {
+            reverted,
+            ..Ended::default()
+        }
     }
 
     /// `sleep SECONDS` takes this long, `false` fails, and an upgrade takes a minute.
@@ -517,14 +712,28 @@ impl World for Script<'_> {
         on: Option<&[MachineName]>,
         cancel: &CancellationToken,
     ) -> Result<()> {
-        let seconds = procedure.command.strip_prefix("sleep ").and_then(|seconds| seconds.parse().ok());
-        let seconds = seconds.unwrap_or(if procedure.upgrade.is_some() { 60.0 } else { 0.01 });
-        let ended = cancel.run_until_cancelled(sleep(Duration::from_secs_f64(seconds))).await;
+        let seconds = procedure
+            .command
+            .strip_prefix("sleep ")
+            .and_then(|seconds| seconds.parse().ok());
+        let seconds = seconds.unwrap_or(if procedure.upgrade.is_some() {
+            60.0
+        } else {
+            0.01
+        });
+        let ended = cancel
+            .run_until_cancelled(sleep(Duration::from_secs_f64(seconds)))
+            .await;
         let all: Vec<_> = self.scenario.topology.machines.keys().cloned().collect();
-        self.recorder
-            .record(What::Procedure { machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect() });
+        self.recorder.record(What::Procedure {
+            machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect(),
+        });
         ended.ok_or(Failure::Interrupted)?;
-        if procedure.command == "false" { Err(Failure::Failed("`false` failed".to_owned())) } else { Ok(()) }
+        if procedure.command == "false" {
+            Err(Failure::Failed("`false` failed".to_owned()))
+        } else {
+            Ok(())
+        }
     }
 
     async fn test(&self, _: &Check, _: History, _: &CancellationToken) -> Tested {
@@ -532,8 +741,13 @@ impl World for Script<'_> {
         self.unless_silent().await;
         let judgement = match () {
             () if self.has(Trouble::ScriptsFail) => script_error().into(),
-            () if !self.is_api_up() => Judgement::unknown(Obstacle::Cluster, "the API could not be asked"),
-            () => Judgement::unless(self.has(Trouble::TestsFail).then(|| "the test failed".to_owned())),
+            () if !self.is_api_up() => {
+                Judgement::unknown(Obstacle::Cluster, "the API could not be asked")
+            }
+            () => Judgement::unless(
+                self.has(Trouble::TestsFail)
+                    .then(|| "the test failed".to_owned()),
+            ),
         };
         (judgement, Json::Null)
     }
@@ -571,7 +785,10 @@ impl World for Script<'_> {
 
     async fn audit(&self) -> Result<(), Doubt> {
         if self.leader().is_none() || self.has(Trouble::WritesUnlisted) {
-            return Err(Doubt::new(Obstacle::Cluster, "no API server lists the writes"));
+            return Err(Doubt::new(
+                Obstacle::Cluster,
+                "no API server lists the writes",
+            ));
         }
         let lost = usize::from(self.has(Trouble::WriteLost));
         let acknowledged = self.acknowledged.get();

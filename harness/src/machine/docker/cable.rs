@@ -1,6 +1,8 @@
-//! The network cable of a container: the host's end of the veth pair that connects it to the run's network.
+//! The network cable of a container: the host's end of the veth pair that connects it to the run's
+//! network.
 //!
-//! `docker network disconnect` is no alternative: the interface would get a new name and lose its routes.
+//! `docker network disconnect` is no alternative: the interface would get a new name and lose its
+//! routes.
 
 use ipnet::Ipv4Net;
 use serde::Deserialize;
@@ -25,10 +27,17 @@ impl Interface {
     /// Finds the host's interface that connects a container to a network.
     pub(super) async fn find(id: &str, network: Ipv4Net) -> Result<Self, MachineError> {
         let network = network.to_string();
-        let show = ["exec", id, "ip", "-json", "-4", "address", "show", "to", &network];
+        let show = [
+            "exec", id, "ip", "-json", "-4", "address", "show", "to", &network,
+        ];
         let inside = interfaces(docker(show)).await?;
-        let end = inside.iter().map(|interface| interface.link_index).find(|index| *index != 0);
-        let mut host = interfaces(Command::new("ip").args(["-json", "link", "show"])).await?.into_iter();
+        let end = inside
+            .iter()
+            .map(|interface| interface.link_index)
+            .find(|index| *index != 0);
+        let mut host = interfaces(Command::new("ip").args(["-json", "link", "show"]))
+            .await?
+            .into_iter();
         host.find(|interface| Some(interface.ifindex) == end).ok_or_else(|| {
             let fix = "make sure that the Docker daemon runs on this host, not in a container or a virtual machine";
             MachineError::new(format!("no interface of this host connects container {id} to {network}"), fix)
@@ -38,21 +47,35 @@ impl Interface {
     /// Plugs in or pulls the cable.
     pub(super) async fn set(&self, up: bool) -> Result<(), MachineError> {
         let state = if up { "up" } else { "down" };
-        Command::as_root("ip").args(["link", "set", "dev", &self.ifname, state]).output().await?;
+        Command::as_root("ip")
+            .args(["link", "set", "dev", &self.ifname, state])
+            .output()
+            .await?;
         Ok(())
     }
 
     /// Whether the cable is plugged in.
     pub(super) fn link(&self) -> Link {
-        let Self { ifname, operstate, flags, .. } = self;
+        let Self {
+            ifname,
+            operstate,
+            flags,
+            ..
+        } = self;
         let proof = format!("the host's {ifname} is {operstate} ({})", flags.join(","));
-        Link { up: flags.iter().any(|flag| flag == "UP"), proof }
+        Link {
+            up: flags.iter().any(|flag| flag == "UP"),
+            proof,
+        }
     }
 }
 
 async fn interfaces(command: Command) -> Result<Vec<Interface>, MachineError> {
     let output = command.output().await?;
     serde_json::from_str(&output.stdout).map_err(|error| {
-        MachineError::new(format!("cannot read the network interfaces: {error}"), "check the output of `ip -json link`")
+        MachineError::new(
+            format!("cannot read the network interfaces: {error}"),
+            "check the output of `ip -json link`",
+        )
     })
 }

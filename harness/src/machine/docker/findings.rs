@@ -1,4 +1,5 @@
-//! Checks whether Docker can be used on a host (daemon, control groups, memory), and which faults containers do not support.
+//! Checks whether Docker can be used on a host (daemon, control groups, memory), and which faults
+//! containers do not support.
 
 use semver::Version;
 
@@ -24,22 +25,38 @@ const FAULTS: [(&str, Capability); 5] = [
 
 pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("docker") {
-        let fix = format!("{}, or run `./quickstart setup`", tools::install("docker.io"));
-        return vec![Finding::new("docker", Status::Missing, "docker is not on the PATH", fix)];
+        let fix = format!(
+            "{}, or run `./quickstart setup`",
+            tools::install("docker.io")
+        );
+        return vec![Finding::new(
+            "docker",
+            Status::Missing,
+            "docker is not on the PATH",
+            fix,
+        )];
     }
     let mut findings = vec![daemon(host).await];
     findings.extend(control_groups(host));
-    findings.extend(topology.and_then(|topology| memory::findings(host, topology, Status::Limited)));
+    findings
+        .extend(topology.and_then(|topology| memory::findings(host, topology, Status::Limited)));
     findings
 }
 
 async fn daemon(host: &Host) -> Finding {
     let problem = |status, found: &str, fix: &str| Finding::new("docker", status, found, fix);
-    let version = match host.run("docker", &["info", "--format", "{{.ServerVersion}}"]).await {
+    let version = match host
+        .run("docker", &["info", "--format", "{{.ServerVersion}}"])
+        .await
+    {
         Ok(output) => output.stdout.trim().to_owned(),
         Err(error) if error.mentions("permission denied") => {
             let fix = "join the group docker and log in again: `sudo usermod -aG docker $USER`. Members of this group can become root";
-            return problem(Status::Unusable, "you have no permission to use the Docker daemon", fix);
+            return problem(
+                Status::Unusable,
+                "you have no permission to use the Docker daemon",
+                fix,
+            );
         }
         Err(_) => String::new(),
     };
@@ -48,31 +65,50 @@ async fn daemon(host: &Host) -> Finding {
             let fix = "start it, for example with `sudo systemctl start docker`, or run `./quickstart setup`";
             problem(Status::Unusable, "the Docker daemon does not answer", fix)
         }
-        Some(release) if release < OLDEST => {
-            problem(Status::TooOld, &format!("Docker {version} is too old"), "install Docker 20.10 or newer")
-        }
+        Some(release) if release < OLDEST => problem(
+            Status::TooOld,
+            &format!("Docker {version} is too old"),
+            "install Docker 20.10 or newer",
+        ),
         _ => Finding::ok("docker", format!("Docker {version}")),
     }
 }
 
 /// Checks the controllers of cgroup v1 and v2 together. `None` if neither can be read.
 fn control_groups(host: &Host) -> Option<Finding> {
-    let (v1, v2) = (host.read("/proc/cgroups"), host.read("/sys/fs/cgroup/cgroup.controllers"));
+    let (v1, v2) = (
+        host.read("/proc/cgroups"),
+        host.read("/sys/fs/cgroup/cgroup.controllers"),
+    );
     if v1.is_none() && v2.is_none() {
         return None;
     }
     let (v1, v2) = (v1.unwrap_or_default(), v2.unwrap_or_default());
     // The columns are: name, hierarchy, number of groups, enabled.
-    let enabled = v1.lines().filter(|line| line.split_whitespace().nth(3) == Some("1"));
-    let names: Vec<&str> =
-        enabled.filter_map(|line| line.split_whitespace().next()).chain(v2.split_whitespace()).collect();
-    let missing: Vec<&str> = CONTROLLERS.iter().copied().filter(|name| !names.contains(name)).collect();
+    let enabled = v1
+        .lines()
+        .filter(|line| line.split_whitespace().nth(3) == Some("1"));
+    let names: Vec<&str> = enabled
+        .filter_map(|line| line.split_whitespace().next())
+        .chain(v2.split_whitespace())
+        .collect();
+    let missing: Vec<&str> = CONTROLLERS
+        .iter()
+        .copied()
+        .filter(|name| !names.contains(name))
+        .collect();
     let part = "control groups";
     if missing.is_empty() {
         return Some(Finding::ok(part, "available"));
     }
-    let found = format!("this kernel has no control groups for {}, and kubelet needs them", missing.join(", "));
-    let fix = format!("boot this host with `cgroup_enable={}`", missing.join(" cgroup_enable="));
+    let found = format!(
+        "this kernel has no control groups for {}, and kubelet needs them",
+        missing.join(", ")
+    );
+    let fix = format!(
+        "boot this host with `cgroup_enable={}`",
+        missing.join(" cgroup_enable=")
+    );
     Some(Finding::new(part, Status::Missing, found, fix))
 }
 
@@ -82,7 +118,9 @@ pub(super) async fn limits(host: &Host) -> Vec<Finding> {
     for (fault, capability) in FAULTS {
         findings.push(match kernel::lacks(capability, host).await {
             None => Finding::ok(fault, "available"),
-            Some(unsupported) => Finding::new(fault, Status::Limited, unsupported.what, unsupported.fix),
+            Some(unsupported) => {
+                Finding::new(fault, Status::Limited, unsupported.what, unsupported.fix)
+            }
         });
     }
     findings

@@ -9,19 +9,26 @@ use crate::problem::Problem;
 /// Why containers on a host lack a capability, if they do.
 pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem> {
     let (reason, alternative) = match capability {
-        Capability::OwnClock => {
-            ("containers share the host's clock".to_owned(), "use virtual machines, for example `--provider libvirt`")
-        }
+        Capability::OwnClock => (
+            "containers share the host's clock".to_owned(),
+            "use virtual machines, for example `--provider libvirt`",
+        ),
         Capability::NetworkDelay => {
             let error = try_queue(host, &["netem", "delay", "1ms"]).await?;
             let reason = format!("this kernel cannot delay or drop packets: {error}");
-            (reason, "use only `rate`, load the kernel module sch_netem, or use virtual machines")
+            (
+                reason,
+                "use only `rate`, load the kernel module sch_netem, or use virtual machines",
+            )
         }
         Capability::NetworkRate => {
             let queue = ["tbf", "rate", "1mbit", "burst", "16kb", "latency", "400ms"];
             let error = try_queue(host, &queue).await?;
             let reason = format!("this kernel cannot limit network traffic: {error}");
-            (reason, "load the kernel module sch_tbf, or use virtual machines")
+            (
+                reason,
+                "load the kernel module sch_tbf, or use virtual machines",
+            )
         }
         Capability::SeparateDisk if !host.has_file("/dev/loop-control") => (
             "this kernel has no loop devices, which etcd's separate disk needs".to_owned(),
@@ -38,15 +45,34 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem
 
 /// Tries a queueing discipline in a temporary network namespace. Returns the error if it fails.
 async fn try_queue(host: &Host, queue: &[&str]) -> Option<String> {
-    // Users may be unable to try: `tc` is not on their PATH on Debian, and Ubuntu restricts user namespaces.
+    // Users may be unable to try: `tc` is not on their PATH on Debian, and Ubuntu restricts user
+    // namespaces.
     if has_module(host, &format!("sch_{}", queue[0])) {
         return None;
     }
     // Without root, this needs a user namespace.
-    let add = ["--user", "--map-root-user", "--net", "tc", "qdisc", "add", "dev", "lo", "root"];
-    let add = if rustix::process::geteuid().is_root() { &add[2..] } else { &add[..] };
+    let add = [
+        "--user",
+        "--map-root-user",
+        "--net",
+        "tc",
+        "qdisc",
+        "add",
+        "dev",
+        "lo",
+        "root",
+    ];
+    let add = if rustix::process::geteuid().is_root() {
+        &add[2..]
+    } else {
+        &add[..]
+    };
     let error = host.run("unshare", &[add, queue].concat()).await.err()?;
-    let why = error.tail().first().cloned().unwrap_or_else(|| error.to_string());
+    let why = error
+        .tail()
+        .first()
+        .cloned()
+        .unwrap_or_else(|| error.to_string());
     Some(format!("`tc qdisc add … {}` failed: {why}", queue[0]))
 }
 
@@ -54,7 +80,10 @@ async fn try_queue(host: &Host, queue: &[&str]) -> Option<String> {
 fn has_module(host: &Host, name: &str) -> bool {
     let release = host.read("/proc/sys/kernel/osrelease").unwrap_or_default();
     let list = |kind| host.read(&format!("/lib/modules/{}/modules.{kind}", release.trim()));
-    ["dep", "builtin"].into_iter().filter_map(list).any(|modules| modules.contains(&format!("/{name}.ko")))
+    ["dep", "builtin"]
+        .into_iter()
+        .filter_map(list)
+        .any(|modules| modules.contains(&format!("/{name}.ko")))
 }
 
 /// Whether cgroup v2 or v1 can limit disk writes.
@@ -62,9 +91,17 @@ fn throttles(mounted: &Path) -> bool {
     let unified = std::fs::read_to_string(mounted.join("cgroup.controllers")).unwrap_or_default();
     // In cgroup v1, the root group may lack the file that its children have.
     let root = mounted.join("blkio");
-    let children = std::fs::read_dir(&root).into_iter().flatten().flatten().map(|child| child.path());
-    unified.split_whitespace().any(|controller| controller == "io")
-        || children.chain([root]).any(|group| group.join("blkio.throttle.write_bps_device").exists())
+    let children = std::fs::read_dir(&root)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|child| child.path());
+    unified
+        .split_whitespace()
+        .any(|controller| controller == "io")
+        || children
+            .chain([root])
+            .any(|group| group.join("blkio.throttle.write_bps_device").exists())
 }
 
 #[cfg(test)]
@@ -92,7 +129,10 @@ mod tests {
         let host = Host::at(root.path(), "");
         for (path, text) in [
             ("/proc/sys/kernel/osrelease", "6.12\n"),
-            ("/lib/modules/6.12/modules.dep", "kernel/net/sched/sch_netem.ko.xz:\n"),
+            (
+                "/lib/modules/6.12/modules.dep",
+                "kernel/net/sched/sch_netem.ko.xz:\n",
+            ),
         ] {
             std::fs::create_dir_all(host.file(path).parent().unwrap()).unwrap();
             std::fs::write(host.file(path), text).unwrap();
@@ -104,6 +144,9 @@ mod tests {
     #[tokio::test]
     async fn containers_have_no_clock_of_their_own() {
         let refused = lacks(Capability::OwnClock, &Host::here()).await.unwrap();
-        assert!(refused.what.contains("clock") && refused.fix.contains("virtual machines"), "{refused:?}");
+        assert!(
+            refused.what.contains("clock") && refused.fix.contains("virtual machines"),
+            "{refused:?}"
+        );
     }
 }

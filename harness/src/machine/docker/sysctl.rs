@@ -1,5 +1,5 @@
-//! Kernel settings of the host that kubelet and Quorate change. They are not namespaced, so a container changes them for the
-//! whole host.
+//! Kernel settings of the host that kubelet and Quorate change. They are not namespaced, so a
+//! container changes them for the whole host.
 //!
 //! The first run on a host saves them to a file. When the last machine is gone, they are restored.
 
@@ -16,8 +16,8 @@ use crate::paths;
 use crate::problem::Error;
 use crate::process::Command;
 
-/// The number of inotify instances that a user can have. All machines share this limit. Each needs about twelve instances, and
-/// kubelet does not start without them. The kernel's default is 128.
+/// The number of inotify instances that a user can have. All machines share this limit. Each needs
+/// about twelve instances, and kubelet does not start without them. The kernel's default is 128.
 const INOTIFY: &str = "fs.inotify.max_user_instances";
 /// Enough for 80 machines.
 const ENOUGH: u64 = 1024;
@@ -34,17 +34,25 @@ const CHANGED: &[&str] = &[
 
 type Settings = BTreeMap<String, String>;
 
-/// The file with the host's original settings. It is outside of the state folder if possible. Otherwise, a run with another state
-/// folder would mistake the values that kubelet has set for the original ones.
+/// The file with the host's original settings. It is outside of the state folder if possible.
+/// Otherwise, a run with another state folder would mistake the values that kubelet has set for the
+/// original ones.
 fn path() -> PathBuf {
-    let own =
-        || std::env::var_os("XDG_RUNTIME_DIR").filter(|path| !path.is_empty()).map_or_else(paths::state, PathBuf::from);
-    let folder = if rustix::process::geteuid().is_root() { PathBuf::from("/run") } else { own() };
+    let own = || {
+        std::env::var_os("XDG_RUNTIME_DIR")
+            .filter(|path| !path.is_empty())
+            .map_or_else(paths::state, PathBuf::from)
+    };
+    let folder = if rustix::process::geteuid().is_root() {
+        PathBuf::from("/run")
+    } else {
+        own()
+    };
     folder.join("quorate-host-sysctls.json")
 }
 
-/// Keeps other processes from saving and restoring settings until the file is dropped. A run creates its network meanwhile: as long as
-/// any run has one, nothing is restored.
+/// Keeps other processes from saving and restoring settings until the file is dropped. A run
+/// creates its network meanwhile: as long as any run has one, nothing is restored.
 pub(super) async fn lock(cancel: &CancellationToken) -> Result<File, ArtifactError> {
     cache::lock(&path().with_extension("lock"), cancel, || {}).await
 }
@@ -52,14 +60,24 @@ pub(super) async fn lock(cancel: &CancellationToken) -> Result<File, ArtifactErr
 /// Saves the settings. Those that an earlier run has saved stay as they are.
 pub(super) fn save() -> Result<(), MachineError> {
     try_save().map_err(|error| {
-        let problem = format!("cannot save the kernel settings of this host in {}: {error}", path().display());
-        MachineError::new(problem, "make the file writable, or delete it if it is damaged")
+        let problem = format!(
+            "cannot save the kernel settings of this host in {}: {error}",
+            path().display()
+        );
+        MachineError::new(
+            problem,
+            "make the file writable, or delete it if it is damaged",
+        )
     })
 }
 
 fn try_save() -> std::io::Result<()> {
     let mut values = saved()?;
-    for name in CHANGED.iter().filter(|name| !values.contains_key(**name)).collect::<Vec<_>>() {
+    for name in CHANGED
+        .iter()
+        .filter(|name| !values.contains_key(**name))
+        .collect::<Vec<_>>()
+    {
         values.extend(value(name).map(|value| ((*name).to_owned(), value)));
     }
     // The file stays intact if this process is killed.
@@ -72,13 +90,17 @@ fn try_save() -> std::io::Result<()> {
 async fn unrestored() -> std::io::Result<Option<Settings>> {
     let [_, networks] = objects();
     // If Docker does not answer, its containers may still run.
-    let is_unused = path().exists() && matches!(networks.names(&site::prefix("")).await.as_deref(), Ok([]));
+    let is_unused =
+        path().exists() && matches!(networks.names(&site::prefix("")).await.as_deref(), Ok([]));
     is_unused.then(changed).transpose()
 }
 
-/// Restores the settings if no machine of any run is left. [`advice`] lists those that could not be written.
+/// Restores the settings if no machine of any run is left. [`advice`] lists those that could not be
+/// written.
 pub(super) async fn restore_if_unused(_lock: File) -> Result<(), Error> {
-    let Some(settings) = unrestored().await? else { return Ok(()) };
+    let Some(settings) = unrestored().await? else {
+        return Ok(());
+    };
     for (name, value) in settings {
         if !write(&name, &value).await {
             tracing::debug!(name, "this kernel setting cannot be written");
@@ -96,9 +118,18 @@ pub(super) async fn advice() -> Option<String> {
         return None;
     }
     let _lock = lock(&CancellationToken::new()).await;
-    let settings = unrestored().await.ok().flatten().filter(|settings| !settings.is_empty())?;
-    let arguments: String = settings.iter().map(|(name, value)| format!(" {name}={value}")).collect();
-    Some(format!("kubelet changed kernel settings of this host. Restore them: sudo sysctl -w{arguments}"))
+    let settings = unrestored()
+        .await
+        .ok()
+        .flatten()
+        .filter(|settings| !settings.is_empty())?;
+    let arguments: String = settings
+        .iter()
+        .map(|(name, value)| format!(" {name}={value}"))
+        .collect();
+    Some(format!(
+        "kubelet changed kernel settings of this host. Restore them: sudo sysctl -w{arguments}"
+    ))
 }
 
 /// Raises the limit of inotify instances. Returns a warning if that fails.
@@ -115,7 +146,11 @@ pub(super) async fn raise_inotify() -> Option<String> {
 
 async fn write(name: &str, value: &str) -> bool {
     let setting = format!("{name}={value}");
-    Command::as_root("sysctl").args(["-qw", &setting]).output().await.is_ok()
+    Command::as_root("sysctl")
+        .args(["-qw", &setting])
+        .output()
+        .await
+        .is_ok()
 }
 
 fn saved() -> std::io::Result<Settings> {
@@ -132,6 +167,7 @@ fn changed() -> std::io::Result<Settings> {
 }
 
 fn value(name: &str) -> Option<String> {
-    let text = std::fs::read_to_string(PathBuf::from("/proc/sys").join(name.replace('.', "/"))).ok()?;
+    let text =
+        std::fs::read_to_string(PathBuf::from("/proc/sys").join(name.replace('.', "/"))).ok()?;
     Some(text.trim().to_owned())
 }

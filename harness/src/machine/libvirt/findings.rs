@@ -1,4 +1,5 @@
-//! Whether libvirt can be used on a host: its tool and daemon, the storage pool, Vagrant's plugin, KVM and memory.
+//! Whether libvirt can be used on a host: its tool and daemon, the storage pool, Vagrant's plugin,
+//! KVM and memory.
 
 use super::URI;
 use crate::machine::finding::{Finding, Status};
@@ -10,8 +11,14 @@ const PLUGIN: &str = "vagrant-libvirt";
 
 pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("virsh") {
-        let fix = tools::install("libvirt-daemon-system libvirt-clients qemu-system-x86 vagrant-libvirt");
-        return vec![Finding::new("libvirt", Status::Missing, "virsh is not on the PATH", fix)];
+        let fix =
+            tools::install("libvirt-daemon-system libvirt-clients qemu-system-x86 vagrant-libvirt");
+        return vec![Finding::new(
+            "libvirt",
+            Status::Missing,
+            "virsh is not on the PATH",
+            fix,
+        )];
     }
     let mut findings = vec![daemon(host).await];
     if !findings[0].blocks() {
@@ -21,45 +28,79 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
     if host.has("vagrant") {
         findings.push(plugin(host).await);
     }
-    findings.extend(topology.and_then(|topology| memory::findings(host, topology, Status::Unusable)));
+    findings
+        .extend(topology.and_then(|topology| memory::findings(host, topology, Status::Unusable)));
     findings
 }
 
 async fn daemon(host: &Host) -> Finding {
     let part = "libvirt";
-    let Err(error) = host.run("virsh", &["--connect", URI, "version", "--daemon"]).await else {
+    let Err(error) = host
+        .run("virsh", &["--connect", URI, "version", "--daemon"])
+        .await
+    else {
         return Finding::ok(part, format!("the daemon answers at {URI}"));
     };
     let message = error.tail().join(" ");
-    let (found, fix) = if message.contains("Permission denied") || message.contains("authentication") {
-        let fix = "join the group libvirt and log in again: `sudo usermod -aG libvirt $USER`";
-        (format!("you have no permission to use libvirt at {URI}: {message}"), fix)
-    } else {
-        let fix = "start it, for example with `sudo systemctl start libvirtd`";
-        (format!("the libvirt daemon does not answer at {URI}: {message}"), fix)
-    };
+    let (found, fix) =
+        if message.contains("Permission denied") || message.contains("authentication") {
+            let fix = "join the group libvirt and log in again: `sudo usermod -aG libvirt $USER`";
+            (
+                format!("you have no permission to use libvirt at {URI}: {message}"),
+                fix,
+            )
+        } else {
+            let fix = "start it, for example with `sudo systemctl start libvirtd`";
+            (
+                format!("the libvirt daemon does not answer at {URI}: {message}"),
+                fix,
+            )
+        };
     Finding::new(part, Status::Unusable, found, fix)
 }
 
 /// Vagrant's plugin creates the pool `default` if it is missing, but does not start it.
 async fn pool(host: &Host) -> Option<Finding> {
     let part = "storage pool";
-    let output = host.run("virsh", &["--connect", URI, "pool-info", "default"]).await.ok()?;
-    let state = output.stdout.lines().find_map(|line| line.trim().strip_prefix("State:"))?.trim();
+    let output = host
+        .run("virsh", &["--connect", URI, "pool-info", "default"])
+        .await
+        .ok()?;
+    let state = output
+        .stdout
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("State:"))?
+        .trim();
     if state == "running" {
         return Some(Finding::ok(part, "the pool `default` is active"));
     }
     let fix = format!("`virsh --connect {URI} pool-start default`");
-    Some(Finding::new(part, Status::Unusable, format!("the storage pool `default` is {state}"), fix))
+    Some(Finding::new(
+        part,
+        Status::Unusable,
+        format!("the storage pool `default` is {state}"),
+        fix,
+    ))
 }
 
 async fn plugin(host: &Host) -> Finding {
-    let plugins = host.run("vagrant", &["plugin", "list"]).await.map(|output| output.stdout);
+    let plugins = host
+        .run("vagrant", &["plugin", "list"])
+        .await
+        .map(|output| output.stdout);
     if plugins.is_ok_and(|plugins| plugins.lines().any(|line| line.trim().starts_with(PLUGIN))) {
         return Finding::ok(PLUGIN, "installed");
     }
-    let fix = format!("{}, or with `vagrant plugin install {PLUGIN}`", tools::install(PLUGIN));
-    Finding::new(PLUGIN, Status::Missing, format!("Vagrant has no plugin {PLUGIN}"), fix)
+    let fix = format!(
+        "{}, or with `vagrant plugin install {PLUGIN}`",
+        tools::install(PLUGIN)
+    );
+    Finding::new(
+        PLUGIN,
+        Status::Missing,
+        format!("Vagrant has no plugin {PLUGIN}"),
+        fix,
+    )
 }
 
 /// KVM needs its device and a processor that supports it. Some hosts have only one of them.
@@ -68,7 +109,8 @@ fn kvm(host: &Host) -> Finding {
     if host.has_file("/dev/kvm") && disabled.is_none() {
         return Finding::ok("KVM", "available");
     }
-    let fix =
-        disabled.and_then(|finding| finding.fix).unwrap_or_else(|| "`sudo modprobe kvm_intel` (or `kvm_amd`)".into());
+    let fix = disabled
+        .and_then(|finding| finding.fix)
+        .unwrap_or_else(|| "`sudo modprobe kvm_intel` (or `kvm_amd`)".into());
     Finding::new("KVM", Status::Unusable, "KVM is not available", fix)
 }

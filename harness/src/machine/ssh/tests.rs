@@ -24,14 +24,28 @@ struct FakeMachine {
 
 impl FakeMachine {
     fn with_strangers(group: &'static str) -> Self {
-        let machine = Self { root: tempfile::tempdir().unwrap(), group };
+        let machine = Self {
+            root: tempfile::tempdir().unwrap(),
+            group,
+        };
         machine.process(10, 10, "0::/system.slice/bystander.service\n", "");
         machine.container(11, 11, "tenant_etcd-master1", TENANT, "etcd");
         machine.container(12, 12, "kube-system_etcd-0", TENANT, "etcd");
-        machine.container(13, 13, "kube-system_etcd-events-master1", OTHER_STATIC, "etcd");
+        machine.container(
+            13,
+            13,
+            "kube-system_etcd-events-master1",
+            OTHER_STATIC,
+            "etcd",
+        );
         machine.container(14, 14, "kube-system_etcd-master1", STATIC, "sidecar");
         // A pod can choose the folders that it mounts, but not its control group.
-        machine.process(15, 15, &group.replace("UID", TENANT), &format!("/volume/{STATIC}/containers/etcd/1"));
+        machine.process(
+            15,
+            15,
+            &group.replace("UID", TENANT),
+            &format!("/volume/{STATIC}/containers/etcd/1"),
+        );
         machine
     }
 
@@ -45,13 +59,26 @@ impl FakeMachine {
         let folder = self.root.path().join(format!("proc/{pid}"));
         fs::create_dir_all(&folder).unwrap();
         fs::write(folder.join("cgroup"), group).unwrap();
-        fs::write(folder.join("mountinfo"), format!("7 6 8:1 {mount} /dev/termination-log rw\n")).unwrap();
-        fs::write(folder.join("stat"), format!("{pid} (etcd) S {}{started} 0\n", "1 ".repeat(18))).unwrap();
+        fs::write(
+            folder.join("mountinfo"),
+            format!("7 6 8:1 {mount} /dev/termination-log rw\n"),
+        )
+        .unwrap();
+        fs::write(
+            folder.join("stat"),
+            format!("{pid} (etcd) S {}{started} 0\n", "1 ".repeat(18)),
+        )
+        .unwrap();
     }
 
     fn run(&self, script: &str) -> String {
-        let bash = Command::new("bash").args(["-c", &with_functions(&format!("set -euo pipefail\n{script}"))]);
-        let bash = bash.env("FAKE_ROOT", self.root.path()).env("HOSTNAME", "Master1.example.com");
+        let bash = Command::new("bash").args([
+            "-c",
+            &with_functions(&format!("set -euo pipefail\n{script}")),
+        ]);
+        let bash = bash
+            .env("FAKE_ROOT", self.root.path())
+            .env("HOSTNAME", "Master1.example.com");
         bash.run(&CancellationToken::new()).unwrap().stdout
     }
 }
@@ -73,11 +100,23 @@ fn a_static_pod_is_found_by_its_container_and_not_by_its_name() {
 #[test]
 fn the_function_works_in_another_shell_and_for_a_node_with_another_name() {
     let machine = FakeMachine::with_strangers(GROUPS[0]);
-    machine.container(900, 50, "kube-system_kube-scheduler-ip-10-0-0-1.internal", STATIC, "kube-scheduler");
-    assert_eq!(machine.run(r#"bash -c "$(declare -f static_pod_pid); static_pod_pid kube-scheduler""#), "900\n");
+    machine.container(
+        900,
+        50,
+        "kube-system_kube-scheduler-ip-10-0-0-1.internal",
+        STATIC,
+        "kube-scheduler",
+    );
+    assert_eq!(
+        machine.run(r#"bash -c "$(declare -f static_pod_pid); static_pod_pid kube-scheduler""#),
+        "900\n"
+    );
 }
 
 #[test]
 fn the_lines_of_a_script_keep_their_numbers() {
-    assert_eq!(FakeMachine::with_strangers(GROUPS[0]).run("echo $LINENO"), "2\n");
+    assert_eq!(
+        FakeMachine::with_strangers(GROUPS[0]).run("echo $LINENO"),
+        "2\n"
+    );
 }

@@ -1,4 +1,5 @@
-//! Whether VirtualBox can be used on a host: versions, kernel modules, processor, host-only network and memory.
+//! Whether VirtualBox can be used on a host: versions, kernel modules, processor, host-only network
+//! and memory.
 
 use semver::Version;
 
@@ -11,7 +12,8 @@ use crate::model::Topology;
 /// The oldest and newest versions of VirtualBox that Quorate knows.
 const KNOWN: (Version, Version) = (Version::new(6, 1, 0), Version::new(7, 2, u64::MAX));
 
-/// The first version of Vagrant that supports each version of VirtualBox, according to Vagrant's changelog.
+/// The first version of Vagrant that supports each version of VirtualBox, according to Vagrant's
+/// changelog.
 const VAGRANTS: &[(Version, Version)] = &[
     (Version::new(7, 2, 0), Version::new(2, 4, 9)),
     (Version::new(7, 1, 0), Version::new(2, 4, 2)),
@@ -19,25 +21,46 @@ const VAGRANTS: &[(Version, Version)] = &[
     (Version::new(6, 1, 0), Version::new(2, 2, 7)),
 ];
 
-/// From this kernel on, KVM takes over the processor's virtualization when its module is loaded, not when its first machine
-/// starts. See `kvm.enable_virt_at_load` in <https://docs.kernel.org/admin-guide/kernel-parameters.html>.
+/// From this kernel on, KVM takes over the processor's virtualization when its module is loaded,
+/// not when its first machine starts. See `kvm.enable_virt_at_load` in <https://docs.kernel.org/admin-guide/kernel-parameters.html>.
 const KVM_AT_LOAD: Version = Version::new(6, 12, 0);
-/// From these versions of VirtualBox and Linux on, VirtualBox can share virtualization with KVM (`SUPDrv-linux.c`).
+/// From these versions of VirtualBox and Linux on, VirtualBox can share virtualization with KVM
+/// (`SUPDrv-linux.c`).
 const SHARED: (Version, Version) = (Version::new(7, 2, 0), Version::new(6, 16, 0));
 
 pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("VBoxManage") {
         let fix = "install VirtualBox from https://www.virtualbox.org/wiki/Linux_Downloads";
-        return vec![Finding::new("VirtualBox", Status::Missing, "VBoxManage is not on the PATH", fix)];
+        return vec![Finding::new(
+            "VirtualBox",
+            Status::Missing,
+            "VBoxManage is not on the PATH",
+            fix,
+        )];
     }
-    let output = host.run("VBoxManage", &["--version"]).await.map(|output| output.stdout).unwrap_or_default();
+    let output = host
+        .run("VBoxManage", &["--version"])
+        .await
+        .map(|output| output.stdout)
+        .unwrap_or_default();
     let Some(version) = version_in(&output) else {
         let found = "`VBoxManage --version` does not print a version";
-        return vec![Finding::new("VirtualBox", Status::Unusable, found, "install VirtualBox again")];
+        return vec![Finding::new(
+            "VirtualBox",
+            Status::Unusable,
+            found,
+            "install VirtualBox again",
+        )];
     };
     let mut findings = vec![known(&version)];
     findings.extend(vagrant(host, &version).await);
-    findings.extend([("/dev/vboxdrv", "vboxdrv"), ("/dev/vboxnetctl", "vboxnetadp")].map(|it| module(host, it)));
+    findings.extend(
+        [
+            ("/dev/vboxdrv", "vboxdrv"),
+            ("/dev/vboxnetctl", "vboxnetadp"),
+        ]
+        .map(|it| module(host, it)),
+    );
     findings.extend(tools::virtualization(host));
     findings.extend(kvm(host, &version));
     if let Some(topology) = topology {
@@ -47,19 +70,34 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
     findings
 }
 
-/// Finds the version on the last line that starts with one, for example `7.0.20r163906`. Warnings may come first.
+/// Finds the version on the last line that starts with one, for example `7.0.20r163906`. Warnings
+/// may come first.
 fn version_in(output: &str) -> Option<Version> {
-    output.lines().rev().find_map(|line| parse_version(line.trim()))
+    output
+        .lines()
+        .rev()
+        .find_map(|line| parse_version(line.trim()))
 }
 
 fn known(version: &Version) -> Finding {
     let (part, (oldest, newest)) = ("VirtualBox", KNOWN);
     if *version < oldest {
         let found = format!("VirtualBox {version} is too old");
-        Finding::new(part, Status::TooOld, found, "install VirtualBox 6.1 or newer")
+        Finding::new(
+            part,
+            Status::TooOld,
+            found,
+            "install VirtualBox 6.1 or newer",
+        )
     } else if *version > newest {
-        let found = format!("this version of Quorate does not know VirtualBox {version}, only 6.1 to 7.2");
-        Finding::new(part, Status::Limited, found, "if machines do not start, look for a newer version of Quorate")
+        let found =
+            format!("this version of Quorate does not know VirtualBox {version}, only 6.1 to 7.2");
+        Finding::new(
+            part,
+            Status::Limited,
+            found,
+            "if machines do not start, look for a newer version of Quorate",
+        )
     } else {
         Finding::ok(part, format!("VirtualBox {version}"))
     }
@@ -68,13 +106,21 @@ fn known(version: &Version) -> Finding {
 /// Whether Vagrant supports this VirtualBox.
 async fn vagrant(host: &Host, virtualbox: &Version) -> Option<Finding> {
     let output = host.run("vagrant", &["--version"]).await.ok()?.stdout;
-    let vagrant = output.lines().find_map(|line| parse_version(line.trim().strip_prefix("Vagrant ")?))?;
+    let vagrant = output
+        .lines()
+        .find_map(|line| parse_version(line.trim().strip_prefix("Vagrant ")?))?;
     let (_, needed) = VAGRANTS.iter().find(|(since, _)| virtualbox >= since)?;
     if vagrant >= *needed {
-        return Some(Finding::ok("Vagrant", format!("Vagrant {vagrant} supports VirtualBox {virtualbox}")));
+        return Some(Finding::ok(
+            "Vagrant",
+            format!("Vagrant {vagrant} supports VirtualBox {virtualbox}"),
+        ));
     }
     let found = format!("Vagrant {vagrant} does not support VirtualBox {virtualbox}");
-    let fix = format!("install Vagrant {needed} or newer from {}", tools::VAGRANT_SITE);
+    let fix = format!(
+        "install Vagrant {needed} or newer from {}",
+        tools::VAGRANT_SITE
+    );
     Some(Finding::new("Vagrant", Status::TooOld, found, fix))
 }
 
@@ -82,17 +128,30 @@ fn module(host: &Host, (device, module): (&str, &str)) -> Finding {
     if host.has_file(device) {
         return Finding::ok(module, "the kernel module is loaded");
     }
-    let fix = format!("`sudo modprobe {module}`; if there is no such module, build it with `sudo /sbin/vboxconfig`");
-    Finding::new(module, Status::Unusable, format!("VirtualBox's kernel module {module} is not loaded"), fix)
+    let fix = format!(
+        "`sudo modprobe {module}`; if there is no such module, build it with `sudo /sbin/vboxconfig`"
+    );
+    Finding::new(
+        module,
+        Status::Unusable,
+        format!("VirtualBox's kernel module {module} is not loaded"),
+        fix,
+    )
 }
 
 /// Whether KVM uses the processor's virtualization, so that VirtualBox cannot.
 fn kvm(host: &Host, virtualbox: &Version) -> Option<Finding> {
-    let module = ["kvm_intel", "kvm_amd"].into_iter().find(|module| host.has_file(&format!("/sys/module/{module}")))?;
+    let module = ["kvm_intel", "kvm_amd"]
+        .into_iter()
+        .find(|module| host.has_file(&format!("/sys/module/{module}")))?;
     let kernel = host.kernel()?;
-    let machines = host.read(&format!("/sys/module/{module}/refcnt")).is_some_and(|count| count.trim() != "0");
+    let machines = host
+        .read(&format!("/sys/module/{module}/refcnt"))
+        .is_some_and(|count| count.trim() != "0");
     let at_load = kernel >= KVM_AT_LOAD
-        && host.read("/sys/module/kvm/parameters/enable_virt_at_load").is_none_or(|set| set.trim() != "N");
+        && host
+            .read("/sys/module/kvm/parameters/enable_virt_at_load")
+            .is_none_or(|set| set.trim() != "N");
     let shared = *virtualbox >= SHARED.0 && kernel >= SHARED.1;
     if shared || !(machines || at_load) {
         return Some(Finding::ok("KVM", "does not block VirtualBox"));
@@ -109,14 +168,14 @@ fn kvm(host: &Host, virtualbox: &Version) -> Option<Finding> {
 mod tests {
     use super::*;
 
-    /// Recorded with Debian's 7.2.22 without its kernel module, the others from public logs. Warnings are on standard output.
+    /// Recorded with Debian's 7.2.22 without its kernel module, the others from public logs.
+    /// Warnings are on standard output.
     #[test]
     fn the_version_is_found_after_warnings() {
         let warned = "WARNING: The character device /dev/vboxdrv does not exist.\n\t Please install the virtualbox-dkms \
                       package and the appropriate\n\t headers, most likely linux-headers-v669.\n\n\t You will not be able to \
                       start VMs until this problem is fixed.\n7.2.22_Debianr175245\n";
-        let other_user =
-            "WARNING: Environment variable LOGNAME or USER does not correspond to effective user id.\n7.1.4r165100\n";
+        let other_user = "WARNING: Environment variable LOGNAME or USER does not correspond to effective user id.\n7.1.4r165100\n";
         for (output, expected) in [
             ("6.1.22r144080\n", Some(Version::new(6, 1, 22))),
             ("6.1.50_Ubuntur161033\n", Some(Version::new(6, 1, 50))),

@@ -1,5 +1,5 @@
-//! Whether VirtualBox allows a host-only network. Since 6.1.28, the administrator lists the allowed networks in a file:
-//! <https://www.virtualbox.org/manual/topics/networkingdetails.html#network_hostonly>. This parser matches VBoxNetAdpCtl 7.2.22.
+//! Whether VirtualBox allows a host-only network. Since 6.1.28, the administrator lists the allowed
+//! networks in a file: <https://www.virtualbox.org/manual/topics/networkingdetails.html#network_hostonly>. This parser matches VBoxNetAdpCtl 7.2.22.
 
 use ipnet::Ipv4Net;
 use semver::Version;
@@ -18,8 +18,13 @@ pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> Findi
     if *version < SINCE || allowed.iter().any(|range| range.contains(&network)) {
         return Finding::ok(part, format!("{network} is allowed"));
     }
-    let ranges = allowed.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let found = format!("VirtualBox does not allow host-only network {network}, only these: {ranges}");
+    let ranges = allowed
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
+    let found =
+        format!("VirtualBox does not allow host-only network {network}, only these: {ranges}");
     // The file replaces the default, which other virtual machines may need.
     let lines = match host.has_file(FILE) {
         false => format!("the lines `* {DEFAULT}` and `* {network}`"),
@@ -34,7 +39,11 @@ pub(super) fn allowed(host: &Host) -> Vec<Ipv4Net> {
     let text = host.read(FILE).unwrap_or_else(|| format!("* {DEFAULT}"));
     let of = |line: &str| -> Vec<Ipv4Net> {
         let mut words = line.split_whitespace();
-        if words.next() == Some("*") { words.filter_map(network).collect() } else { Vec::new() }
+        if words.next() == Some("*") {
+            words.filter_map(network).collect()
+        } else {
+            Vec::new()
+        }
     };
     text.lines().flat_map(of).collect()
 }
@@ -43,7 +52,10 @@ pub(super) fn allowed(host: &Host) -> Vec<Ipv4Net> {
 fn network(word: &str) -> Option<Ipv4Net> {
     let (address, mask) = word.split_once('/')?;
     let masked = || Ipv4Net::with_netmask(address.parse().ok()?, mask.parse().ok()?).ok();
-    word.parse().ok().or_else(masked).map(|network: Ipv4Net| network.trunc())
+    word.parse()
+        .ok()
+        .or_else(masked)
+        .map(|network: Ipv4Net| network.trunc())
 }
 
 #[cfg(test)]
@@ -56,7 +68,11 @@ mod tests {
             std::fs::create_dir_all(folder.path().join("etc/vbox")).unwrap();
             std::fs::write(folder.path().join("etc/vbox/networks.conf"), text).unwrap();
         }
-        finding(&Host::at(folder.path(), ""), version, "172.27.11.0/24".parse().unwrap())
+        finding(
+            &Host::at(folder.path(), ""),
+            version,
+            "172.27.11.0/24".parse().unwrap(),
+        )
     }
 
     #[test]
@@ -66,7 +82,11 @@ mod tests {
             (None, &Version::new(6, 1, 26), true),
             (None, &new, false),
             (Some("* 172.27.11.0/24\n"), &new, true),
-            (Some("* 10.0.0.0/8 172.16.0.0/12\n* 2001::/64\n"), &new, true),
+            (
+                Some("* 10.0.0.0/8 172.16.0.0/12\n* 2001::/64\n"),
+                &new,
+                true,
+            ),
             (Some("* 0.0.0.0/0 ::/0\n"), &Version::new(7, 2, 0), true),
             (Some("  *\t172.27.11.5/24 # ours\n"), &new, true),
             (Some("* nonsense 172.27.11.0/255.255.255.0\n"), &new, true),
@@ -77,7 +97,11 @@ mod tests {
             (Some("* 172.27.11.0/25\n"), &new, false),
             (Some(""), &new, false),
         ] {
-            assert_eq!(finding_with(written, version).blocks(), !allowed, "{written:?} {version}");
+            assert_eq!(
+                finding_with(written, version).blocks(),
+                !allowed,
+                "{written:?} {version}"
+            );
         }
     }
 

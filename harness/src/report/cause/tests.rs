@@ -9,9 +9,15 @@ use crate::report::testing::{LogBuilder, Work, wall, work};
 
 const MEMBER: &str = "the etcd member on master2 is unhealthy";
 const API: &str = "the API does not answer through the balancer";
-const KILL_ETCD: Verb = Verb::KillService { service: Service::Etcd };
-const STOP_ETCD: Verb = Verb::StopService { service: Service::Etcd };
-const START_ETCD: Verb = Verb::StartService { service: Service::Etcd };
+const KILL_ETCD: Verb = Verb::KillService {
+    service: Service::Etcd,
+};
+const STOP_ETCD: Verb = Verb::StopService {
+    service: Service::Etcd,
+};
+const START_ETCD: Verb = Verb::StartService {
+    service: Service::Etcd,
+};
 
 fn log(faults: &[(f64, Verb, &str)]) -> LogBuilder {
     let mut log = LogBuilder::new("cause");
@@ -38,11 +44,20 @@ fn crash(name: &str) -> Crash {
 }
 
 fn pod_crash(name: &str) -> Crash {
-    Crash { pod: Some(format!("{name}-5d8f-x2x")), ..crash(name) }
+    Crash {
+        pod: Some(format!("{name}-5d8f-x2x")),
+        ..crash(name)
+    }
 }
 
 fn failed(mut log: LogBuilder, message: &str) -> Failure {
-    log.step(0, "expect something", (60.0, 100.0), Verdict::Failed, message);
+    log.step(
+        0,
+        "expect something",
+        (60.0, 100.0),
+        Verdict::Failed,
+        message,
+    );
     log.end(110.0, Verdict::Failed, message);
     Summary::of(&log.finish()).failure.unwrap()
 }
@@ -56,7 +71,11 @@ fn failed_with(faults: &[(f64, Verb, &str)], crash: Crash, message: &str) -> Fai
 /// The workload does not start.
 fn broken(mut log: LogBuilder) -> Failure {
     let message = Some("shop-5d8f-x2x on master2 is Pending and not ready");
-    log.work(&Work { verdict: Verdict::Broken, message, ..work(Phase::BringUp, "check the workload", 60.0, 100.0) });
+    log.work(&Work {
+        verdict: Verdict::Broken,
+        message,
+        ..work(Phase::BringUp, "check the workload", 60.0, 100.0)
+    });
     log.end(110.0, Verdict::Broken, "");
     Summary::of(&log.finish()).failure.unwrap()
 }
@@ -70,7 +89,10 @@ fn cause(failure: &Failure) -> Option<&str> {
 fn a_container_that_keeps_crashing_after_a_fault_is_the_cause() {
     let failure = failed_with(&[(50.0, KILL_ETCD, "master2")], crash("etcd"), MEMBER);
     assert_eq!(cause(&failure), Some("master2: etcd panics"));
-    assert_eq!((failure.machine.as_deref(), failure.logs_from), (Some("master2"), 82.0));
+    assert_eq!(
+        (failure.machine.as_deref(), failure.logs_from),
+        (Some("master2"), 82.0)
+    );
     assert!(failure.crashes.is_empty());
 }
 
@@ -86,23 +108,44 @@ fn a_container_that_crashes_because_of_a_fault_is_shown_but_is_not_the_cause() {
     let reverted = [(50.0, STOP_ETCD, "master2"), (90.0, START_ETCD, "master2")];
     let elsewhere = [(50.0, STOP_ETCD, "master1")];
     for faults in [&active[..], &reverted, &elsewhere] {
-        let failure = failed_with(faults, crash("kube-apiserver"), "the API server on master2 is not ready");
-        assert!(cause(&failure).unwrap().starts_with("stop-service etcd"), "{failure:?}");
+        let failure = failed_with(
+            faults,
+            crash("kube-apiserver"),
+            "the API server on master2 is not ready",
+        );
+        assert!(
+            cause(&failure).unwrap().starts_with("stop-service etcd"),
+            "{failure:?}"
+        );
         assert_eq!(failure.crashes, ["master2: kube-apiserver panics"]);
     }
 }
 
 #[test]
 fn a_container_that_ended_once_or_was_killed_does_not_keep_crashing() {
-    let once = failed_with(&[], Crash { restarts: Some(0), ..crash("etcd") }, MEMBER);
+    let once = failed_with(
+        &[],
+        Crash {
+            restarts: Some(0),
+            ..crash("etcd")
+        },
+        MEMBER,
+    );
     assert_eq!((cause(&once), once.crashes.len()), (None, 0));
     let killed = failed_with(&[(82.0, KILL_ETCD, "master2")], crash("etcd"), MEMBER);
-    assert_eq!((cause(&killed), killed.crashes.len()), (Some("kill-service etcd on master2"), 0));
+    assert_eq!(
+        (cause(&killed), killed.crashes.len()),
+        (Some("kill-service etcd on master2"), 0)
+    );
 }
 
 #[test]
 fn a_control_plane_that_last_crashed_before_the_first_step_has_recovered() {
-    let early = Crash { started: Some(wall(30.0)), since: wall(40.0), ..crash("kube-controller-manager") };
+    let early = Crash {
+        started: Some(wall(30.0)),
+        since: wall(40.0),
+        ..crash("kube-controller-manager")
+    };
     let failure = failed_with(&[], early, MEMBER);
     assert_eq!((cause(&failure), failure.crashes.len()), (None, 0));
 }
@@ -111,23 +154,51 @@ fn a_control_plane_that_last_crashed_before_the_first_step_has_recovered() {
 fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
     for (crash, message, is_cause) in [
         (crash("etcd"), API, true),
-        (crash("kube-scheduler"), "the etcd member on master1 is unhealthy", false),
+        (
+            crash("kube-scheduler"),
+            "the etcd member on master1 is unhealthy",
+            false,
+        ),
         (pod_crash("shop"), "shop has 0 of 2 pods", true),
         (pod_crash("shop"), MEMBER, false),
     ] {
         let failure = failed_with(&[], crash, message);
-        assert_eq!((failure.cause.is_some(), failure.crashes.is_empty()), (is_cause, is_cause), "{failure:?}");
+        assert_eq!(
+            (failure.cause.is_some(), failure.crashes.is_empty()),
+            (is_cause, is_cause),
+            "{failure:?}"
+        );
     }
 }
 
 #[test]
 fn a_fault_that_has_ended_is_the_cause_only_on_the_machine_of_the_failure() {
-    let faults = [(20.0, KILL_ETCD, "master2"), (50.0, Verb::Reboot, "master3")];
-    assert_eq!(cause(&failed(log(&faults), MEMBER)), Some("kill-service etcd on master2"));
-    assert_eq!(cause(&failed(log(&faults), "the etcd member on master1 is unhealthy")), None);
-    assert_eq!(cause(&failed(log(&faults), "the command exited with 1")), None);
+    let faults = [
+        (20.0, KILL_ETCD, "master2"),
+        (50.0, Verb::Reboot, "master3"),
+    ];
+    assert_eq!(
+        cause(&failed(log(&faults), MEMBER)),
+        Some("kill-service etcd on master2")
+    );
+    assert_eq!(
+        cause(&failed(
+            log(&faults),
+            "the etcd member on master1 is unhealthy"
+        )),
+        None
+    );
+    assert_eq!(
+        cause(&failed(log(&faults), "the command exited with 1")),
+        None
+    );
     let mut changed = log(&faults);
-    changed.add(55.0, What::Procedure { machines: vec!["master2".to_owned()] });
+    changed.add(
+        55.0,
+        What::Procedure {
+            machines: vec!["master2".to_owned()],
+        },
+    );
     assert_eq!(cause(&failed(changed, MEMBER)), None);
 }
 
@@ -152,10 +223,35 @@ fn a_fault_is_not_the_cause_of_an_outage_that_began_before_it_or_long_after_it()
     ] {
         let mut log = log(&[(at, verb, "master1")]);
         let invariant = "API outages stay below 20s".to_owned();
-        log.add(0.0, What::InvariantPlanned { invariant: invariant.clone(), line: 1, durability: false });
-        log.add(100.0, What::Violation { invariant, message: API.to_owned(), since: Some(79.9) });
-        log.add(110.0, What::RunEnded { verdict: Verdict::Failed, reason: API.to_owned(), violated: true });
-        assert_eq!(cause(&Summary::of(&log.finish()).failure.unwrap()), expected, "{at}");
+        log.add(
+            0.0,
+            What::InvariantPlanned {
+                invariant: invariant.clone(),
+                line: 1,
+                durability: false,
+            },
+        );
+        log.add(
+            100.0,
+            What::Violation {
+                invariant,
+                message: API.to_owned(),
+                since: Some(79.9),
+            },
+        );
+        log.add(
+            110.0,
+            What::RunEnded {
+                verdict: Verdict::Failed,
+                reason: API.to_owned(),
+                violated: true,
+            },
+        );
+        assert_eq!(
+            cause(&Summary::of(&log.finish()).failure.unwrap()),
+            expected,
+            "{at}"
+        );
     }
 }
 
@@ -172,10 +268,23 @@ fn a_workload_that_crashes_before_the_first_step_is_the_cause() {
 fn the_events_of_a_pending_pod_are_shown_however_old_they_are() {
     let log = || {
         let mut log = log(&[]);
-        for (pod, reason, pending) in [("shop", "Failed", true), ("shop", "Solved", false), ("db", "NoNode", true)] {
+        for (pod, reason, pending) in [
+            ("shop", "Failed", true),
+            ("shop", "Solved", false),
+            ("db", "NoNode", true),
+        ] {
             let object = format!("Pod {pod}-5d8f-x2x");
             let message = reason.to_lowercase();
-            log.add(101.0, What::Warning { object, reason: reason.to_owned(), message, since: wall(5.0), pending });
+            log.add(
+                101.0,
+                What::Warning {
+                    object,
+                    reason: reason.to_owned(),
+                    message,
+                    since: wall(5.0),
+                    pending,
+                },
+            );
         }
         log
     };
@@ -188,5 +297,8 @@ fn the_events_of_a_pending_pod_are_shown_however_old_they_are() {
 #[test]
 fn a_crash_in_an_old_log_can_be_read() {
     let old = r#"{"kind":"crash","machine":"master1","since":"2026-11-23T06:01:51Z","message":"etcd exited"}"#;
-    assert!(matches!(serde_json::from_str(old).unwrap(), What::Crash(Crash { restarts: None, .. })));
+    assert!(matches!(
+        serde_json::from_str(old).unwrap(),
+        What::Crash(Crash { restarts: None, .. })
+    ));
 }

@@ -13,16 +13,34 @@ pub(super) struct File {
     machine: Option<String>,
 }
 
-/// All files in the event log. Those of the machine that is most involved in a failure come first, and configurations last.
+/// All files in the event log. Those of the machine that is most involved in a failure come first,
+/// and configurations last.
 pub(super) fn files(events: &[Event], failure: Option<&Failure>) -> Vec<File> {
     let mut files: Vec<File> = Vec::new();
     for event in events {
-        let What::File { path, role, machine, .. } = &event.what else { continue };
+        let What::File {
+            path,
+            role,
+            machine,
+            ..
+        } = &event.what
+        else {
+            continue;
+        };
         if files.iter().all(|file| file.path != *path) {
-            files.push(File { path: path.clone(), role: *role, machine: machine.clone() });
+            files.push(File {
+                path: path.clone(),
+                role: *role,
+                machine: machine.clone(),
+            });
         }
     }
     let involved = failure.and_then(|failure| failure.machine.as_ref());
-    files.sort_by_key(|file| (file.role == FileRole::Config, file.machine.as_ref() != involved));
+    files.sort_by_key(|file| {
+        (
+            file.role == FileRole::Config,
+            file.machine.as_ref() != involved,
+        )
+    });
     files
 }

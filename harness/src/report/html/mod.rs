@@ -1,7 +1,8 @@
 //! `report.html`: a run as a single page without external resources.
 //!
-//! The page works without its script, which adds zooming, the latency chart and details of single requests. The event log
-//! contains output of other programs, so all text is escaped, and a content security policy blocks all other scripts.
+//! The page works without its script, which adds zooming, the latency chart and details of single
+//! requests. The event log contains output of other programs, so all text is escaped, and a content
+//! security policy blocks all other scripts.
 
 mod files;
 #[cfg(test)]
@@ -38,13 +39,22 @@ pub(crate) fn html(log: &Log) -> Result<String, minijinja::Error> {
     let (summary, history) = (log.summary(), History::of(&log.events));
     let (started, end) = (summary.run.started, summary.run.seconds.max(f64::EPSILON));
     let requests = history.requests.iter();
-    let requests = requests.map(|it| (it.sent, it.latency_ms, it.error.as_deref().unwrap_or_default()));
+    let requests = requests.map(|it| {
+        (
+            it.sent,
+            it.latency_ms,
+            it.error.as_deref().unwrap_or_default(),
+        )
+    });
     let data = json!({ "start": started.as_millisecond(), "end": end, "requests": requests.collect::<Vec<_>>() });
     let scenario = match log.events.first().map(|event| &event.what) {
         Some(What::RunStarted { text, .. }) => text.as_str(),
         _ => "",
     };
-    let steps = summary.steps.iter().filter_map(|step| Some((step.start?, step.start? + step.seconds?)));
+    let steps = summary
+        .steps
+        .iter()
+        .filter_map(|step| Some((step.start?, step.start? + step.seconds?)));
     let mut story = story(&log.events, &summary);
     let complete = story.len() <= MAX_LINES;
     story.retain(|line| complete || !line.class.is_empty());
@@ -84,9 +94,18 @@ pub(crate) fn html(log: &Log) -> Result<String, minijinja::Error> {
 fn environment(started: Timestamp, end: f64) -> Result<Environment<'static>, minijinja::Error> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
-    environment.set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).build()?);
-    environment.add_filter("percent", move |seconds: f64| format!("{:.4}", 100.0 * seconds / end));
-    environment.add_filter("exact", move |at: f64| format!("{at:.3} s ({} UTC)", wall(started, at, "%H:%M:%S%.3f")));
+    environment.set_syntax(
+        SyntaxConfig::builder()
+            .trim_blocks(true)
+            .lstrip_blocks(true)
+            .build()?,
+    );
+    environment.add_filter("percent", move |seconds: f64| {
+        format!("{:.4}", 100.0 * seconds / end)
+    });
+    environment.add_filter("exact", move |at: f64| {
+        format!("{at:.3} s ({} UTC)", wall(started, at, "%H:%M:%S%.3f"))
+    });
     environment.add_filter("wall", move |at: f64| wall(started, at, "%H:%M:%S"));
     // Makes a browser scroll to this second of a log, or at least to this minute.
     environment.add_filter("fragment", move |at: f64| {

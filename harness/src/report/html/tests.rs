@@ -16,15 +16,38 @@ fn page(events: Vec<Event>) -> String {
 #[test]
 fn every_verdict_is_at_the_top_with_its_reason() {
     for (events, verdict, reason) in [
-        (testing::passed(), "PASSED", "a third of the requests failed for "),
-        (testing::failed(), "FAILED", "etcd healthy with 3 members within 20s (step 5, line 11)"),
-        (testing::broken(), "BROKEN", "master1 is stopped, but not by this scenario"),
-        (testing::interrupted(), "INTERRUPTED", "the run was interrupted"),
-        (vec![testing::passed().remove(0)], "INTERRUPTED", "the log ends after 0.0 s"),
+        (
+            testing::passed(),
+            "PASSED",
+            "a third of the requests failed for ",
+        ),
+        (
+            testing::failed(),
+            "FAILED",
+            "etcd healthy with 3 members within 20s (step 5, line 11)",
+        ),
+        (
+            testing::broken(),
+            "BROKEN",
+            "master1 is stopped, but not by this scenario",
+        ),
+        (
+            testing::interrupted(),
+            "INTERRUPTED",
+            "the run was interrupted",
+        ),
+        (
+            vec![testing::passed().remove(0)],
+            "INTERRUPTED",
+            "the log ends after 0.0 s",
+        ),
     ] {
         let page = page(events);
         let (head, _) = page.split_once("<main").unwrap();
-        assert!(head.contains(&format!(">{verdict}<")) && head.contains(reason), "{head}");
+        assert!(
+            head.contains(&format!(">{verdict}<")) && head.contains(reason),
+            "{head}"
+        );
     }
 }
 
@@ -36,10 +59,18 @@ fn each_result_is_next_to_its_line() {
         let (_, row) = table.split_once(&format!(">{line}</th>")).unwrap();
         row.split_once("</tr>").unwrap().0.to_owned()
     };
-    for (line, result) in
-        [("5", "violated"), ("6", "not violated"), ("8", "passed"), ("10", "failed"), ("11", "not reached")]
-    {
-        assert!(row(line).contains(&format!(">{result}<")), "{line}: {}", row(line));
+    for (line, result) in [
+        ("5", "violated"),
+        ("6", "not violated"),
+        ("8", "passed"),
+        ("10", "failed"),
+        ("11", "not reached"),
+    ] {
+        assert!(
+            row(line).contains(&format!(">{result}<")),
+            "{line}: {}",
+            row(line)
+        );
     }
 }
 
@@ -47,7 +78,11 @@ fn each_result_is_next_to_its_line() {
 fn the_page_of_a_truncated_log_says_where_it_ends() {
     let whole = testing::jsonl(&testing::failed());
     // In the middle of the last line, of a line in the middle, and of the second line.
-    for end in [whole.len() - 20, whole.len() / 2, whole.iter().position(|byte| *byte == b'\n').unwrap() + 9] {
+    for end in [
+        whole.len() - 20,
+        whole.len() / 2,
+        whole.iter().position(|byte| *byte == b'\n').unwrap() + 9,
+    ] {
         let log = log::parse(&whole[..end], Path::new("events.jsonl")).unwrap();
         let page = html(&log).unwrap();
         assert!(page.contains("The event log ends here"), "{end}");
@@ -60,25 +95,94 @@ fn text_from_events_cannot_become_markup() {
     let mut log = LogBuilder::new(EVIL);
     let evil = || EVIL.to_owned();
     log.sample(2.0, true, 5.0);
-    log.add(2.1, What::ApiSample { ok: false, status: None, latency_ms: 5.0, server: None, error: Some(evil()) });
-    log.add(1.0, What::StepPlanned { step: 0, title: evil(), line: 1, expects: Some(evil()) });
-    log.add(1.0, What::Machine { machine: evil(), state: State::Running, proof: evil(), since: None });
-    log.add(1.0, What::Watch { of: evil(), connected: false, error: Some(evil()) });
+    log.add(
+        2.1,
+        What::ApiSample {
+            ok: false,
+            status: None,
+            latency_ms: 5.0,
+            server: None,
+            error: Some(evil()),
+        },
+    );
+    log.add(
+        1.0,
+        What::StepPlanned {
+            step: 0,
+            title: evil(),
+            line: 1,
+            expects: Some(evil()),
+        },
+    );
+    log.add(
+        1.0,
+        What::Machine {
+            machine: evil(),
+            state: State::Running,
+            proof: evil(),
+            since: None,
+        },
+    );
+    log.add(
+        1.0,
+        What::Watch {
+            of: evil(),
+            connected: false,
+            error: Some(evil()),
+        },
+    );
     let sha256 = [(evil(), evil())].into();
-    log.add(1.0, What::Artifact(Artifact { name: evil(), version: evil(), source: evil(), sha256 }));
-    log.add(1.0, What::Provider(Provider { name: evil(), reason: evil() }));
-    log.add(1.0, What::Violation { invariant: evil(), message: evil(), since: None });
+    log.add(
+        1.0,
+        What::Artifact(Artifact {
+            name: evil(),
+            version: evil(),
+            source: evil(),
+            sha256,
+        }),
+    );
+    log.add(
+        1.0,
+        What::Provider(Provider {
+            name: evil(),
+            reason: evil(),
+        }),
+    );
+    log.add(
+        1.0,
+        What::Violation {
+            invariant: evil(),
+            message: evil(),
+            since: None,
+        },
+    );
     log.add(1.0, What::Notice { message: evil() });
     log.file(1.0, EVIL, FileRole::Log, Some(EVIL), None);
     log.file(1.0, EVIL, FileRole::Config, Some(EVIL), Some(EVIL));
-    log.file(1.0, "javascript:alert(3)", FileRole::Journal, Some(EVIL), None);
+    log.file(
+        1.0,
+        "javascript:alert(3)",
+        FileRole::Journal,
+        Some(EVIL),
+        None,
+    );
     log.fault(1.5, Verb::Kill, EVIL);
     log.work(&testing::work(Phase::Scenario, EVIL, 1.0, 3.0));
     log.end(9.0, Verdict::Failed, &format!("{EVIL}\n{EVIL}"));
     let page = page(log.finish());
-    assert_eq!(page.matches("<script").count(), 2, "the data and the script");
+    assert_eq!(
+        page.matches("<script").count(),
+        2,
+        "the data and the script"
+    );
     assert_eq!(page.matches("</script").count(), 2);
-    for markup in ["<img", "<b>&", "onerror=alert(2)>\"", "href=\"javascript:", "'><b"] {
+    for markup in [
+        "<img",
+        "<b>&",
+        "onerror=alert(2)>\"",
+        "href=\"javascript:",
+        "'><b",
+    ] {
         assert!(!page.contains(markup), "{markup}");
     }
 }
@@ -86,7 +190,9 @@ fn text_from_events_cannot_become_markup() {
 #[test]
 fn the_page_loads_nothing() {
     let page = page(testing::failed());
-    for loading in ["http://", "https://", "src=", "@import", "url(", "<link", "fetch(", "import("] {
+    for loading in [
+        "http://", "https://", "src=", "@import", "url(", "<link", "fetch(", "import(",
+    ] {
         assert!(!page.contains(loading), "{loading}");
     }
 }

@@ -57,25 +57,45 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
         let seconds = step.seconds?;
         let name = format!("{} {}", step.step + 1, step.title);
         let title = format!("step {name}: {} after {}", step.outcome, time(seconds));
-        Some(Bar { from, to: from + seconds, ..bar(step.outcome.as_str(), &name, title) })
+        Some(Bar {
+            from,
+            to: from + seconds,
+            ..bar(step.outcome.as_str(), &name, title)
+        })
     });
     let violations = summary.always.iter().filter_map(|always| {
         let Violation { begun, at, message } = always.violation.as_ref()?;
         let title = format!("{} was violated: {message}", always.invariant);
-        Some(Bar { from: *begun, to: *at, ..bar("failed", &always.invariant, title) })
+        Some(Bar {
+            from: *begun,
+            to: *at,
+            ..bar("failed", &always.invariant, title)
+        })
     });
-    let restarts = summary.steps.iter().flat_map(|step| &step.restarts).map(|restart| Bar {
-        from: restart.start,
-        to: restart.end,
-        ..bar("fault", &restart.to_string(), format!("restart of {restart}"))
-    });
+    let restarts = summary
+        .steps
+        .iter()
+        .flat_map(|step| &step.restarts)
+        .map(|restart| Bar {
+            from: restart.start,
+            to: restart.end,
+            ..bar(
+                "fault",
+                &restart.to_string(),
+                format!("restart of {restart}"),
+            )
+        });
     let mut rows = stack("steps", "steps", steps);
     rows.extend(stack("restarts", "faults", restarts));
     rows.extend(stack("faults", "faults", faults.iter().cloned()));
     rows.extend(stack("violations", "violations", violations));
     rows.extend(summary.apps.iter().map(|app| {
         let bars = outages(&app.requests, "failed", "down");
-        Row { name: app.name.clone(), class: "app", bars }
+        Row {
+            name: app.name.clone(),
+            class: "app",
+            bars,
+        }
     }));
     rows
 }
@@ -84,9 +104,17 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
 pub(super) fn faults(history: &History, end: f64) -> Vec<Bar> {
     let faults = history.faults.iter().map(|fault| {
         let name = fault::describe(&fault.verb, &fault.machine);
-        let class = if fault.over.is_some() { "fault" } else { "fault active" };
+        let class = if fault.over.is_some() {
+            "fault"
+        } else {
+            "fault active"
+        };
         let title = format!("{name}: {}", shorten(&fault.proof));
-        Bar { from: fault.begun, to: fault.over.unwrap_or(end), ..bar(class, &name, title) }
+        Bar {
+            from: fault.begun,
+            to: fault.over.unwrap_or(end),
+            ..bar(class, &name, title)
+        }
     });
     faults.collect()
 }
@@ -94,37 +122,61 @@ pub(super) fn faults(history: &History, end: f64) -> Vec<Bar> {
 /// All outages of the API or an application.
 pub(super) fn outages(requests: &Requests, class: &str, label: &str) -> Vec<Bar> {
     let outages = requests.outages.iter().map(|outage| {
-        let title = format!("outage of {:.3} s, failed requests: {}", outage.seconds(), outage.failed);
-        Bar { from: outage.start, to: outage.end, ..bar(class, label, title) }
+        let title = format!(
+            "outage of {:.3} s, failed requests: {}",
+            outage.seconds(),
+            outage.failed
+        );
+        Bar {
+            from: outage.start,
+            to: outage.end,
+            ..bar(class, label, title)
+        }
     });
     outages.collect()
 }
 
-/// A lane for each machine with its state and the work of Quorate on it, and one for work on the whole cluster.
+/// A lane for each machine with its state and the work of Quorate on it, and one for work on the
+/// whole cluster.
 pub(super) fn lanes(events: &[Event], history: &History, spans: &[Span], end: f64) -> Vec<Lane> {
     // Nothing is known about the cluster after the observers have stopped.
     let observed = history.requests.last().map_or(end, |request| request.done);
     let worked_on = spans.iter().filter_map(|span| span.machine.as_ref());
     let names: BTreeSet<&String> = history.machines.keys().chain(worked_on).collect();
-    let mut lanes: Vec<Lane> = names.into_iter().map(|name| Lane { name: name.clone(), rows: Vec::new() }).collect();
-    // Quorate learns late that a machine went off, so events are not in the order in which things happened.
-    let mut events: Vec<&Event> =
-        events.iter().filter(|event| event.at <= observed && changes_state(&event.what)).collect();
+    let mut lanes: Vec<Lane> = names
+        .into_iter()
+        .map(|name| Lane {
+            name: name.clone(),
+            rows: Vec::new(),
+        })
+        .collect();
+    // Quorate learns late that a machine went off, so events are not in the order in which things
+    // happened.
+    let mut events: Vec<&Event> = events
+        .iter()
+        .filter(|event| event.at <= observed && changes_state(&event.what))
+        .collect();
     events.sort_by(|one, other| one.began().total_cmp(&other.began()));
     let mut past = History::default();
     for (index, event) in events.iter().enumerate() {
         past.apply(event);
         let until = events.get(index + 1).map_or(observed, |next| next.began());
         if until > event.began() {
-            lanes.iter_mut().for_each(|lane| lane.add(event.began(), until, &past));
+            lanes
+                .iter_mut()
+                .for_each(|lane| lane.add(event.began(), until, &past));
         }
     }
     for lane in &mut lanes {
-        lane.rows.sort_by_key(|row| ORDER.iter().position(|class| *class == row.class));
+        lane.rows
+            .sort_by_key(|row| ORDER.iter().position(|class| *class == row.class));
         lane.rows.iter_mut().for_each(|row| row.merge(end));
         lane.rows.extend(work(spans, Some(&lane.name), end));
     }
-    lanes.push(Lane { name: "whole cluster".to_owned(), rows: work(spans, None, end) });
+    lanes.push(Lane {
+        name: "whole cluster".to_owned(),
+        rows: work(spans, None, end),
+    });
     lanes.retain(|lane| !lane.rows.is_empty());
     lanes
 }
@@ -145,11 +197,20 @@ fn changes_state(what: &What) -> bool {
 
 /// The work on a machine, or on none in particular. Steps have their own row.
 fn work(spans: &[Span], machine: Option<&String>, end: f64) -> Vec<Row> {
-    let spans = spans.iter().filter(|span| span.machine.as_ref() == machine && span.step.is_none());
+    let spans = spans
+        .iter()
+        .filter(|span| span.machine.as_ref() == machine && span.step.is_none());
     let bars = spans.map(|span| {
-        let message = span.message.as_ref().map_or(String::new(), |message| format!(": {message}"));
+        let message = span
+            .message
+            .as_ref()
+            .map_or(String::new(), |message| format!(": {message}"));
         let title = format!("{}, {}{message}", span.title, span.outcome);
-        Bar { from: span.start, to: span.end.unwrap_or(end), ..bar(span.outcome.as_str(), &span.title, title) }
+        Bar {
+            from: span.start,
+            to: span.end.unwrap_or(end),
+            ..bar(span.outcome.as_str(), &span.title, title)
+        }
     });
     stack("work", "work", bars)
 }
@@ -158,13 +219,26 @@ impl Lane {
     /// Adds the state of the machine in this time.
     fn add(&mut self, from: f64, to: f64, history: &History) {
         for (class, name, bar) in states(history, &self.name) {
-            let row = self.rows.iter().position(|row| row.name == name).unwrap_or_else(|| {
-                self.rows.push(Row { name, class, bars: Vec::new() });
-                self.rows.len() - 1
-            });
+            let row = self
+                .rows
+                .iter()
+                .position(|row| row.name == name)
+                .unwrap_or_else(|| {
+                    self.rows.push(Row {
+                        name,
+                        class,
+                        bars: Vec::new(),
+                    });
+                    self.rows.len() - 1
+                });
             let bars = &mut self.rows[row].bars;
             match bars.last_mut() {
-                Some(last) if last.to == from && (&last.class, &last.label) == (&bar.class, &bar.label) => last.to = to,
+                Some(last)
+                    if last.to == from
+                        && (&last.class, &last.label) == (&bar.class, &bar.label) =>
+                {
+                    last.to = to
+                }
                 _ => bars.push(Bar { from, to, ..bar }),
             }
         }
@@ -181,7 +255,12 @@ impl Row {
             match self.bars.last_mut() {
                 Some(last) if bar.to - last.from < end / 400.0 => {
                     let title = format!("several changes, the last one: {}", bar.title);
-                    *last = Bar { from: last.from, label: String::new(), title, ..bar };
+                    *last = Bar {
+                        from: last.from,
+                        label: String::new(),
+                        title,
+                        ..bar
+                    };
                 }
                 _ => self.bars.push(bar),
             }
@@ -189,18 +268,21 @@ impl Row {
     }
 }
 
-/// The state of a machine and of everything on it: CSS class and name of the row, and a bar without times.
+/// The state of a machine and of everything on it: CSS class and name of the row, and a bar without
+/// times.
 fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> {
     let mut states = Vec::new();
     let mut add = |class, name: &str, bar| states.push((class, name.to_owned(), bar));
     let state = history.machines.get(machine);
     if let Some(state) = state {
-        let cut_off = history.active_faults(machine).find_map(|fault| match fault.verb {
-            Verb::Isolate => Some("isolated"),
-            Verb::ChangeAddress => Some("at another address"),
-            Verb::Partition { .. } => Some("partitioned"),
-            _ => None,
-        });
+        let cut_off = history
+            .active_faults(machine)
+            .find_map(|fault| match fault.verb {
+                Verb::Isolate => Some("isolated"),
+                Verb::ChangeAddress => Some("at another address"),
+                Verb::Partition { .. } => Some("partitioned"),
+                _ => None,
+            });
         let (class, label) = match (state, cut_off) {
             (State::Running, Some(label)) => ("isolated", label),
             (State::Running, None) => ("up", "running"),
@@ -208,7 +290,11 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
             (State::Stopped, _) => ("down", "stopped"),
             (State::Absent, _) => ("down", "absent"),
         };
-        add("machine", "machine", bar(class, label, format!("machine {machine} is {label}")));
+        add(
+            "machine",
+            "machine",
+            bar(class, label, format!("machine {machine} is {label}")),
+        );
     }
     // The API server repeats the last report of a machine that is off.
     let reported = |class: &str, label: &str, title: String| match state {
@@ -218,34 +304,101 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
         }
         _ => bar(class, label, title),
     };
-    if let Some(node) = history.nodes.get(machine).filter(|node| node.ready != Ready::Absent) {
-        let (class, label) = if node.ready == Ready::True { ("up", "Ready") } else { ("down", "NotReady") };
-        add("node", "node", reported(class, label, format!("node {machine} is {label} ({})", node.reason)));
+    if let Some(node) = history
+        .nodes
+        .get(machine)
+        .filter(|node| node.ready != Ready::Absent)
+    {
+        let (class, label) = if node.ready == Ready::True {
+            ("up", "Ready")
+        } else {
+            ("down", "NotReady")
+        };
+        add(
+            "node",
+            "node",
+            reported(
+                class,
+                label,
+                format!("node {machine} is {label} ({})", node.reason),
+            ),
+        );
     }
     if let Some(etcd) = history.etcd.get(machine) {
-        let (class, label) = match (etcd.healthy, etcd.member.is_some() && etcd.member == etcd.leader) {
+        let (class, label) = match (
+            etcd.healthy,
+            etcd.member.is_some() && etcd.member == etcd.leader,
+        ) {
             (true, true) => ("up leads", "leader"),
             (true, false) => ("up", "follower"),
             (false, _) if etcd.silence == Some(Silence::Unreached) => ("down", "not reached"),
             (false, _) => ("down", "not healthy"),
         };
-        let error = etcd.error.as_ref().map_or(String::new(), |error| format!(" ({})", shorten(error)));
-        add("etcd", "etcd", bar(class, label, format!("etcd on {machine}: {label}{error}")));
+        let error = etcd
+            .error
+            .as_ref()
+            .map_or(String::new(), |error| format!(" ({})", shorten(error)));
+        add(
+            "etcd",
+            "etcd",
+            bar(class, label, format!("etcd on {machine}: {label}{error}")),
+        );
     }
     if let Some(server) = history.servers.get(machine) {
-        let (class, label) = if server.ready { ("up", "ready") } else { ("down", "not ready") };
-        let error = server.error.as_ref().map_or(String::new(), |error| format!(" ({})", shorten(error)));
-        add("api-server", "API server", bar(class, label, format!("API server on {machine}: {label}{error}")));
+        let (class, label) = if server.ready {
+            ("up", "ready")
+        } else {
+            ("down", "not ready")
+        };
+        let error = server
+            .error
+            .as_ref()
+            .map_or(String::new(), |error| format!(" ({})", shorten(error)));
+        add(
+            "api-server",
+            "API server",
+            bar(
+                class,
+                label,
+                format!("API server on {machine}: {label}{error}"),
+            ),
+        );
     }
-    if history.halted(machine).is_none() && history.addressed.get(machine).is_some_and(|held| **held) {
-        add("lease", "virtual address", bar("up leads", "here", format!("the virtual address is on {machine}")));
+    if history.halted(machine).is_none()
+        && history.addressed.get(machine).is_some_and(|held| **held)
+    {
+        add(
+            "lease",
+            "virtual address",
+            bar(
+                "up leads",
+                "here",
+                format!("the virtual address is on {machine}"),
+            ),
+        );
     }
-    for (component, _) in history.leaders.iter().filter(|(_, leader)| *leader == machine) {
-        add("lease", component, reported("up leads", "leader", format!("{component} on {machine} is the leader")));
+    for (component, _) in history
+        .leaders
+        .iter()
+        .filter(|(_, leader)| *leader == machine)
+    {
+        add(
+            "lease",
+            component,
+            reported(
+                "up leads",
+                "leader",
+                format!("{component} on {machine} is the leader"),
+            ),
+        );
     }
     // A replaced pod exists next to its successor for a while.
     let mut pods: BTreeMap<&str, &Pod> = BTreeMap::new();
-    for pod in history.pods.values().filter(|pod| pod.node.as_deref() == Some(machine)) {
+    for pod in history
+        .pods
+        .values()
+        .filter(|pod| pod.node.as_deref() == Some(machine))
+    {
         let best = pods.entry(&pod.owner).or_insert(pod);
         if pod.ready && !pod.terminating {
             *best = pod;
@@ -258,13 +411,27 @@ fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> 
             "Running" => ("down", "not ready"),
             phase => ("down", phase),
         };
-        add("pod", &format!("pod of {owner}"), reported(class, label, format!("pod of {owner} on {machine}: {label}")));
+        add(
+            "pod",
+            &format!("pod of {owner}"),
+            reported(
+                class,
+                label,
+                format!("pod of {owner} on {machine}: {label}"),
+            ),
+        );
     }
     states
 }
 
 fn bar(class: &str, label: &str, title: String) -> Bar {
-    Bar { from: 0.0, to: 0.0, class: class.to_owned(), label: label.to_owned(), title }
+    Bar {
+        from: 0.0,
+        to: 0.0,
+        class: class.to_owned(),
+        label: label.to_owned(),
+        title,
+    }
 }
 
 /// Distributes bars over as few rows as possible. Only the first row has the name.
@@ -272,12 +439,24 @@ fn stack(name: &str, class: &'static str, bars: impl IntoIterator<Item = Bar>) -
     let mut rows: Vec<Row> = Vec::new();
     for bar in bars {
         // Times are rounded, so a step may seem to start before the previous one ended.
-        let is_free = |row: &&mut Row| row.bars.last().is_none_or(|last| last.to <= bar.from + 1e-3);
+        let is_free = |row: &&mut Row| {
+            row.bars
+                .last()
+                .is_none_or(|last| last.to <= bar.from + 1e-3)
+        };
         match rows.iter_mut().find(is_free) {
             Some(row) => row.bars.push(bar),
             None => {
-                let name = if rows.is_empty() { name.to_owned() } else { String::new() };
-                rows.push(Row { name, class, bars: vec![bar] });
+                let name = if rows.is_empty() {
+                    name.to_owned()
+                } else {
+                    String::new()
+                };
+                rows.push(Row {
+                    name,
+                    class,
+                    bars: vec![bar],
+                });
             }
         }
     }
@@ -295,7 +474,11 @@ mod tests {
         let (summary, history) = (Summary::of(events), History::of(events));
         let lanes = lanes(events, &history, &summary.spans, summary.run.seconds);
         let lane = lanes.into_iter().find(|lane| lane.name == machine).unwrap();
-        let bars = |row: Row| row.bars.into_iter().map(move |it| (row.name.clone(), it.from, it.to, it.label));
+        let bars = |row: Row| {
+            row.bars
+                .into_iter()
+                .map(move |it| (row.name.clone(), it.from, it.to, it.label))
+        };
         lane.rows.into_iter().flat_map(bars).collect()
     }
 
@@ -311,9 +494,15 @@ mod tests {
     fn a_killed_master_is_stopped_while_the_api_still_reports_it_as_ready() {
         let bars = bars(&testing::passed(), "master2");
         let row = |name: &str| -> Vec<(u32, &str)> {
-            bars.iter().filter(|it| it.0 == name).map(|it| (it.1.round() as u32, it.3.as_str())).collect()
+            bars.iter()
+                .filter(|it| it.0 == name)
+                .map(|it| (it.1.round() as u32, it.3.as_str()))
+                .collect()
         };
-        assert_eq!(row("machine"), [(701, "running"), (818, "stopped"), (926, "running")]);
+        assert_eq!(
+            row("machine"),
+            [(701, "running"), (818, "stopped"), (926, "running")]
+        );
         assert!(row("node").contains(&(818, "Ready?")), "{:?}", row("node"));
     }
 
@@ -325,15 +514,41 @@ mod tests {
                 log.machine(0.5, machine, State::Running);
             }
             for (at, machine) in [(2.0, Some("m1")), (7.0, Some("m2")), (9.0, None)] {
-                let (component, holder) = ("kube-scheduler".to_owned(), machine.unwrap_or_default().to_owned());
+                let (component, holder) = (
+                    "kube-scheduler".to_owned(),
+                    machine.unwrap_or_default().to_owned(),
+                );
                 let machine = machine.map(str::to_owned);
-                log.add(at, What::ComponentLease { component, machine, holder, transitions: 1, acquired: None });
+                log.add(
+                    at,
+                    What::ComponentLease {
+                        component,
+                        machine,
+                        holder,
+                        transitions: 1,
+                        acquired: None,
+                    },
+                );
             }
             log.end(10.0, crate::event::Verdict::Passed, "");
             log
         };
-        expect(log(), "m1", &[("machine", 0.5, 10.0, "running"), ("kube-scheduler", 2.0, 7.0, "leader")]);
-        expect(log(), "m2", &[("machine", 0.5, 10.0, "running"), ("kube-scheduler", 7.0, 9.0, "leader")]);
+        expect(
+            log(),
+            "m1",
+            &[
+                ("machine", 0.5, 10.0, "running"),
+                ("kube-scheduler", 2.0, 7.0, "leader"),
+            ],
+        );
+        expect(
+            log(),
+            "m2",
+            &[
+                ("machine", 0.5, 10.0, "running"),
+                ("kube-scheduler", 7.0, 9.0, "leader"),
+            ],
+        );
     }
 
     #[test]
@@ -345,9 +560,21 @@ mod tests {
         log.fault(5.0, Verb::Isolate, "m1");
         log.machine(6.0, "m1", State::Stopped);
         log.end(9.0, crate::event::Verdict::Passed, "");
-        let states = [(1.0, 2.0, "running"), (2.0, 4.0, "isolated"), (4.0, 5.0, "running")];
-        let states = states.into_iter().chain([(5.0, 6.0, "isolated"), (6.0, 9.0, "stopped")]);
-        expect(log, "m1", &states.map(|(from, to, label)| ("machine", from, to, label)).collect::<Vec<_>>());
+        let states = [
+            (1.0, 2.0, "running"),
+            (2.0, 4.0, "isolated"),
+            (4.0, 5.0, "running"),
+        ];
+        let states = states
+            .into_iter()
+            .chain([(5.0, 6.0, "isolated"), (6.0, 9.0, "stopped")]);
+        expect(
+            log,
+            "m1",
+            &states
+                .map(|(from, to, label)| ("machine", from, to, label))
+                .collect::<Vec<_>>(),
+        );
     }
 
     #[test]
@@ -356,29 +583,59 @@ mod tests {
         log.machine(1.0, "m1", State::Running);
         log.node(2.0, "m1", Ready::True);
         log.sample(8.0, true, 4.0);
-        log.work(&testing::work(Phase::CleanUp, "remove the machines", 8.2, 10.0));
+        log.work(&testing::work(
+            Phase::CleanUp,
+            "remove the machines",
+            8.2,
+            10.0,
+        ));
         log.machine(9.0, "m1", State::Absent);
-        expect(log, "m1", &[("machine", 1.0, 8.0, "running"), ("node", 2.0, 8.0, "Ready")]);
+        expect(
+            log,
+            "m1",
+            &[
+                ("machine", 1.0, 8.0, "running"),
+                ("node", 2.0, 8.0, "Ready"),
+            ],
+        );
     }
 
     #[test]
     fn the_end_of_an_old_pod_does_not_hide_the_new_one() {
         let mut log = LogBuilder::new("pods");
         log.machine(0.5, "m1", State::Running);
-        for (at, pod, phase, ready) in
-            [(1.0, "old", "Running", true), (2.0, "new", "Running", true), (3.0, "old", "absent", false)]
-        {
+        for (at, pod, phase, ready) in [
+            (1.0, "old", "Running", true),
+            (2.0, "new", "Running", true),
+            (3.0, "old", "absent", false),
+        ] {
             let owner = "sh-cgi".to_owned();
             let pod = pod.to_owned();
             let phase = phase.to_owned();
             let node = Some("m1".to_owned());
             log.add(
                 at,
-                What::Pod(Pod { owner, pod, node, phase, ready, terminating: false, address: None, started: None }),
+                What::Pod(Pod {
+                    owner,
+                    pod,
+                    node,
+                    phase,
+                    ready,
+                    terminating: false,
+                    address: None,
+                    started: None,
+                }),
             );
         }
         log.end(9.0, crate::event::Verdict::Passed, "");
-        expect(log, "m1", &[("machine", 0.5, 9.0, "running"), ("pod of sh-cgi", 1.0, 9.0, "ready")]);
+        expect(
+            log,
+            "m1",
+            &[
+                ("machine", 0.5, 9.0, "running"),
+                ("pod of sh-cgi", 1.0, 9.0, "ready"),
+            ],
+        );
     }
 
     #[test]
@@ -388,19 +645,36 @@ mod tests {
             to: f64::from(n + 1) / 100.0,
             ..bar("", "", String::new())
         });
-        let mut row = Row { name: String::new(), class: "node", bars: bars.collect() };
+        let mut row = Row {
+            name: String::new(),
+            class: "node",
+            bars: bars.collect(),
+        };
         row.merge(100.0);
         assert!(row.bars.len() < 500, "{}", row.bars.len());
         assert!(row.bars.windows(2).all(|pair| pair[0].to == pair[1].from));
-        assert_eq!((row.bars[0].from, row.bars.last().unwrap().to), (0.0, 100.0));
+        assert_eq!(
+            (row.bars[0].from, row.bars.last().unwrap().to),
+            (0.0, 100.0)
+        );
     }
 
     #[test]
     fn bars_that_overlap_get_their_own_rows() {
         let bars = [(0.0, 5.0), (1.0, 2.0), (2.0, 3.0), (5.0, 6.0)];
-        let rows = stack("work", "work", bars.map(|(from, to)| Bar { from, to, ..bar("", "", String::new()) }));
+        let rows = stack(
+            "work",
+            "work",
+            bars.map(|(from, to)| Bar {
+                from,
+                to,
+                ..bar("", "", String::new())
+            }),
+        );
         assert_eq!(
-            rows.iter().map(|row| (row.name.as_str(), row.bars.len())).collect::<Vec<_>>(),
+            rows.iter()
+                .map(|row| (row.name.as_str(), row.bars.len()))
+                .collect::<Vec<_>>(),
             [("work", 2), ("", 2)]
         );
     }

@@ -36,7 +36,9 @@ fn tar(files: &[(&str, &str)]) -> Vec<u8> {
         let mut header = tar::Header::new_gnu();
         header.set_size(text.len() as u64);
         header.set_mode(0o644);
-        archive.append_data(&mut header, path, text.as_bytes()).unwrap();
+        archive
+            .append_data(&mut header, path, text.as_bytes())
+            .unwrap();
     }
     archive.into_inner().unwrap()
 }
@@ -52,34 +54,62 @@ fn evidence(files: &[(&str, Vec<u8>)]) -> (tempfile::TempDir, Log) {
     let mut log = LogBuilder::new("kill-master2");
     log.fault_since(70.1, 70.4, Verb::Kill, "master2");
     log.node(116.0, "master2", Ready::Unknown);
-    (temp, Log { events: log.finish() })
+    (
+        temp,
+        Log {
+            events: log.finish(),
+        },
+    )
 }
 
 fn text(found: &[Line]) -> String {
-    found.iter().map(|line| format!("{:.3} {}: {}\n", line.at, line.source, line.text)).collect()
+    found
+        .iter()
+        .map(|line| format!("{:.3} {}: {}\n", line.at, line.source, line.text))
+        .collect()
 }
 
 #[test]
 fn journal_pods_and_events_are_merged_by_time() {
     let pods = tar(&[
-        ("var/log/pods/kube-system_kube-apiserver-master2_87b5/kube-apiserver/1.log", POD),
+        (
+            "var/log/pods/kube-system_kube-apiserver-master2_87b5/kube-apiserver/1.log",
+            POD,
+        ),
         ("etc/haproxy/haproxy.cfg", "2026-11-23T06:02:44Z no log"),
     ]);
-    let (temp, log) = evidence(&[("journal.txt", JOURNAL.into()), ("pod-logs.tar.gz", gz(&pods))]);
-    let found = read(&log, temp.path(), "master2", &window(&log, Around::At(70.5), 1.0).unwrap()).unwrap();
+    let (temp, log) = evidence(&[
+        ("journal.txt", JOURNAL.into()),
+        ("pod-logs.tar.gz", gz(&pods)),
+    ]);
+    let found = read(
+        &log,
+        temp.path(),
+        "master2",
+        &window(&log, Around::At(70.5), 1.0).unwrap(),
+    )
+    .unwrap();
     insta::assert_snapshot!(text(&found));
 }
 
 #[test]
 fn a_step_lasts_from_its_start_to_its_end() {
-    let log = Log { events: testing::interrupted() };
+    let log = Log {
+        events: testing::interrupted(),
+    };
     let of = |step| window(&log, Around::Step(step), 5.0);
     let step = &log.summary().steps[2];
     let (from, to) = of(3).unwrap().into_inner();
     assert!((from - (step.start.unwrap() - 5.0)).abs() < 1e-9);
     assert!((to - (step.start.unwrap() + step.seconds.unwrap() + 5.0)).abs() < 1e-9);
-    assert_eq!(of(4).unwrap_err(), "step 4 did not run; the scenario has 4 steps");
-    assert_eq!(of(7).unwrap_err(), "step 7 did not run; the scenario has 4 steps");
+    assert_eq!(
+        of(4).unwrap_err(),
+        "step 4 did not run; the scenario has 4 steps"
+    );
+    assert_eq!(
+        of(7).unwrap_err(),
+        "step 7 did not run; the scenario has 4 steps"
+    );
 }
 
 #[test]
@@ -100,7 +130,18 @@ fn a_moment_is_a_step_or_a_time() {
 fn errors_name_the_machine_or_the_file() {
     let (temp, log) = evidence(&[("pod-logs.tar.gz", b"no gzip".to_vec())]);
     let error = |machine| read(&log, temp.path(), machine, &(0.0..=1.0)).unwrap_err();
-    assert_eq!(error("master9"), "there are no logs of `master9`\n  fix: choose a machine with logs: master2");
-    assert!(read(&log, &temp.path().join("x"), "m", &(0.0..=1.0)).unwrap_err().starts_with("this run has no logs"));
-    assert!(error("master2").contains("machines/master2/pod-logs.tar.gz: "), "{}", error("master2"));
+    assert_eq!(
+        error("master9"),
+        "there are no logs of `master9`\n  fix: choose a machine with logs: master2"
+    );
+    assert!(
+        read(&log, &temp.path().join("x"), "m", &(0.0..=1.0))
+            .unwrap_err()
+            .starts_with("this run has no logs")
+    );
+    assert!(
+        error("master2").contains("machines/master2/pod-logs.tar.gz: "),
+        "{}",
+        error("master2")
+    );
 }

@@ -1,6 +1,7 @@
 //! Shows the progress of a run.
 //!
-//! A [`Terminal`] never returns errors and survives its own panics, because a broken terminal must not change a verdict.
+//! A [`Terminal`] never returns errors and survives its own panics, because a broken terminal must
+//! not change a verdict.
 
 mod progress;
 #[cfg(test)]
@@ -46,16 +47,26 @@ impl Terminal {
     pub(crate) fn new(mode: Mode) -> Self {
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
         let size = console::Term::stderr().size_checked().filter(|_| !dumb);
-        let out: Box<dyn Write + Send> =
-            if mode == Mode::Json { Box::new(std::io::stdout()) } else { Box::new(output::stderr()) };
+        let out: Box<dyn Write + Send> = if mode == Mode::Json {
+            Box::new(std::io::stdout())
+        } else {
+            Box::new(output::stderr())
+        };
         Self::on(mode, size.map(|(_, columns)| columns.into()), out)
     }
 
     /// Writes to `out`. The line with the running work still goes to standard error.
     fn on(mode: Mode, width: Option<usize>, out: Box<dyn Write + Send>) -> Self {
-        let progress =
-            matches!(mode, Mode::Normal | Mode::Verbose).then(|| Progress::new(mode == Mode::Verbose, width.is_some()));
-        Self { mode, width, out, progress, events: Vec::new(), dead: false }
+        let progress = matches!(mode, Mode::Normal | Mode::Verbose)
+            .then(|| Progress::new(mode == Mode::Verbose, width.is_some()));
+        Self {
+            mode,
+            width,
+            out,
+            progress,
+            events: Vec::new(),
+            dead: false,
+        }
     }
 
     /// Shows an event.
@@ -66,21 +77,31 @@ impl Terminal {
                 return terminal.out.flush();
             }
             terminal.events.push(event.clone());
-            terminal.progress.as_mut().map_or(Ok(()), |progress| progress.event(event, &mut terminal.out))
+            terminal
+                .progress
+                .as_mut()
+                .map_or(Ok(()), |progress| progress.event(event, &mut terminal.out))
         });
     }
 
     /// Shows what is running. `now` is in seconds since the start of the run.
     pub(crate) fn tick(&mut self, now: f64) {
         self.guarded(|terminal| {
-            terminal.progress.as_mut().map_or(Ok(()), |progress| progress.tick(now, &mut terminal.out))
+            terminal
+                .progress
+                .as_mut()
+                .map_or(Ok(()), |progress| progress.tick(now, &mut terminal.out))
         });
     }
 
-    /// Shows the verdict. Call this when the report in the run's folder has been written, so that it can be mentioned.
+    /// Shows the verdict. Call this when the report in the run's folder has been written, so that
+    /// it can be mentioned.
     pub(crate) fn conclude(&mut self, folder: &Path) {
         self.guarded(|terminal| {
-            if !matches!(terminal.events.last().map(|event| &event.what), Some(What::RunEnded { .. })) {
+            if !matches!(
+                terminal.events.last().map(|event| &event.what),
+                Some(What::RunEnded { .. })
+            ) {
                 return Ok(());
             }
             terminal.progress = None;

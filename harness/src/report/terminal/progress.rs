@@ -11,7 +11,8 @@ use crate::report::describe::Describer;
 use crate::report::paint::{bold, dim, mark};
 use crate::report::words::{first_line, label, phase, time};
 
-/// Without a terminal, work that takes longer than this is announced, and then again when its progress changes.
+/// Without a terminal, work that takes longer than this is announced, and then again when its
+/// progress changes.
 const PATIENCE: f64 = 10.0;
 /// Passed work that took less than this is only shown if it is a step.
 const SHORT: f64 = 0.5;
@@ -42,30 +43,56 @@ impl Progress {
     pub(super) fn new(verbose: bool, tty: bool) -> Self {
         let status = tty.then(|| {
             let style = ProgressStyle::with_template("{spinner} {wide_msg}");
-            let bar = ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
+            let bar = ProgressBar::new_spinner()
+                .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
             bar.enable_steady_tick(Duration::from_millis(200));
             bar
         });
-        Self { verbose, status, describer: Describer::default(), phase: None, running: BTreeMap::new() }
+        Self {
+            verbose,
+            status,
+            describer: Describer::default(),
+            phase: None,
+            running: BTreeMap::new(),
+        }
     }
 
     pub(super) fn event(&mut self, event: &Event, out: &mut dyn Write) -> Result<()> {
         let text = self.describer.news(event);
         let line = match &event.what {
-            What::RunStarted { run, scenario, path, .. } => Some(format!("{scenario}: run {run} of {path}")),
+            What::RunStarted {
+                run,
+                scenario,
+                path,
+                ..
+            } => Some(format!("{scenario}: run {run} of {path}")),
             What::SpanStarted { .. } => self.start(event),
-            What::Progress { span, message, done, total, unit } => {
+            What::Progress {
+                span,
+                message,
+                done,
+                total,
+                unit,
+            } => {
                 if let Some(span) = self.running.get_mut(span) {
                     span.message = format!("{message}{}", amount(*done, *total, unit.as_deref()));
                 }
                 None
             }
-            What::SpanEnded { span, verdict, took, message } => self.end(*span, *verdict, *took, message.as_deref()),
+            What::SpanEnded {
+                span,
+                verdict,
+                took,
+                message,
+            } => self.end(*span, *verdict, *took, message.as_deref()),
             What::Provider(_) | What::Artifact(_) | What::Kubeconfig { .. } => text,
-            What::Fault { .. } | What::Violation { .. } | What::Unexplained { .. } | What::Notice { .. } => {
-                text.map(|text| bold(&format!("! {text}")))
-            }
-            _ => text.filter(|_| self.verbose).map(|text| dim(&format!("  {text}"))),
+            What::Fault { .. }
+            | What::Violation { .. }
+            | What::Unexplained { .. }
+            | What::Notice { .. } => text.map(|text| bold(&format!("! {text}"))),
+            _ => text
+                .filter(|_| self.verbose)
+                .map(|text| dim(&format!("  {text}"))),
         };
         if let Some(line) = line {
             self.line(event.at, &line, out)?;
@@ -77,9 +104,20 @@ impl Progress {
     pub(super) fn tick(&mut self, now: f64, out: &mut dyn Write) -> Result<()> {
         if let Some(status) = &self.status {
             let others = self.running.len().saturating_sub(1);
-            let others = if others == 0 { String::new() } else { format!(" (and {others} more)") };
+            let others = if others == 0 {
+                String::new()
+            } else {
+                format!(" (and {others} more)")
+            };
             let latest = self.running.values().next_back();
-            let latest = latest.map(|it| format!("{}{others}  {}  {}", it.name, time(now - it.start), it.message));
+            let latest = latest.map(|it| {
+                format!(
+                    "{}{others}  {}  {}",
+                    it.name,
+                    time(now - it.start),
+                    it.message
+                )
+            });
             status.set_message(latest.unwrap_or_default());
             return Ok(());
         }
@@ -97,7 +135,17 @@ impl Progress {
 
     /// Adds work that starts. Returns a heading if a new phase begins.
     fn start(&mut self, event: &Event) -> Option<String> {
-        let What::SpanStarted { span, phase: new, title, machine, step, .. } = &event.what else { return None };
+        let What::SpanStarted {
+            span,
+            phase: new,
+            title,
+            machine,
+            step,
+            ..
+        } = &event.what
+        else {
+            return None;
+        };
         let running = Running {
             name: label(*step, machine.as_deref(), title),
             step: *step,
@@ -111,16 +159,32 @@ impl Progress {
     }
 
     /// Removes work that ended. Returns its result if it is worth a line.
-    fn end(&mut self, id: SpanId, verdict: Verdict, took: f64, message: Option<&str>) -> Option<String> {
+    fn end(
+        &mut self,
+        id: SpanId,
+        verdict: Verdict,
+        took: f64,
+        message: Option<&str>,
+    ) -> Option<String> {
         let span = self.running.remove(&id)?;
         let passed = verdict == Verdict::Passed;
         let matters = !passed || !span.nested && (span.step.is_some() || took >= SHORT);
-        let word = if passed { String::new() } else { format!("{verdict}: ") };
+        let word = if passed {
+            String::new()
+        } else {
+            format!("{verdict}: ")
+        };
         // Only the first line: the reason at the end includes the output of programs.
         let message = message.filter(|_| verdict != Verdict::Interrupted);
         let message = message.map_or(String::new(), |it| format!(": {}", first_line(it)));
-        (matters || self.verbose)
-            .then(|| format!("{} {word}{} ({}){message}", mark(verdict.into()), span.name, time(took)))
+        (matters || self.verbose).then(|| {
+            format!(
+                "{} {word}{} ({}){message}",
+                mark(verdict.into()),
+                span.name,
+                time(took)
+            )
+        })
     }
 
     fn line(&self, at: f64, text: &str, out: &mut dyn Write) -> Result<()> {

@@ -51,7 +51,8 @@ fn verbose_shows_all_work_and_changes() {
 fn quiet_shows_only_the_verdict() {
     let text = output(Mode::Quiet, &testing::passed());
     assert!(
-        text.starts_with("\nPASSED  kill-master2 in 16m25s\n") && text.ends_with("  evidence      runs/x\n"),
+        text.starts_with("\nPASSED  kill-master2 in 16m25s\n")
+            && text.ends_with("  evidence      runs/x\n"),
         "{text}"
     );
 }
@@ -68,12 +69,21 @@ fn the_verdict_names_the_report() {
     std::fs::write(folder.path().join("report.html"), "").unwrap();
     let buffer = Buffer::default();
     let mut terminal = Terminal::on(Mode::Normal, None, Box::new(buffer.clone()));
-    testing::failed().iter().for_each(|event| terminal.event(event));
+    testing::failed()
+        .iter()
+        .for_each(|event| terminal.event(event));
     let text = || String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
-    assert!(!text().contains("FAILED"), "the verdict must wait for the report");
+    assert!(
+        !text().contains("FAILED"),
+        "the verdict must wait for the report"
+    );
     terminal.conclude(folder.path());
     let page = folder.path().join("report.html");
-    assert!(text().contains("FAILED") && text().contains(&page.display().to_string()), "{}", text());
+    assert!(
+        text().contains("FAILED") && text().contains(&page.display().to_string()),
+        "{}",
+        text()
+    );
 }
 
 /// A closed pipe, or one that panics.
@@ -96,7 +106,9 @@ impl Write for Closed {
 fn a_terminal_that_fails_or_panics_stays_silent() {
     for panics in [false, true] {
         let mut terminal = Terminal::on(Mode::Normal, None, Box::new(Closed { panics }));
-        testing::passed().iter().for_each(|event| terminal.event(event));
+        testing::passed()
+            .iter()
+            .for_each(|event| terminal.event(event));
         assert!(terminal.dead);
     }
 }

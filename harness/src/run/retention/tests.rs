@@ -18,7 +18,10 @@ fn runs(ages: &[i64]) -> tempfile::TempDir {
 }
 
 fn run(days: i64) -> String {
-    format!("{}-00a1", (now() - SignedDuration::from_hours(24 * days)).strftime("%Y%m%d-%H%M%S"))
+    format!(
+        "{}-00a1",
+        (now() - SignedDuration::from_hours(24 * days)).strftime("%Y%m%d-%H%M%S")
+    )
 }
 
 fn now() -> Timestamp {
@@ -27,7 +30,11 @@ fn now() -> Timestamp {
 
 /// Fails unless exactly the runs with these ages in days are left.
 fn assert_left(temp: &tempfile::TempDir, ages: &[i64]) {
-    let left: Vec<_> = Folder::all_in(temp.path()).unwrap().iter().map(|folder| folder.run().to_owned()).collect();
+    let left: Vec<_> = Folder::all_in(temp.path())
+        .unwrap()
+        .iter()
+        .map(|folder| folder.run().to_owned())
+        .collect();
     assert_eq!(left, ages.iter().map(|days| run(*days)).collect::<Vec<_>>());
 }
 
@@ -35,9 +42,15 @@ fn assert_left(temp: &tempfile::TempDir, ages: &[i64]) {
 fn runs_that_are_too_old_are_deleted_except_the_newest() {
     let temp = runs(&[90, 31, 2]);
     let deleted = tidy_in(temp.path(), 30 * DAY, u64::MAX, now()).unwrap();
-    assert_eq!(deleted, [90, 31].map(|days| format!("deleted run {} (9 KiB): too old", run(days))));
+    assert_eq!(
+        deleted,
+        [90, 31].map(|days| format!("deleted run {} (9 KiB): too old", run(days)))
+    );
     assert_left(&temp, &[2]);
-    assert_eq!(tidy_in(temp.path(), DAY, u64::MAX, now()).unwrap(), Vec::<String>::new());
+    assert_eq!(
+        tidy_in(temp.path(), DAY, u64::MAX, now()).unwrap(),
+        Vec::<String>::new()
+    );
     assert_left(&temp, &[2]);
 }
 
@@ -47,7 +60,10 @@ fn the_oldest_runs_are_deleted_when_the_total_size_exceeds_the_limit() {
     tidy_in(temp.path(), Duration::MAX, u64::MAX, now()).unwrap();
     assert_left(&temp, &[5, 4, 3, 2]);
     let deleted = tidy_in(temp.path(), Duration::MAX, 39_999, now()).unwrap();
-    assert!(deleted.len() == 1 && deleted[0].ends_with("over the size limit"), "{deleted:?}");
+    assert!(
+        deleted.len() == 1 && deleted[0].ends_with("over the size limit"),
+        "{deleted:?}"
+    );
     assert_left(&temp, &[4, 3, 2]);
     tidy_in(temp.path(), Duration::MAX, 0, now()).unwrap();
     assert_left(&temp, &[2]);
@@ -59,7 +75,11 @@ fn runs_that_are_in_progress_or_may_have_left_machines_are_not_touched() {
     let folders = Folder::all_in(temp.path()).unwrap();
     std::fs::write(folders[0].path().join(LEDGER), "damaged\n").unwrap();
     let _alive = folders[1].hold().unwrap().unwrap();
-    folders[2].enter(&Entry::Machines { provider: "docker".into() }).unwrap();
+    folders[2]
+        .enter(&Entry::Machines {
+            provider: "docker".into(),
+        })
+        .unwrap();
     tidy_in(temp.path(), DAY, 0, now()).unwrap();
     assert_left(&temp, &[100, 99, 98, 1]);
     assert!(folders[2].path().join(LEDGER).exists());
@@ -73,5 +93,8 @@ fn folders_that_are_not_runs_are_not_deleted() {
     }
     tidy_in(temp.path(), DAY, 0, now()).unwrap();
     let left = Folder::all_in(temp.path()).unwrap();
-    assert_eq!(left.iter().map(Folder::run).collect::<Vec<_>>(), ["0", "20200101-old", &run(1)]);
+    assert_eq!(
+        left.iter().map(Folder::run).collect::<Vec<_>>(),
+        ["0", "20200101-old", &run(1)]
+    );
 }

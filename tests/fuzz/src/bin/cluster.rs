@@ -4,5 +4,8 @@
 
 libfuzzer_sys::fuzz_target!(|content: &[u8]| {
     let cluster = quorate_fuzz::write("cluster.yaml", content);
-    quorate_fuzz::read(include_bytes!("../../../../scenarios/kill-one-master.yaml"), Some(cluster));
+    quorate_fuzz::read(
+        include_bytes!("../../../../scenarios/kill-one-master.yaml"),
+        Some(cluster),
+    );
 });

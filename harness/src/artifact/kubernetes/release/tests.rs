@@ -15,11 +15,17 @@ fn with_release(version: &str) -> Site {
     for name in PROGRAMS {
         let content = fake_program(name, version).into_bytes();
         let path = format!("/release/v{version}/bin/linux/{}/{name}", architecture());
-        site.files.insert(format!("{path}.sha256"), format!("{:x}", Sha256::digest(&content)).into_bytes());
+        site.files.insert(
+            format!("{path}.sha256"),
+            format!("{:x}", Sha256::digest(&content)).into_bytes(),
+        );
         site.files.insert(path, content);
     }
     let minor = version.rsplit_once('.').unwrap().0;
-    site.files.insert(format!("/release/stable-{minor}.txt"), format!("v{version}\n").into_bytes());
+    site.files.insert(
+        format!("/release/stable-{minor}.txt"),
+        format!("v{version}\n").into_bytes(),
+    );
     site
 }
 
@@ -30,8 +36,13 @@ fn cache() -> (tempfile::TempDir, Context) {
 }
 
 async fn get(url: &str, version: &str, context: &Context) -> Result<String> {
-    let kubernetes = wanted(version).get(&Source::Mirror(url.to_owned()), context).await?;
-    Ok(format!("{} from {}", kubernetes.programs.version, kubernetes.programs.source))
+    let kubernetes = wanted(version)
+        .get(&Source::Mirror(url.to_owned()), context)
+        .await?;
+    Ok(format!(
+        "{} from {}",
+        kubernetes.programs.version, kubernetes.programs.source
+    ))
 }
 
 async fn refusal(url: &str, version: &str, context: &Context) -> String {
@@ -46,9 +57,17 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
     let (url, site) = with_release("1.31.2").serve();
     let (_temp, context) = cache();
     for version in ["1.31.2", "1.31"] {
-        assert_eq!(get(&url, version, &context).await.unwrap(), format!("1.31.2 from {url}"));
+        assert_eq!(
+            get(&url, version, &context).await.unwrap(),
+            format!("1.31.2 from {url}")
+        );
     }
-    assert_eq!(site.asked_for("/kubelet").len(), 2, "{:?}", site.asked_for("/kubelet"));
+    assert_eq!(
+        site.asked_for("/kubelet").len(),
+        2,
+        "{:?}",
+        site.asked_for("/kubelet")
+    );
 }
 
 #[tokio::test]
@@ -56,7 +75,10 @@ async fn without_a_version_you_get_the_newest_proven_release() {
     let version = format!("{}.3", Release::newest(|_| true));
     let (url, _site) = with_release(&version).serve();
     let (_temp, context) = cache();
-    let kubernetes = None::<KubernetesVersion>.get(&Source::Mirror(url), &context).await.unwrap();
+    let kubernetes = None::<KubernetesVersion>
+        .get(&Source::Mirror(url), &context)
+        .await
+        .unwrap();
     assert_eq!(kubernetes.programs.version.to_string(), version);
 }
 
@@ -64,12 +86,27 @@ async fn without_a_version_you_get_the_newest_proven_release() {
 async fn a_site_without_the_release_or_without_an_answer_is_skipped() {
     let (url, _site) = with_release("1.31.2").serve();
     let (_temp, context) = cache();
-    let missing = format!("{url}/release/v1.30.0/bin/linux/{}/kubeadm.sha256: 404 Not Found", architecture());
+    let missing = format!(
+        "{url}/release/v1.30.0/bin/linux/{}/kubeadm.sha256: 404 Not Found",
+        architecture()
+    );
     assert_eq!(refusal(&url, "1.30.0", &context).await, missing);
-    assert_eq!(refusal(&url, "1.30", &context).await, format!("{url}/release/stable-1.30.txt: 404 Not Found"));
-    let url = format!("http://{}", TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
+    assert_eq!(
+        refusal(&url, "1.30", &context).await,
+        format!("{url}/release/stable-1.30.txt: 404 Not Found")
+    );
+    let url = format!(
+        "http://{}",
+        TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+    );
     let reason = refusal(&url, "1.31", &context).await;
-    assert!(reason.starts_with(&format!("cannot download {url}/release/stable-1.31.txt: ")), "{reason}");
+    assert!(
+        reason.starts_with(&format!("cannot download {url}/release/stable-1.31.txt: ")),
+        "{reason}"
+    );
 }
 
 #[tokio::test]
@@ -82,9 +119,19 @@ async fn a_file_with_a_wrong_checksum_is_an_error_and_is_deleted() {
     let error = get(&url, "1.31.2", &context).await.unwrap_err();
     let found = format!("{:x}", Sha256::digest(b"tampered"));
     let expected = format!("{url}{path} has the wrong checksum: ");
-    assert!(error.to_string().starts_with(&expected) && error.to_string().contains(&found), "{error}");
-    let part = context.cache.folder("kubernetes").join(format!("{}-v1.31.2.part", site_name(&url)));
-    assert!(part.join("kubelet").is_file() && !part.join("kubectl").exists() && !part.join("kubectl.part").exists());
+    assert!(
+        error.to_string().starts_with(&expected) && error.to_string().contains(&found),
+        "{error}"
+    );
+    let part = context
+        .cache
+        .folder("kubernetes")
+        .join(format!("{}-v1.31.2.part", site_name(&url)));
+    assert!(
+        part.join("kubelet").is_file()
+            && !part.join("kubectl").exists()
+            && !part.join("kubectl.part").exists()
+    );
 }
 
 #[tokio::test]
@@ -93,9 +140,16 @@ async fn an_interrupted_download_continues_where_it_stopped() {
     *site.breaks_after.lock().unwrap() = Some(("/kubelet", 7));
     let (_temp, context) = cache();
     let reason = refusal(&url, "1.31.2", &context).await;
-    assert!(reason.contains("/kubelet stopped after 7 bytes"), "{reason}");
+    assert!(
+        reason.contains("/kubelet stopped after 7 bytes"),
+        "{reason}"
+    );
     *site.breaks_after.lock().unwrap() = None;
     get(&url, "1.31.2", &context).await.unwrap();
     assert_eq!(site.asked_for("/kubelet from 7").len(), 1);
-    assert_eq!(site.asked_for("/kubeadm").len(), 3, "the complete file is not downloaded again");
+    assert_eq!(
+        site.asked_for("/kubeadm").len(),
+        3,
+        "the complete file is not downloaded again"
+    );
 }
