@@ -5,34 +5,33 @@
 //! is killed, its programs die too.
 
 mod error;
+mod group;
+mod pipe;
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::fs::File;
-use std::io::{PipeReader, PipeWriter, Read, Seek, Write};
+use std::io::{Seek, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::pin::pin;
+use std::process::Stdio;
 use std::sync::{Arc, LazyLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use jiff::Timestamp;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{MemfdFlags, memfd_create};
-use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 pub use error::ProcessError;
+use group::{Group, TerminateOnDrop};
+use pipe::Pipe;
 
 /// How long a program may take to end after SIGTERM, and how long its leftovers may outlive it,
 /// before they are killed.
 const GRACE: Duration = Duration::from_secs(5);
 const MINUTE: Duration = Duration::from_secs(60);
-/// How often to check the deadline and cancellation. Output and the end of a program are noticed at
-/// once.
-const POLL: Duration = Duration::from_millis(100);
 /// How many lines of output an error shows.
 const TAIL: usize = 12;
 
@@ -200,46 +199,68 @@ impl Command {
     }
 
     /// Runs it without blocking. The program ends if the future is dropped.
+    ///
+    /// The kernel kills the program when the thread that started it ends. A runtime's threads last
+    /// as long as its tasks, so this only affects programs that nobody waits for.
     pub async fn run_async(self, cancel: &CancellationToken) -> Result<Output, ProcessError> {
+        tracing::debug!(command = %self.display(), "starting");
+        let running = self.start()?;
         let cancel = cancel.child_token();
         let _cancels_when_dropped = cancel.clone().drop_guard();
-        let command = self.display();
-        tokio::task::spawn_blocking(move || self.run(&cancel))
+        let _terminates_when_dropped = TerminateOnDrop(Arc::clone(&running.group));
+        // A task keeps reading and keeps the deadline while the caller is busy with something else.
+        // It also kills and reaps a program that the caller has abandoned.
+        tokio::spawn(self.clone().supervise(running, cancel))
             .await
-            .unwrap_or_else(|panic| {
-                Err(ProcessError::Output {
-                    command,
-                    source: std::io::Error::other(panic),
-                })
-            })
+            .map_err(|panic| self.output_error(std::io::Error::other(panic)))?
     }
 
     /// Runs it and blocks until it ends.
     pub fn run(&self, cancel: &CancellationToken) -> Result<Output, ProcessError> {
-        tracing::debug!(command = %self.display(), "starting");
+        let run = || {
+            tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .map_err(|source| self.start_error(source))?
+                .block_on(self.clone().run_async(cancel))
+        };
+        // The caller's thread may have a runtime already, and runtimes cannot be nested.
+        std::thread::scope(|scope| scope.spawn(run).join())
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    fn start(&self) -> Result<Running, ProcessError> {
         if !self.is_there() {
             return Err(self.start_error(std::io::ErrorKind::NotFound.into()));
         }
-        let failed = |source| ProcessError::Output {
-            command: self.display(),
-            source,
-        };
-        let mut streams = [Stream::default(), Stream::default()];
-        let mut command = self.prepare(&mut streams).map_err(failed)?;
-        let mut child = command.spawn().map_err(|source| self.start_error(source))?;
-        // It holds the pipes open.
-        drop(command);
-        let ended = self.follow(&child, &mut streams, cancel);
+        let mut stdout = Pipe::default();
+        let mut stderr = Pipe::default();
+        let command = self
+            .prepare(&mut stdout, &mut stderr)
+            .map_err(|source| self.output_error(source))?;
+        let group = Group::spawn(command).map_err(|source| self.start_error(source))?;
+        Ok(Running {
+            group: Arc::new(group),
+            stdout,
+            stderr,
+        })
+    }
+
+    async fn supervise(
+        self,
+        mut running: Running,
+        cancel: CancellationToken,
+    ) -> Result<Output, ProcessError> {
+        let failed = |source| self.output_error(source);
+        let ended = self.follow(&mut running, &cancel).await;
         if ended.is_err() {
-            signal(&child, Signal::KILL);
+            running.group.kill();
         }
-        // After this, another process may get the same id, so no signals from here on.
-        let status = child.wait().map_err(failed)?;
+        let status = running.group.reap().await.map_err(failed)?;
         let ended = ended.map_err(failed)?;
-        let [stdout, stderr] = streams.map(Stream::close);
         let output = Output {
-            stdout: stdout.map_err(failed)?,
-            stderr: stderr.map_err(failed)?,
+            stdout: running.stdout.into_text().map_err(failed)?,
+            stderr: running.stderr.into_text().map_err(failed)?,
         };
         let command = self.display();
         let tail = tail(&output);
@@ -262,6 +283,30 @@ impl Command {
         }
     }
 
+    /// Waits for the end of the program, and stops it at the deadline or on cancellation.
+    async fn follow(
+        &self,
+        running: &mut Running,
+        cancel: &CancellationToken,
+    ) -> std::io::Result<Ended> {
+        let group = Arc::clone(&running.group);
+        let mut finished = pin!(running.finish(self.kills_leftovers));
+        let reason = tokio::select! {
+            biased;
+            in_time = timeout(self.limit(), &mut finished) => match in_time {
+                Ok(result) => return result.map(|()| Ended::Itself),
+                Err(_) => Ended::Deadline,
+            },
+            () = cancel.cancelled() => Ended::Cancelled,
+        };
+        group.terminate();
+        match timeout(GRACE, finished).await {
+            Ok(result) => result?,
+            Err(_) => group.kill(),
+        }
+        Ok(reason)
+    }
+
     /// The deadline, which is later on a slow host.
     fn limit(&self) -> Duration {
         self.deadline.saturating_add(MINUTE * (slowness() - 1))
@@ -278,15 +323,15 @@ impl Command {
 
     fn prepare(
         &self,
-        [stdout, stderr]: &mut [Stream; 2],
-    ) -> std::io::Result<std::process::Command> {
+        stdout: &mut Pipe,
+        stderr: &mut Pipe,
+    ) -> std::io::Result<tokio::process::Command> {
         // setpriv makes the kernel kill the program when Quorate dies.
-        let mut command = std::process::Command::new("setpriv");
+        let mut command = tokio::process::Command::new("setpriv");
         command
             .args(["--pdeathsig", "KILL", "--"])
             .arg(&self.program)
-            .args(&self.args)
-            .process_group(0);
+            .args(&self.args);
         command.envs(self.env.iter().map(|(name, value)| (name, value)));
         if let Some(dir) = &self.dir {
             command.current_dir(dir);
@@ -313,42 +358,10 @@ impl Command {
         Ok(command)
     }
 
-    /// Reads the output until the program has ended and no process holds its output open.
-    fn follow(
-        &self,
-        child: &Child,
-        streams: &mut [Stream],
-        cancel: &CancellationToken,
-    ) -> std::io::Result<Ended> {
-        let started = Instant::now();
-        let process = pidfd_open(Pid::from_child(child), PidfdFlags::empty())?;
-        let mut exited: Option<Instant> = None;
-        let mut asked: Option<(Instant, Ended)> = None;
-        loop {
-            if wait_for(exited.is_none().then_some(&process), streams)? {
-                exited = Some(Instant::now());
-            }
-            if exited.is_some() && streams.iter().all(|stream| stream.pipe.is_none()) {
-                return Ok(asked.map_or(Ended::Itself, |(_, why)| why));
-            }
-            let leftovers =
-                self.kills_leftovers && exited.is_some_and(|exited| exited.elapsed() > GRACE);
-            if leftovers
-                || asked
-                    .as_ref()
-                    .is_some_and(|(asked, _)| asked.elapsed() > GRACE)
-            {
-                signal(child, Signal::KILL);
-                // Daemons with their own session survive this.
-                return Ok(asked.map_or(Ended::Itself, |(_, why)| why));
-            }
-            let why = match asked {
-                None if cancel.is_cancelled() => Ended::Cancelled,
-                None if started.elapsed() > self.limit() => Ended::Deadline,
-                _ => continue,
-            };
-            signal(child, Signal::TERM);
-            asked = Some((Instant::now(), why));
+    fn output_error(&self, source: std::io::Error) -> ProcessError {
+        ProcessError::Output {
+            command: self.display(),
+            source,
         }
     }
 
@@ -367,95 +380,31 @@ enum Ended {
     Cancelled,
 }
 
-/// Sends a signal to the process group of a program.
-fn signal(child: &Child, signal: Signal) {
-    // This fails if the whole group has ended.
-    let _ = kill_process_group(Pid::from_child(child), signal);
+/// A program that was started, and its output so far.
+struct Running {
+    group: Arc<Group>,
+    stdout: Pipe,
+    stderr: Pipe,
 }
 
-/// Waits for output and reads it, or waits for the end of a process. Returns whether the process
-/// has ended.
-fn wait_for(process: Option<&OwnedFd>, streams: &mut [Stream]) -> std::io::Result<bool> {
-    let mut open: Vec<&mut Stream> = streams
-        .iter_mut()
-        .filter(|stream| stream.pipe.is_some())
-        .collect();
-    let pipes = open
-        .iter()
-        .filter_map(|stream| stream.pipe.as_ref())
-        .map(|pipe| PollFd::new(pipe, PollFlags::IN));
-    let mut all: Vec<PollFd<'_>> = pipes
-        .chain(process.map(|process| PollFd::new(process, PollFlags::IN)))
-        .collect();
-    match poll(
-        &mut all,
-        Some(&Timespec::try_from(POLL).map_err(std::io::Error::other)?),
-    ) {
-        Err(Errno::INTR) => return Ok(false),
-        polled => polled?,
-    };
-    let ready: Vec<bool> = all.iter().map(|one| !one.revents().is_empty()).collect();
-    for (stream, _) in open.iter_mut().zip(&ready).filter(|(_, ready)| **ready) {
-        stream.read()?;
-    }
-    Ok(process.is_some() && ready.last() == Some(&true))
-}
-
-/// The output that a program writes to one pipe.
-#[derive(Default)]
-struct Stream {
-    /// `None` once all writers have closed it.
-    pipe: Option<PipeReader>,
-    text: Vec<u8>,
-    /// How much of the text was logged.
-    passed_on: usize,
-    log: Option<File>,
-    on_line: Option<OnLine>,
-}
-
-impl Stream {
-    fn open(&mut self) -> std::io::Result<PipeWriter> {
-        let (reader, writer) = std::io::pipe()?;
-        self.pipe = Some(reader);
-        Ok(writer)
-    }
-
-    /// Reads once and logs complete lines.
-    fn read(&mut self) -> std::io::Result<()> {
-        let Some(pipe) = &mut self.pipe else {
-            return Ok(());
+impl Running {
+    /// Reads the output until the program has exited and no process holds its output open.
+    async fn finish(&mut self, kills_leftovers: bool) -> std::io::Result<()> {
+        let complete = futures::future::try_join3(
+            self.stdout.read_to_end(),
+            self.stderr.read_to_end(),
+            self.group.exited(),
+        );
+        let leftovers_killed = async {
+            self.group.exited().await?;
+            sleep(GRACE).await;
+            self.group.kill();
+            Ok(())
         };
-        let mut bytes = [0; 1 << 16];
-        let count = pipe.read(&mut bytes)?;
-        if count == 0 {
-            self.pipe = None;
+        tokio::select! {
+            result = complete => result.map(drop),
+            result = leftovers_killed, if kills_leftovers => result,
         }
-        let whole = bytes[..count]
-            .iter()
-            .rposition(|byte| *byte == b'\n')
-            .map(|at| self.text.len() + at + 1);
-        self.text.extend_from_slice(&bytes[..count]);
-        whole.map_or(Ok(()), |whole| self.pass_on(whole))
-    }
-
-    fn pass_on(&mut self, end: usize) -> std::io::Result<()> {
-        for line in self.text[self.passed_on..end].split_inclusive(|byte| *byte == b'\n') {
-            let line = String::from_utf8_lossy(line);
-            if let Some(log) = &mut self.log {
-                writeln!(log, "{:.3} {}", Timestamp::now(), line.trim_end())?;
-            }
-            if let Some(on_line) = &self.on_line {
-                on_line(line.trim_end());
-            }
-        }
-        self.passed_on = end;
-        Ok(())
-    }
-
-    /// Logs the last line even if it is incomplete, and returns the text.
-    fn close(mut self) -> std::io::Result<String> {
-        self.pass_on(self.text.len())?;
-        Ok(String::from_utf8_lossy(&self.text).into_owned())
     }
 }
 

@@ -1,4 +1,5 @@
 use std::sync::Mutex;
+use std::time::Instant;
 
 use super::*;
 
@@ -21,7 +22,7 @@ fn ends(pid: &str) -> bool {
         {
             return true;
         }
-        std::thread::sleep(POLL);
+        std::thread::sleep(Duration::from_millis(100));
     }
     false
 }
@@ -144,6 +145,100 @@ async fn a_program_ends_when_nobody_waits_for_it_any_more() {
             .is_err()
     );
     assert!(ends(&pid.recv().unwrap()));
+}
+
+/// Starts a script, and drops its future once it has printed a line. Returns that line.
+async fn abandon(script: &str) -> String {
+    let (send, mut lines) = tokio::sync::mpsc::unbounded_channel();
+    let command = sh(script).on_line(move |line| drop(send.send(line.to_owned())));
+    tokio::select! {
+        ended = command.output() => panic!("{ended:?}"),
+        line = lines.recv() => line.unwrap(),
+    }
+}
+
+fn runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap()
+}
+
+#[tokio::test]
+async fn an_abandoned_program_that_ignores_sigterm_is_killed_and_reaped() {
+    let pid = abandon("trap '' TERM; echo $$; exec sleep 1000").await;
+    let abandoned = Instant::now();
+    while Path::new("/proc").join(&pid).exists() {
+        assert!(abandoned.elapsed() < GRACE * 3, "{pid} is still there");
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert!(abandoned.elapsed() >= GRACE);
+}
+
+#[test]
+fn a_program_may_clean_up_when_its_runtime_ends() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("cleaned");
+    let script = format!(
+        "trap 'sleep 0.5; echo once >> {}; exit' TERM; echo begun; sleep 1000 & wait",
+        file.display()
+    );
+    runtime().block_on(abandon(&script));
+    assert_eq!(std::fs::read_to_string(file).unwrap(), "once\n");
+}
+
+#[test]
+fn grandchildren_that_ignore_sigterm_do_not_outlive_the_runtime() {
+    let script = r#"sh -c 'trap "" TERM; echo $$; exec sleep 1000' & wait"#;
+    let pid = runtime().block_on(abandon(script));
+    assert!(ends(&pid), "the grandchild {pid} is still running");
+}
+
+#[test]
+fn several_runtimes_run_programs_at_once_and_in_turn() {
+    let run_many = || {
+        for number in 0..20 {
+            let output = runtime().block_on(sh(&format!("echo {number}")).output());
+            assert_eq!(output.unwrap().stdout, format!("{number}\n"));
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(run_many);
+        }
+    });
+}
+
+#[tokio::test]
+async fn a_program_goes_on_while_its_future_is_not_polled() {
+    let (send, mut lines) = tokio::sync::mpsc::unbounded_channel();
+    let command = sh("seq 100000").on_line(move |line| send.send(line.to_owned()).unwrap());
+    let mut run = pin!(command.deadline(Duration::MAX).output());
+    assert!(futures::poll!(&mut run).is_pending());
+    while lines.recv().await.unwrap() != "100000" {}
+    assert_eq!(run.await.unwrap().stdout.lines().count(), 100_000);
+}
+
+#[test]
+fn a_deadline_stops_a_program_that_never_stops_printing() {
+    let error = run(&sh("exec yes").deadline(Duration::from_millis(200))).unwrap_err();
+    assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
+}
+
+#[test]
+fn a_deadline_stops_a_program_that_has_closed_its_output() {
+    let command = sh("printf begun; exec sleep 1000 >&- 2>&-").deadline(Duration::from_secs(1));
+    let error = run(&command).unwrap_err();
+    assert!(matches!(error, ProcessError::Deadline { .. }), "{error:?}");
+    assert_eq!(error.tail(), ["begun"]);
+}
+
+#[test]
+fn an_incomplete_last_line_is_passed_on() {
+    let (send, lines) = std::sync::mpsc::channel();
+    let command = sh("printf 'one\\ntwo'; setsid sleep 20 &").kill_leftovers();
+    run(&command.on_line(move |line| send.send(line.to_owned()).unwrap())).unwrap();
+    assert_eq!(Vec::from_iter(lines), ["one", "two"]);
 }
 
 #[test]
