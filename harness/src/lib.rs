@@ -39,5 +39,6 @@ mod schema;
 mod syntax;
 mod template;
 pub mod testing;
+pub mod written;
 
 pub use cli::main;

@@ -26,7 +26,7 @@ pub use crate::machine::site::{Site, VmBox, prefix as run_prefix};
 pub use crate::machine::ssh::Ssh;
 pub use crate::machine::vagrant::{Vagrant, render as render_vagrantfile};
 pub use crate::machine::{Fleet, MachineError, providers, remove as remove_machines};
-pub use crate::model::{Layout, Machine, MachineName, State, Target, Topology};
+pub use crate::model::{Layout, Machine, MachineName, Service, State, Target, Topology};
 pub use crate::paths::state as state_folder;
 pub use crate::plan::{check as check_steps, unsupported as unsupported_steps};
 pub use crate::problem::Problem;

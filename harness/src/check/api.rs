@@ -317,3 +317,51 @@ fn unready(name: &str, history: &History) -> Option<String> {
 fn sent_since(history: &History, since: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
     between(&history.requests, since, f64::INFINITY)
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Check {
+    /// The API answers through the balancer.
+    ///
+    /// YAML: `api: reachable`
+    pub fn api_reachable() -> Self {
+        Self(json!({ "api": "reachable" }))
+    }
+
+    /// The API servers of these masters are ready. Quorate asks them directly, at `/readyz`.
+    ///
+    /// YAML: `{ api: reachable, on: master2 }`
+    pub fn api_reachable_on(masters: impl Into<written::Target>) -> Self {
+        Self(json!({ "api": "reachable", "on": masters.into() }))
+    }
+
+    /// Eight requests in a row through the balancer have failed.
+    ///
+    /// YAML: `api: unreachable`
+    pub fn api_unreachable() -> Self {
+        Self(json!({ "api": "unreachable" }))
+    }
+
+    /// The API servers of these masters are not ready. Quorate asks them directly, at `/readyz`.
+    ///
+    /// YAML: `{ api: unreachable, on: master2 }`
+    pub fn api_unreachable_on(masters: impl Into<written::Target>) -> Self {
+        Self(json!({ "api": "unreachable", "on": masters.into() }))
+    }
+
+    /// Every master has answered a request through the balancer since the step began. This cannot
+    /// be an invariant.
+    ///
+    /// YAML: `api: balanced`
+    pub fn api_balanced() -> Self {
+        Self(json!({ "api": "balanced" }))
+    }
+
+    /// Like [`api_balanced`](Self::api_balanced), but only these masters must have answered.
+    ///
+    /// YAML: `{ api: balanced, on: master2 }`
+    pub fn api_balanced_on(masters: impl Into<written::Target>) -> Self {
+        Self(json!({ "api": "balanced", "on": masters.into() }))
+    }
+}

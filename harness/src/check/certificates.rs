@@ -155,6 +155,25 @@ fn timestamp(seconds: u64) -> Timestamp {
         .unwrap_or(Timestamp::MAX)
 }
 
+use crate::written;
+
+impl written::Check {
+    /// All API servers and etcd members serve certificates that are valid now.
+    ///
+    /// YAML: `certificates: valid`
+    pub fn certificates_valid() -> Self {
+        Self(json!({ "certificates": "valid" }))
+    }
+
+    /// All API servers and etcd members serve certificates that stay valid for 1 to 36500 days. You
+    /// can expect this check, but not hold it: there, `for` is the time to hold it.
+    ///
+    /// YAML: `{ certificates: valid, for: 300d }`
+    pub fn certificates_valid_for_days(days: u32) -> Self {
+        Self(json!({ "certificates": "valid", "for": format!("{days}d") }))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use base64::Engine;

@@ -149,6 +149,17 @@ fn ignored(history: &History, stale: &[String]) -> String {
     }
 }
 
+use crate::written;
+
+impl written::Check {
+    /// A new Service gets its Endpoints from the controller manager within 5 s.
+    ///
+    /// YAML: `controllers: working`
+    pub fn controllers_working() -> Self {
+        Self(json!({ "controllers": "working" }))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

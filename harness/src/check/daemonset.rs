@@ -104,3 +104,24 @@ impl Definition for DaemonSet {
         Ok(pods::run_on(&machines, &mine, missing, topology, history))
     }
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Check {
+    /// A DaemonSet has one Running and Ready pod on each master, and none elsewhere. Write
+    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ daemonset: sh-cgi, pods: one-per-master }`
+    pub fn daemonset_on_every_master(name: impl Into<String>) -> Self {
+        Self(json!({ "daemonset": name.into(), "pods": Placement::OnePerMaster }))
+    }
+
+    /// A DaemonSet has one Running and Ready pod on each node, and none elsewhere. Write
+    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ daemonset: sh-cgi, pods: one-per-node }`
+    pub fn daemonset_on_every_node(name: impl Into<String>) -> Self {
+        Self(json!({ "daemonset": name.into(), "pods": Placement::OnePerNode }))
+    }
+}

@@ -125,6 +125,17 @@ fn judge_lookups(machine: &MachineName, output: &str) -> Judgement {
     }
 }
 
+use crate::written;
+
+impl written::Check {
+    /// Pods on every running node can look up the name of a Service.
+    ///
+    /// YAML: `dns: resolves`
+    pub fn dns_resolves() -> Self {
+        Self(json!({ "dns": "resolves" }))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -326,3 +326,37 @@ fn alarmed(all: &[(&str, Member<'_>)]) -> Result<Judgement, Doubt> {
     };
     Err(doubts.into_iter().reduce(Doubt::and).unwrap_or_else(silent))
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Check {
+    /// All etcd members serve, raise no alarm, follow the same leader and hold the same data.
+    ///
+    /// YAML: `etcd: healthy`
+    pub fn etcd_healthy() -> Self {
+        Self(json!({ "etcd": "healthy" }))
+    }
+
+    /// Like [`etcd_healthy`](Self::etcd_healthy), with this many members instead of one on every
+    /// machine that runs etcd.
+    ///
+    /// YAML: `{ etcd: healthy, members: 2 }`
+    pub fn etcd_healthy_with_members(members: u32) -> Self {
+        Self(json!({ "etcd": "healthy", "members": members }))
+    }
+
+    /// No etcd member has a leader.
+    ///
+    /// YAML: `etcd: leaderless`
+    pub fn etcd_leaderless() -> Self {
+        Self(json!({ "etcd": "leaderless" }))
+    }
+
+    /// An etcd member has raised an alarm, such as `NOSPACE`.
+    ///
+    /// YAML: `etcd: alarmed`
+    pub fn etcd_alarmed() -> Self {
+        Self(json!({ "etcd": "alarmed" }))
+    }
+}

@@ -472,3 +472,157 @@ impl fmt::Display for Invariant {
         }
     }
 }
+
+use crate::written;
+
+impl written::Invariant {
+    /// Every outage of the API is shorter than this. The lowest limit is 500 ms.
+    ///
+    /// YAML: `api: { outage-below: 15s }`
+    pub fn api_outage_below(limit: Duration) -> Self {
+        Self::outage_below(written::Traffic::api(), limit)
+    }
+
+    /// Less than this percentage of all requests to the API fail. It is above 0 and at most 100:
+    /// `5.0` means 5 %.
+    ///
+    /// YAML: `api: { error-share-below: 5% }`
+    pub fn api_error_share_below(percent: f64) -> Self {
+        Self::error_share_below(written::Traffic::api(), percent)
+    }
+
+    /// The p99 latency of all successful requests to the API is lower than this.
+    ///
+    /// YAML: `api: { latency-p99-below: 2s }`
+    pub fn api_latency_p99_below(limit: Duration) -> Self {
+        Self::latency_p99_below(written::Traffic::api(), limit)
+    }
+
+    /// Every outage of this traffic is shorter than this. The lowest limit is 500 ms, or 2 s over a
+    /// reused connection.
+    ///
+    /// YAML: `http: { url: "http://master1:30080/", outage-below: 10s }`
+    pub fn outage_below(traffic: written::Traffic, limit: Duration) -> Self {
+        Self(written::with_parameter(
+            traffic.0,
+            "outage-below",
+            format_duration(limit),
+        ))
+    }
+
+    /// Less than this percentage of this traffic fails. It is above 0 and at most 100: `5.0` means
+    /// 5 %.
+    ///
+    /// YAML: `http: { url: "http://master1:30080/", error-share-below: 5% }`
+    pub fn error_share_below(traffic: written::Traffic, percent: f64) -> Self {
+        let limit = format!("{percent}%");
+        Self(written::with_parameter(
+            traffic.0,
+            "error-share-below",
+            limit,
+        ))
+    }
+
+    /// The p99 latency of all successful requests is lower than this. This works only for traffic
+    /// to the API.
+    ///
+    /// YAML: `api: { connection: reused, latency-p99-below: 2s }`
+    pub fn latency_p99_below(traffic: written::Traffic, limit: Duration) -> Self {
+        Self(written::with_parameter(
+            traffic.0,
+            "latency-p99-below",
+            format_duration(limit),
+        ))
+    }
+
+    /// All of Quorate's acknowledged writes to the API can be read back at the end, in order.
+    ///
+    /// YAML: `writes: { none-lost: true }`
+    pub fn no_write_lost() -> Self {
+        Self(json!({ "writes": { "none-lost": true } }))
+    }
+
+    /// Every time in which no write to the API is acknowledged is shorter than this. The lowest
+    /// limit is 500 ms.
+    ///
+    /// YAML: `writes: { pause-below: 10s }`
+    pub fn write_pause_below(limit: Duration) -> Self {
+        Self(json!({ "writes": { "pause-below": format_duration(limit) } }))
+    }
+
+    /// The p99 latency of all acknowledged writes to the API is lower than this.
+    ///
+    /// YAML: `writes: { latency-p99-below: 500ms }`
+    pub fn write_latency_p99_below(limit: Duration) -> Self {
+        Self(json!({ "writes": { "latency-p99-below": format_duration(limit) } }))
+    }
+
+    /// A watch through the balancer delivers every acknowledged write.
+    ///
+    /// YAML: `watch: { none-missed: true }`
+    pub fn watch_misses_nothing() -> Self {
+        Self(json!({ "watch": { "none-missed": true } }))
+    }
+
+    /// A watch through the balancer delivers nothing twice.
+    ///
+    /// YAML: `watch: { none-repeated: true }`
+    pub fn watch_repeats_nothing() -> Self {
+        Self(json!({ "watch": { "none-repeated": true } }))
+    }
+
+    /// Every interruption or delay of a watch is shorter than this. An outage of the API counts
+    /// too. The lowest limit is 1 s.
+    ///
+    /// YAML: `watch: { gap-below: 30s }`
+    pub fn watch_gap_below(limit: Duration) -> Self {
+        Self(json!({ "watch": { "gap-below": format_duration(limit) } }))
+    }
+}
+
+impl written::Traffic {
+    /// Four requests a second to the API through the balancer, each over a new connection.
+    ///
+    /// YAML: `api: { … }`
+    pub fn api() -> Self {
+        Self(json!({ "api": {} }))
+    }
+
+    /// One request a second to the API through the balancer. All share one connection until it
+    /// fails, like those of a kubelet. They cannot come from a pod.
+    ///
+    /// YAML: `api: { connection: reused, … }`
+    pub fn api_over_reused_connection() -> Self {
+        Self(json!({ "api": { "connection": "reused" } }))
+    }
+
+    /// Four HTTP requests a second to an application. It must answer with a status below 400. The
+    /// name of a machine stands for its address.
+    ///
+    /// YAML: `http: { url: "http://master1:30080/", … }`
+    pub fn http(url: impl Into<String>) -> Self {
+        Self(json!({ "http": { "url": url.into() } }))
+    }
+
+    /// Four TCP connections a second to a host and port.
+    ///
+    /// YAML: `tcp: { address: "master1:5432", … }`
+    pub fn tcp(address: impl Into<String>) -> Self {
+        Self(json!({ "tcp": { "address": address.into() } }))
+    }
+
+    /// Four DNS lookups a second.
+    ///
+    /// YAML: `lookup: { name: shop.example.com, … }`
+    pub fn lookup(name: impl Into<String>) -> Self {
+        Self(json!({ "lookup": { "name": name.into() } }))
+    }
+
+    /// Sends the requests from a pod on this node instead of from this host. Requests to the API
+    /// then go through the Service `kubernetes`. None are sent while the node is off.
+    ///
+    /// YAML: `from: worker1`
+    pub fn in_pod_on(self, node: impl Into<String>) -> Self {
+        Self(written::with_parameter(self.0, "from", node.into()))
+    }
+}

@@ -78,3 +78,24 @@ impl Definition for LeaseMoved {
         })
     }
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Check {
+    /// The lease of the scheduler has moved to another machine since the latest fault. This cannot
+    /// be an invariant.
+    ///
+    /// YAML: `{ lease: kube-scheduler, is: moved }`
+    pub fn scheduler_lease_moved() -> Self {
+        Self(json!({ "lease": Service::KubeScheduler, "is": "moved" }))
+    }
+
+    /// The lease of the controller manager has moved to another machine since the latest fault.
+    /// This cannot be an invariant.
+    ///
+    /// YAML: `{ lease: kube-controller-manager, is: moved }`
+    pub fn controller_manager_lease_moved() -> Self {
+        Self(json!({ "lease": Service::KubeControllerManager, "is": "moved" }))
+    }
+}

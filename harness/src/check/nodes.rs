@@ -133,3 +133,29 @@ fn has_state(name: &str, state: NodeState, topology: &Topology, history: &Histor
         )),
     }
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Check {
+    /// All masters and workers are Ready.
+    ///
+    /// YAML: `nodes: ready`
+    pub fn nodes_ready() -> Self {
+        Self(json!({ "nodes": "ready" }))
+    }
+
+    /// These masters or workers are Ready.
+    ///
+    /// YAML: `{ node: master2, is: ready }`
+    pub fn node_ready(node: impl Into<written::Target>) -> Self {
+        Self(json!({ "node": node.into(), "is": NodeState::Ready }))
+    }
+
+    /// The Ready condition of all these masters or workers is False or Unknown.
+    ///
+    /// YAML: `{ node: master2, is: not-ready }`
+    pub fn node_not_ready(node: impl Into<written::Target>) -> Self {
+        Self(json!({ "node": node.into(), "is": NodeState::NotReady }))
+    }
+}

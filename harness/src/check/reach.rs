@@ -197,6 +197,25 @@ fn reached(from: &MachineName, to: &PodAddress, output: &str) -> Judgement {
     }
 }
 
+use crate::written;
+
+impl written::Check {
+    /// All running pods of a DaemonSet reach each other across machines, over HTTP on port 8080.
+    /// Write `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ pods: connected, of: sh-cgi }`
+    pub fn pods_connected(daemonset: impl Into<String>) -> Self {
+        Self(json!({ "pods": "connected", "of": daemonset.into() }))
+    }
+
+    /// Like [`pods_connected`](Self::pods_connected), for pods that listen on another port.
+    ///
+    /// YAML: `{ pods: connected, of: sh-cgi, port: 80 }`
+    pub fn pods_connected_on_port(daemonset: impl Into<String>, port: u16) -> Self {
+        Self(json!({ "pods": "connected", "of": daemonset.into(), "port": port }))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -175,3 +175,46 @@ impl Definition for Replicas {
         })
     }
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Check {
+    /// A Deployment has exactly this many Running and Ready pods, from 1 to 1000. Write
+    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ deployment: web, pods: 4 }`
+    pub fn deployment_ready(name: impl Into<String>, pods: u32) -> Self {
+        Self(json!({ "deployment": name.into(), "pods": pods }))
+    }
+
+    /// Like [`deployment_ready`](Self::deployment_ready), and all pods run on these nodes.
+    ///
+    /// YAML: `{ deployment: web, pods: 4, on: workers }`
+    pub fn deployment_ready_on(
+        name: impl Into<String>,
+        pods: u32,
+        on: impl Into<written::Target>,
+    ) -> Self {
+        Self(json!({ "deployment": name.into(), "pods": pods, "on": on.into() }))
+    }
+
+    /// A StatefulSet has exactly this many Running and Ready pods, from 1 to 1000. Write
+    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ statefulset: db, pods: 4 }`
+    pub fn statefulset_ready(name: impl Into<String>, pods: u32) -> Self {
+        Self(json!({ "statefulset": name.into(), "pods": pods }))
+    }
+
+    /// Like [`statefulset_ready`](Self::statefulset_ready), and all pods run on these nodes.
+    ///
+    /// YAML: `{ statefulset: db, pods: 4, on: workers }`
+    pub fn statefulset_ready_on(
+        name: impl Into<String>,
+        pods: u32,
+        on: impl Into<written::Target>,
+    ) -> Self {
+        Self(json!({ "statefulset": name.into(), "pods": pods, "on": on.into() }))
+    }
+}

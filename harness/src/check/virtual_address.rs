@@ -72,3 +72,15 @@ impl Definition for Held {
         }
     }
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Check {
+    /// Exactly one machine has the virtual address of the API.
+    ///
+    /// YAML: `virtual-address: held`
+    pub fn virtual_address_held() -> Self {
+        Self(json!({ "virtual-address": "held" }))
+    }
+}

@@ -171,6 +171,34 @@ fn wrong(audit: &WritesAudit) -> Option<String> {
     (!wrong.is_empty()).then(|| format!("{} ({})", wrong.join("; "), examples.join(", ")))
 }
 
+use crate::written;
+use serde_json::json;
+
+impl written::Check {
+    /// Quorate's latest write to the API succeeded.
+    ///
+    /// YAML: `writes: acknowledged`
+    pub fn writes_acknowledged() -> Self {
+        Self(json!({ "writes": "acknowledged" }))
+    }
+
+    /// None of Quorate's writes to the API has succeeded since the step began, and they have failed
+    /// for 2 s.
+    ///
+    /// YAML: `writes: stopped`
+    pub fn writes_stopped() -> Self {
+        Self(json!({ "writes": "stopped" }))
+    }
+
+    /// All of Quorate's acknowledged writes to the API can be read back. This cannot be an
+    /// invariant.
+    ///
+    /// YAML: `writes: present`
+    pub fn writes_present() -> Self {
+        Self(json!({ "writes": "present" }))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

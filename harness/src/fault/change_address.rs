@@ -37,3 +37,16 @@ pub(super) fn facts() -> Facts {
         ..Facts::on_machine(&KEY, "replaces the address of the network interface")
     }
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Fault {
+    /// Gives machines another address on the private network. [`restore`](Self::restore) reverts
+    /// it.
+    ///
+    /// YAML: `change-address: master2`
+    pub fn change_address(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "change-address": on.into() }))
+    }
+}

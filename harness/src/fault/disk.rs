@@ -126,3 +126,31 @@ pub(super) fn slow(rate: u64) -> Facts {
         ..Facts::on_machine(&SLOW, "limits the control group of etcd's container")
     }
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Fault {
+    /// Fills the file system that holds etcd's data. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `fill-disk: { on: master2 }`
+    pub fn fill_disk(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "fill-disk": { "on": on.into() } }))
+    }
+
+    /// Like [`fill_disk`](Self::fill_disk), but leaves some space free, from 1 KiB to less than 384
+    /// MiB. It is rounded down to whole KiB.
+    ///
+    /// YAML: `fill-disk: { on: master2, leave: 1MiB }`
+    pub fn fill_disk_leaving(on: impl Into<written::Target>, bytes: u64) -> Self {
+        Self(json!({ "fill-disk": { "on": on.into(), "leave": format_size(bytes) } }))
+    }
+
+    /// Limits how fast etcd can write to its disk. The rate is from 1 KiB/s to 128 MiB/s, and is
+    /// rounded down to whole KiB. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `slow-disk: { on: master2, rate: 1MiB }`
+    pub fn slow_disk(on: impl Into<written::Target>, bytes_per_second: u64) -> Self {
+        Self(json!({ "slow-disk": { "on": on.into(), "rate": format_size(bytes_per_second) } }))
+    }
+}

@@ -60,6 +60,19 @@ pub(super) fn facts(leave: u64) -> Facts {
     }
 }
 
+use crate::written;
+use serde_json::json;
+
+impl written::Fault {
+    /// Uses up the memory of machines until only `leave_bytes` are available. That must be at least
+    /// 64 MiB, and is rounded down to whole KiB. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `eat-memory: { on: master2, leave: 100MiB }`
+    pub fn eat_memory(on: impl Into<written::Target>, leave_bytes: u64) -> Self {
+        Self(json!({ "eat-memory": { "on": on.into(), "leave": format_size(leave_bytes) } }))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;

@@ -128,3 +128,16 @@ pub(super) fn facts(certificate: Certificate) -> Facts {
         )
     }
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Fault {
+    /// Replaces a certificate of the control plane with one that has expired, and restarts the
+    /// program that uses it. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `expire: { certificate: apiserver, on: master2 }`
+    pub fn expire(certificate: Certificate, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "expire": { "certificate": certificate, "on": on.into() } }))
+    }
+}

@@ -144,3 +144,15 @@ pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -
     );
     Ok(Done { begun, proof })
 }
+
+use crate::written;
+
+impl written::Fault {
+    /// Fills etcd's database to its quota. This raises the alarm `NOSPACE`, which stops writes in
+    /// the whole cluster. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `fill-etcd: master2`
+    pub fn fill_etcd(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "fill-etcd": on.into() }))
+    }
+}

@@ -360,5 +360,19 @@ impl FaultContext<'_> {
     }
 }
 
+use crate::written;
+use serde_json::json;
+
+impl written::Fault {
+    /// Ends the faults on these machines, such as [`partition`](Self::partition) or
+    /// [`fill_disk`](Self::fill_disk), the latest first. It does not start machines, services or
+    /// units.
+    ///
+    /// YAML: `restore: master2`
+    pub fn restore(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "restore": on.into() }))
+    }
+}
+
 #[cfg(test)]
 mod tests;

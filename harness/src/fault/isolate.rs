@@ -63,3 +63,15 @@ pub(super) async fn plug(
         proof: format!("{}; in the machine {carrier}", link.proof),
     })
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Fault {
+    /// Unplugs machines from the private network. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `isolate: master2`
+    pub fn isolate(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "isolate": on.into() }))
+    }
+}

@@ -242,3 +242,69 @@ pub(super) fn block(ports: &[u16], direction: Direction) -> Facts {
         ..Facts::on_machine(&BLOCK, DROPS)
     }
 }
+
+use crate::written;
+
+impl written::Fault {
+    /// Drops all packets between the machines `on` and the machines `from`.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `partition: { on: master1, from: others }`
+    pub fn partition(on: impl Into<written::Target>, from: impl Into<written::Peers>) -> Self {
+        Self(json!({ "partition": { "on": on.into(), "from": from.into() } }))
+    }
+
+    /// Like [`partition`](Self::partition), but drops only packets to the machines `on`.
+    ///
+    /// YAML: `partition: { on: master1, from: others, direction: in }`
+    pub fn partition_incoming(
+        on: impl Into<written::Target>,
+        from: impl Into<written::Peers>,
+    ) -> Self {
+        Self::partition(on, from).only(Direction::In)
+    }
+
+    /// Like [`partition`](Self::partition), but drops only packets that the machines `on` send.
+    ///
+    /// YAML: `partition: { on: master1, from: others, direction: out }`
+    pub fn partition_outgoing(
+        on: impl Into<written::Target>,
+        from: impl Into<written::Peers>,
+    ) -> Self {
+        Self::partition(on, from).only(Direction::Out)
+    }
+
+    /// Drops packets to 1 to 15 TCP and UDP ports, both to the machines and from them.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `block: { on: master2, ports: [2379, 2380] }`
+    pub fn block(on: impl Into<written::Target>, ports: impl IntoIterator<Item = u16>) -> Self {
+        let ports: Vec<u16> = ports.into_iter().collect();
+        Self(json!({ "block": { "on": on.into(), "ports": ports } }))
+    }
+
+    /// Like [`block`](Self::block), but drops only packets to these ports of the machines.
+    ///
+    /// YAML: `block: { on: master2, ports: [2379, 2380], direction: in }`
+    pub fn block_incoming(
+        on: impl Into<written::Target>,
+        ports: impl IntoIterator<Item = u16>,
+    ) -> Self {
+        Self::block(on, ports).only(Direction::In)
+    }
+
+    /// Like [`block`](Self::block), but drops only packets from the machines to these ports on
+    /// other machines.
+    ///
+    /// YAML: `block: { on: master2, ports: [2379, 2380], direction: out }`
+    pub fn block_outgoing(
+        on: impl Into<written::Target>,
+        ports: impl IntoIterator<Item = u16>,
+    ) -> Self {
+        Self::block(on, ports).only(Direction::Out)
+    }
+
+    fn only(self, direction: Direction) -> Self {
+        Self(written::with_parameter(self.0, "direction", direction))
+    }
+}

@@ -270,3 +270,58 @@ async fn restart_from_inside(
         "interrupted before {machine} was back"
     )))
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Fault {
+    /// Cuts the power to machines. [`start`](Self::start) reverts it.
+    ///
+    /// YAML: `kill: master2`
+    pub fn kill(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "kill": on.into() }))
+    }
+
+    /// Shuts machines down cleanly. [`start`](Self::start) reverts it.
+    ///
+    /// YAML: `stop: master2`
+    pub fn stop(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "stop": on.into() }))
+    }
+
+    /// Powers machines on after [`kill`](Self::kill) or [`stop`](Self::stop).
+    ///
+    /// YAML: `start: master2`
+    pub fn start(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "start": on.into() }))
+    }
+
+    /// Shuts machines down cleanly and powers them on again.
+    ///
+    /// YAML: `reboot: master2`
+    pub fn reboot(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "reboot": on.into() }))
+    }
+
+    /// Restarts machines at once, as after a crash. Nothing is shut down, and files may be
+    /// incomplete.
+    ///
+    /// YAML: `crash: master2`
+    pub fn crash(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "crash": on.into() }))
+    }
+
+    /// Freezes machines: nothing in them runs. [`resume`](Self::resume) reverts it.
+    ///
+    /// YAML: `pause: master2`
+    pub fn pause(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "pause": on.into() }))
+    }
+
+    /// Lets machines continue after [`pause`](Self::pause).
+    ///
+    /// YAML: `resume: master2`
+    pub fn resume(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "resume": on.into() }))
+    }
+}

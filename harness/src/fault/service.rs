@@ -232,3 +232,58 @@ pub(super) fn kill_process(name: &str) -> Facts {
         ..Facts::brief(&KILL_PROCESS)
     }
 }
+
+use crate::written;
+
+impl written::Fault {
+    /// Stops a service and keeps it down. [`start_service`](Self::start_service) reverts it.
+    ///
+    /// YAML: `stop-service: { service: etcd, on: master2 }`
+    pub fn stop_service(service: Service, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "stop-service": { "service": service, "on": on.into() } }))
+    }
+
+    /// Kills the processes of a service. kubelet or systemd restarts them.
+    ///
+    /// YAML: `kill-service: { service: etcd, on: master2 }`
+    pub fn kill_service(service: Service, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "kill-service": { "service": service, "on": on.into() } }))
+    }
+
+    /// Starts a service after [`stop_service`](Self::stop_service).
+    ///
+    /// YAML: `start-service: { service: etcd, on: master2 }`
+    pub fn start_service(service: Service, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "start-service": { "service": service, "on": on.into() } }))
+    }
+
+    /// Stops a service and starts it again.
+    ///
+    /// YAML: `restart-service: { service: etcd, on: master2 }`
+    pub fn restart_service(service: Service, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "restart-service": { "service": service, "on": on.into() } }))
+    }
+
+    /// Stops any systemd unit and keeps it down. A name without a suffix is a service.
+    /// [`start_unit`](Self::start_unit) reverts it.
+    ///
+    /// YAML: `stop-unit: { unit: keepalived, on: balancer }`
+    pub fn stop_unit(unit: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "stop-unit": { "unit": unit.into(), "on": on.into() } }))
+    }
+
+    /// Starts a systemd unit after [`stop_unit`](Self::stop_unit).
+    ///
+    /// YAML: `start-unit: { unit: keepalived, on: balancer }`
+    pub fn start_unit(unit: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "start-unit": { "unit": unit.into(), "on": on.into() } }))
+    }
+
+    /// Kills all processes of a program, in containers too. `name` is its file name, without the
+    /// folder.
+    ///
+    /// YAML: `kill-process: { name: calico-node, on: master2 }`
+    pub fn kill_process(name: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "kill-process": { "name": name.into(), "on": on.into() } }))
+    }
+}

@@ -47,3 +47,25 @@ pub(super) fn facts(by: SignedDuration) -> Facts {
         )
     }
 }
+
+use crate::written;
+use std::time::Duration;
+
+impl written::Fault {
+    /// Sets the clock of machines forward by 1 ms to 24 h. This needs virtual machines.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `skew-clock: { on: master2, by: 5m }`
+    pub fn skew_clock_forward(on: impl Into<written::Target>, by: Duration) -> Self {
+        Self(json!({ "skew-clock": { "on": on.into(), "by": format_duration(by) } }))
+    }
+
+    /// Sets the clock of machines back by 1 ms to 24 h. This needs virtual machines.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `skew-clock: { on: master2, by: -5m }`
+    pub fn skew_clock_back(on: impl Into<written::Target>, by: Duration) -> Self {
+        let by = format!("-{}", format_duration(by));
+        Self(json!({ "skew-clock": { "on": on.into(), "by": by } }))
+    }
+}

@@ -117,3 +117,44 @@ pub(super) fn facts(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32
         )
     }
 }
+
+use crate::written;
+
+impl written::Fault {
+    /// Limits, delays or drops what machines send to the private network.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `slow: { on: master2, rate: 1mbit }`
+    pub fn slow(on: impl Into<written::Target>, slowdown: written::Slowdown) -> Self {
+        let parameters = written::merged(json!({ "on": on.into() }), slowdown.0);
+        Self(json!({ "slow": parameters }))
+    }
+}
+
+impl written::Slowdown {
+    /// Limits the bandwidth, from 8 kbit/s to 10 Gbit/s. It is rounded down to whole kilobits.
+    ///
+    /// YAML: `rate: 1mbit`
+    pub fn rate(bits_per_second: u64) -> Self {
+        Self(json!({ "rate": format_rate(bits_per_second) }))
+    }
+
+    /// Adds latency, from 1 ms to less than 2 s. This needs a kernel with netem.
+    ///
+    /// YAML: `delay: 100ms`
+    pub fn delay(delay: Duration) -> Self {
+        Self(json!({ "delay": format_duration(delay) }))
+    }
+
+    /// Drops 1 to 100 percent of the packets at random. This needs a kernel with netem.
+    ///
+    /// YAML: `loss: 5%`
+    pub fn loss(percent: u8) -> Self {
+        Self(json!({ "loss": format!("{percent}%") }))
+    }
+
+    /// Combines two slowdowns. If both set the same thing, the second one counts.
+    pub fn and(self, other: Self) -> Self {
+        Self(written::merged(self.0, other.0))
+    }
+}

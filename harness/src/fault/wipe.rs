@@ -264,6 +264,17 @@ pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -
     })
 }
 
+use crate::written;
+
+impl written::Fault {
+    /// Stops etcd members and deletes their data. [`restore`](Self::restore) replaces the members.
+    ///
+    /// YAML: `wipe: master2`
+    pub fn wipe(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "wipe": on.into() }))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,6 +14,6 @@ pub(crate) use app::*;
 pub(crate) use attachment::*;
 pub(crate) use kubernetes::*;
 pub use layout::*;
-pub(crate) use service::*;
+pub use service::*;
 pub use target::*;
 pub use topology::*;

@@ -51,3 +51,29 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     });
     Some(Load { writes, database })
 }
+
+use crate::written;
+use serde_json::json;
+
+impl written::Load {
+    /// Sends 1 to 2000 writes a second to the API, besides the four that Quorate checks. On your
+    /// own cluster, the limit is 100.
+    ///
+    /// YAML: `load: { writes: 200 }`
+    pub fn writes_per_second(writes: u32) -> Self {
+        Self(json!({ "writes": writes }))
+    }
+
+    /// Fills etcd's database to this size, at most 1536 MiB. It is rounded down to whole KiB. Only
+    /// for clusters that Quorate builds.
+    ///
+    /// YAML: `load: { database: 1GiB }`
+    pub fn database(bytes: u64) -> Self {
+        Self(json!({ "database": format_size(bytes) }))
+    }
+
+    /// Combines two loads. If both set the same thing, the second one counts.
+    pub fn and(self, other: Self) -> Self {
+        Self(written::merged(self.0, other.0))
+    }
+}

@@ -188,3 +188,78 @@ pub(super) fn decode_common(
         ..Procedure::default()
     }
 }
+
+use crate::written;
+
+impl written::Procedure {
+    /// Runs Bash commands on this host, and fails if they fail. They stop at the first error, and
+    /// have ten minutes unless you set [`within`](Self::within). `KUBECONFIG` gives them access to
+    /// the cluster.
+    ///
+    /// YAML: `run: { command: ./replace-master.sh, within: 10m }`
+    pub fn command(command: impl Into<String>) -> Self {
+        Self(json!({ "run": { "command": command.into(), "within": "10m" } }))
+    }
+
+    /// Sets the time limit, from 1 ms to 24 h. Only for commands.
+    ///
+    /// YAML: `within: 2m`
+    pub fn within(self, limit: Duration) -> Self {
+        self.with("within", duration::format_duration(limit))
+    }
+
+    /// Runs it as root on these machines, one after the other.
+    ///
+    /// YAML: `on: master1`
+    pub fn on(self, machines: impl Into<written::Target>) -> Self {
+        self.with("on", machines.into())
+    }
+
+    /// Begins on all machines at the same time.
+    ///
+    /// YAML: `at-once: true`
+    pub fn at_once(self) -> Self {
+        self.with("at-once", true)
+    }
+
+    /// Expects an error with this text in the last lines of the output.
+    ///
+    /// YAML: `fails-with: no space left`
+    pub fn fails_with(self, text: impl Into<String>) -> Self {
+        self.with("fails-with", text.into())
+    }
+
+    /// Injects a fault just before the procedure, and reverts it right after it.
+    ///
+    /// YAML: `while: { isolate: master3 }`
+    pub fn during(self, fault: written::Fault) -> Self {
+        self.with("while", fault)
+    }
+
+    /// Says that the command ends the faults on these machines. It fails if one is still active
+    /// afterwards. Only for commands.
+    ///
+    /// YAML: `repairs: master2`
+    pub fn repairs(self, machines: impl Into<written::Target>) -> Self {
+        self.with("repairs", machines.into())
+    }
+
+    /// Says that the command saves a snapshot of etcd. Only for commands.
+    ///
+    /// YAML: `snapshot: saved`
+    pub fn saves_snapshot(self) -> Self {
+        self.with("snapshot", "saved")
+    }
+
+    /// Says that the command restores the latest snapshot of etcd, so that writes to the API since
+    /// that snapshot must be gone. Only for commands.
+    ///
+    /// YAML: `snapshot: restored`
+    pub fn restores_snapshot(self) -> Self {
+        self.with("snapshot", "restored")
+    }
+
+    pub(super) fn with(self, key: &str, value: impl serde::Serialize) -> Self {
+        Self(written::with_parameter(self.0, key, value))
+    }
+}

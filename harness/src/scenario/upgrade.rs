@@ -132,6 +132,26 @@ pub(super) fn choose_versions(
     kubernetes.upgraded_from = Some(from);
 }
 
+use crate::written;
+
+impl written::Procedure {
+    /// Upgrades Kubernetes on masters or workers with kubeadm, one after the other. Upgrade the
+    /// first master alone: it also changes the configuration of the whole cluster.
+    ///
+    /// YAML: `upgrade: { on: master1 }`
+    pub fn upgrade(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "upgrade": { "on": on.into() } }))
+    }
+
+    /// Sets the new version of Kubernetes, such as `1.36`. It must be the same in all upgrades of a
+    /// test. Only for upgrades.
+    ///
+    /// YAML: `to: 1.36`
+    pub fn to(self, version: impl Into<String>) -> Self {
+        self.with("to", version.into())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use crate::scenario::{LoadOptions, load};
