@@ -1,9 +1,8 @@
 //! Made-up event logs, to test the HTML report.
 
 use jiff::{SignedDuration, Timestamp};
-use quorate::testing::{
-    Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, State, Verb, Verdict, What,
-};
+use quorate_model::event::{Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, Verdict, What};
+use quorate_model::model::{State, Verb};
 
 /// Builds the event log of a run. Events can be added in any order.
 #[derive(Debug)]

@@ -122,7 +122,11 @@ impl Resources {
             .map(|list| {
                 output(
                     "virsh",
-                    &[&["--connect", quorate::testing::LIBVIRT_URI], list].concat(),
+                    &[
+                        &["--connect", quorate_machines::machine::libvirt::URI],
+                        list,
+                    ]
+                    .concat(),
                 )
             })
             .concat(),

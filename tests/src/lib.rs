@@ -21,10 +21,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ipnet::Ipv4Net;
-use quorate::testing::{
-    Event, Host, LoadOptions, Reservation, Summary, Verdict, What, load_topology, providers,
-    read_log, reserve_network,
-};
+use quorate_engine::scenario::{LoadOptions, load_topology};
+use quorate_machines::machine::host::Host;
+use quorate_machines::machine::network::{Reservation, reserve as reserve_network};
+use quorate_machines::machine::providers;
+use quorate_model::event::{Event, Verdict, What};
+use quorate_model::history::log::read as read_log;
+use quorate_reports::report::Summary;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
@@ -88,7 +91,7 @@ impl Bench {
         // Not in /tmp: `./quickstart test` cleans all state folders that it finds, and in /tmp any
         // user could create one.
         let benches = workspace()
-            .join(quorate::testing::state_folder())
+            .join(quorate_machines::paths::state())
             .join("tests");
         std::fs::DirBuilder::new()
             .recursive(true)
@@ -621,7 +624,7 @@ impl Finished {
 
 /// The label of a run's containers and networks.
 pub fn label(folder: &Path) -> String {
-    quorate::testing::run_prefix(&folder.file_name().unwrap().to_string_lossy())
+    quorate_machines::machine::site::prefix(&folder.file_name().unwrap().to_string_lossy())
 }
 
 /// The folders of all runs that have an event log.

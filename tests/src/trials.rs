@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use quorate::testing::{Finding, Host, Provider, is_on_path, providers};
+use quorate_machines::machine::finding::Finding;
+use quorate_machines::machine::host::Host;
+use quorate_machines::machine::provider::Provider;
+use quorate_machines::machine::providers;
+use quorate_machines::process::is_on_path;
 
 /// Why a provider does not work on this host.
 pub async fn problem(provider: &dyn Provider) -> Option<String> {

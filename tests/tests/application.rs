@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use quorate::testing::Verdict;
+use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture, free_network};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");

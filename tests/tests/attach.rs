@@ -5,7 +5,10 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use quorate::testing::{Form, Recorder, Request, Reservation, Verdict, What, node_image};
+use quorate_machines::artifact::{Form, Request, node_image};
+use quorate_machines::machine::network::Reservation;
+use quorate_model::event::{Verdict, What};
+use quorate_model::record::Recorder;
 use quorate_scenarios::{Bench, fixture, free_network, host, workspace};
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -355,7 +358,7 @@ mod full {
     use std::process::{Child, Stdio};
     use std::time::Duration;
 
-    use quorate::testing::LEASE;
+    use quorate_engine::fault::LEASE;
 
     use super::*;
 

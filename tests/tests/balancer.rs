@@ -5,7 +5,7 @@
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
-use quorate::testing::Verdict;
+use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture, workspace};
 
 #[test]

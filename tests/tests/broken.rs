@@ -7,7 +7,7 @@ use std::fs::File;
 use std::process::Command;
 use std::time::Duration;
 
-use quorate::testing::{Verdict, What};
+use quorate_model::event::{Verdict, What};
 use quorate_scenarios::host::{self, Foreign, SmallDisk};
 use quorate_scenarios::{Bench, fixture, free_network, label};
 use rustix::process::Signal;

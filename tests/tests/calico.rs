@@ -5,7 +5,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use quorate::testing::Verdict;
+use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture, workspace};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");

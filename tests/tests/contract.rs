@@ -9,7 +9,7 @@
 use std::future::Future;
 
 use libtest_mimic::Failed;
-use quorate::testing::providers;
+use quorate_machines::machine::providers;
 use quorate_scenarios::contract;
 use quorate_scenarios::trials::{self, ProviderTests};
 use tokio::signal::unix::{SignalKind, signal};

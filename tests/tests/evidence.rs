@@ -3,7 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use quorate::testing::Verdict::{self, Broken, Failed, Passed};
+use quorate_model::event::Verdict::{self, Broken, Failed, Passed};
 use quorate_scenarios::{Bench, fixture};
 use rustix::process::Signal;
 

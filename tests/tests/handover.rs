@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used)]
 
-use quorate::testing::{Event, Name, Summary, Verdict, What};
+use quorate_model::event::{Event, Verdict, What};
+use quorate_reports::report::Summary;
+use quorate_reports::report::numbers::Name;
 use quorate_scenarios::{Bench, Running, fixture};
 use rustix::process::Signal;
 
@@ -85,7 +87,7 @@ fn a_kept_cluster_is_reused_and_becomes_orphaned_if_that_run_is_killed() {
 
 /// Only `--profile full` runs these tests.
 mod full {
-    use quorate::testing::{Event, What};
+    use quorate_model::event::{Event, What};
     use quorate_scenarios::host;
 
     use super::{has_span, run_twice};

@@ -4,7 +4,10 @@
 
 use std::time::Duration;
 
-use quorate::testing::{State, Verdict, What, read_log};
+use quorate_model::event::{Verdict, What};
+use quorate_model::history::log::read as read_log;
+use quorate_model::model::State;
+use quorate_reports::report::Summary;
 use quorate_scenarios::host::{self, Foreign};
 use quorate_scenarios::{Bench, Running, fixture};
 use rustix::process::Signal;
@@ -85,7 +88,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded() {
     });
     assert_eq!(last_state, Some(State::Running), "{}", run.details());
     assert_eq!(
-        log.summary().caveats,
+        Summary::of(&log.events).caveats,
         Vec::<String>::new(),
         "the fault was reverted, so there must be no caveats{}",
         run.details()
@@ -96,7 +99,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded() {
         run.details()
     );
     // Requests without an answer must count as failed.
-    let api = log.summary().api.unwrap();
+    let api = Summary::of(&log.events).api.unwrap();
     assert!(
         api.failed > 0 && api.longest_outage >= 1.0,
         "{api:?}{}",

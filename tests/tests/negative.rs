@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use quorate::testing::Verdict;
+use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture, host};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
@@ -100,7 +100,8 @@ fn a_killed_etcd_machine_is_named() {
 
 /// Only `--profile full` runs these tests.
 mod full {
-    use quorate::testing::{History, What};
+    use quorate_model::event::What;
+    use quorate_model::history::History;
     use quorate_scenarios::workspace;
 
     use super::{Bench, DOCKER, QUORATE, Verdict, assert_fails, assert_fails_on, fixture, host};

@@ -3,7 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use quorate::testing::{Verdict, What};
+use quorate_model::event::{Verdict, What};
 use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");

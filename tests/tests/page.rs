@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use quorate::testing::Verdict;
+use quorate_model::event::Verdict;
 use quorate_scenarios::browser::{Browser, DESKTOP, NARROW_PHONE, PHONE, Screen};
 use quorate_scenarios::fake_run::{self, jsonl, short};
 use serde_json::Value;
@@ -485,7 +485,7 @@ fn a_link_opens_a_log_at_the_right_time() {
     let mut run = short(Verdict::Failed);
     run.add(
         1.0,
-        quorate::testing::What::Notice {
+        quorate_model::event::What::Notice {
             message: "the logs of this run are made up".to_owned(),
         },
     );

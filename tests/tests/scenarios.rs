@@ -8,7 +8,11 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate::testing::{LoadOptions, Provider, Verdict, load, providers, unsupported_steps};
+use quorate_engine::plan::unsupported as unsupported_steps;
+use quorate_engine::scenario::{LoadOptions, load};
+use quorate_machines::machine::provider::Provider;
+use quorate_machines::machine::providers;
+use quorate_model::event::Verdict;
 use quorate_scenarios::trials::{self, ProviderTests};
 use quorate_scenarios::{Bench, workspace};
 use tokio_util::sync::CancellationToken;

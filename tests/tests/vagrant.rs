@@ -5,10 +5,12 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate::testing::{
-    LoadOptions, Provider, Rendering, Site, Topology, Vagrant, VmBox, load_topology, providers,
-    render_vagrantfile,
-};
+use quorate_engine::scenario::{LoadOptions, Rendering, load_topology};
+use quorate_machines::machine::provider::Provider;
+use quorate_machines::machine::providers;
+use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::vagrant::{Vagrant, render as render_vagrantfile};
+use quorate_model::model::Topology;
 use quorate_scenarios::{host, workspace};
 use tokio_util::sync::CancellationToken;
 

@@ -9,7 +9,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use libtest_mimic::{Arguments, Failed, Trial};
-use quorate::testing::{MachineError, Provider, Site, State, Switch, VmBox, is_on_path, providers};
+use quorate_machines::machine::power::Switch;
+use quorate_machines::machine::provider::Provider;
+use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::{MachineError, providers};
+use quorate_machines::process::is_on_path;
+use quorate_model::model::State;
 use quorate_scenarios::host;
 use tempfile::TempDir;
 

@@ -4,7 +4,9 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
-use quorate::testing::{LoadOptions, Rendering, check_steps, outline, validate};
+use quorate_engine::scenario::{LoadOptions, Rendering, validate};
+use quorate_engine::plan::check as check_steps;
+use quorate_engine::plan::outline::Outline;
 
 /// The folder of this process. Files in it cannot name files outside of it, unless it is in a Git repository.
 static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {
@@ -28,7 +30,7 @@ pub fn read(content: &[u8], cluster: Option<PathBuf>) {
     };
     let problems = match validate(&write("scenario.yaml", content), &options) {
         Ok((Some(scenario), mut warnings)) => {
-            outline(&scenario);
+            Outline::of(&scenario).to_string();
             warnings.extend(check_steps(&scenario));
             warnings
         }

@@ -1,7 +1,12 @@
 //! Tests the fault `skew-clock`, if machines have their own clocks.
 
 use jiff::{SignedDuration, Timestamp};
-use quorate::testing::{Access, Active, Capability, FaultContext, Layout, Recorder, Verb};
+use quorate_engine::fault::FaultContext;
+use quorate_engine::fault::active::Active;
+use quorate_machines::cluster::Access;
+use quorate_machines::machine::capability::Capability;
+use quorate_model::model::{Layout, Verb};
+use quorate_model::record::Recorder;
 
 use super::findings::{Finding, Findings, Point};
 use super::rig::{Rig, message};

@@ -7,10 +7,18 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use quorate::testing::{
-    Capability, Command, Finding, Form, Host, Link, Machine, MachineError, Observed, Power,
-    Problem, Provider, Site, State, Switch, Topology, Vagrant,
-};
+use quorate_machines::artifact::Form;
+use quorate_machines::machine::MachineError;
+use quorate_machines::machine::capability::Capability;
+use quorate_machines::machine::finding::Finding;
+use quorate_machines::machine::host::Host;
+use quorate_machines::machine::power::{Link, Observed, Power, Switch};
+use quorate_machines::machine::provider::Provider;
+use quorate_machines::machine::site::Site;
+use quorate_machines::machine::vagrant::Vagrant;
+use quorate_machines::process::Command;
+use quorate_model::model::{Machine, State, Topology};
+use quorate_model::problem::Problem;
 use tokio_util::sync::CancellationToken;
 
 use super::findings::{self, Findings, Point};

@@ -14,7 +14,7 @@ mod rig;
 mod start;
 
 use futures::FutureExt;
-use quorate::testing::Provider;
+use quorate_machines::machine::provider::Provider;
 use std::panic::AssertUnwindSafe;
 use tokio_util::sync::CancellationToken;
 
@@ -68,5 +68,5 @@ async fn check_half_created(provider: &str, findings: &mut Findings, cancel: &Ca
 
 /// A provider that must exist.
 fn named(provider: &str) -> Box<dyn Provider> {
-    quorate::testing::providers::by_name(provider).unwrap()
+    quorate_machines::machine::providers::by_name(provider).unwrap()
 }

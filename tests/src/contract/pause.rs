@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate::testing::State;
+use quorate_model::model::State;
 
 use super::findings::{Findings, Point};
 use super::rig::{Counter, Rig, message};

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate::testing::State;
+use quorate_model::model::State;
 use rustix::process::{Signal, kill_process};
 
 use super::findings::{Findings, Point};

@@ -5,12 +5,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorate::testing::{
-    Alive, Command, Entry, Fleet, Folder, Host, LoadOptions, MachineError, MachineName,
-    ProcessError, Provider, REMOVAL_LOG, Recorder, Rendering, Request, Reservation, Site, Ssh,
-    State, Topology, Vagrant, VmBox, load_topology, node_image, render_vagrantfile,
-    reserve_network,
-};
+use quorate_engine::run::store::{Alive, Entry, Folder};
+use quorate_engine::scenario::{LoadOptions, Rendering, load_topology};
+use quorate_machines::artifact::{Request, node_image};
+use quorate_machines::machine::host::Host;
+use quorate_machines::machine::network::{Reservation, reserve as reserve_network};
+use quorate_machines::machine::provider::Provider;
+use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::ssh::Ssh;
+use quorate_machines::machine::vagrant::{Vagrant, render as render_vagrantfile};
+use quorate_machines::machine::{Fleet, MachineError};
+use quorate_machines::process::{Command, ProcessError};
+use quorate_model::event::REMOVAL_LOG;
+use quorate_model::model::{MachineName, State, Topology};
+use quorate_model::record::Recorder;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
@@ -252,7 +260,7 @@ impl Rig {
     /// Removes the machines like a run does, with the given provider.
     pub(super) async fn remove_with(&self, provider: &dyn Provider) -> Result<(), MachineError> {
         let log = self.site.folder.join(REMOVAL_LOG);
-        quorate::testing::remove_machines(provider, &self.site.run, &self.site.folder, &log).await
+        quorate_machines::machine::remove(provider, &self.site.run, &self.site.folder, &log).await
     }
 
     /// Removes the machines and stops everything.

@@ -1,0 +1,81 @@
+//! `quorate doctor`: checks whether this host can run scenarios.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use ipnet::Ipv4Net;
+use tokio_util::sync::CancellationToken;
+
+use super::Exit;
+use super::software::Software;
+use crate::artifact::Request;
+use crate::machine::doctor;
+use crate::machine::finding::Finding;
+use crate::machine::host::Host;
+use crate::run::store::{Folder, Owner};
+use crate::scenario;
+
+/// Check whether this host can run scenarios
+///
+/// Shows what is missing for each provider, and how to fix it. Changes nothing.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Exit codes:
+  0  a run can start
+  1  no provider works, or the one that you chose does not
+  2  the input is invalid")]
+pub(crate) struct Args {
+    /// Check the host for this scenario or topology: a name from `quorate scenarios`, or a file
+    /// [default: three masters and a balancer]
+    #[arg(value_name = "SCENARIO")]
+    file: Option<PathBuf>,
+    /// Check only this provider: docker, libvirt or virtualbox
+    #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", value_parser = super::provider)]
+    provider: Option<String>,
+    /// Check whether the machines can use this network, such as 172.27.12.0/24
+    #[arg(long, env = "QUORATE_NETWORK", value_name = "CIDR", value_parser = super::network)]
+    network: Option<Ipv4Net>,
+    /// Print JSON, which `quorate schema doctor` describes
+    #[arg(long)]
+    json: bool,
+    #[command(flatten, next_help_heading = "Software")]
+    software: Software,
+}
+
+pub(crate) async fn run(args: Args) -> Exit {
+    let topology = scenario::load_topology(
+        args.file.as_deref(),
+        &args.software.load_options(args.network),
+    )?;
+    let mut examination =
+        doctor::examine(&Host::here(), args.provider.as_deref(), &topology).await?;
+    examination.host.extend(killed_runs());
+    let kubernetes = topology.recipe().map(|recipe| recipe.kubernetes.clone());
+    let request = Request {
+        version: kubernetes
+            .as_ref()
+            .and_then(|kubernetes| kubernetes.version.clone()),
+        calico: kubernetes.and_then(|kubernetes| kubernetes.network_plugin.into_calico()),
+        sources: args.software.sources(),
+        ..Request::default()
+    };
+    examination.kubernetes = request
+        .default_kubernetes(&CancellationToken::new())
+        .await?;
+    let printed = super::print(&examination, args.json);
+    if examination.takes.is_none() {
+        Ok(ExitCode::from(1))
+    } else {
+        printed
+    }
+}
+
+/// Machines of killed runs still use memory and networks.
+fn killed_runs() -> Option<Finding> {
+    let folders = Folder::all().ok()?;
+    let killed = folders
+        .iter()
+        .filter(|folder| matches!(folder.owner(), Ok(Owner::Orphaned) | Err(_)));
+    let killed: Vec<&str> = killed.map(Folder::run).collect();
+    (!killed.is_empty()).then(|| Finding::earlier_runs(&killed))
+}

@@ -1,0 +1,110 @@
+//! What the module of a check says about it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use serde_json::Value as Json;
+use tokio_util::sync::CancellationToken;
+
+use super::{Doubt, Judgement, Obstacle, evidence};
+use crate::cluster::Access;
+use crate::history::History;
+use crate::machine::Fleet;
+use crate::model::{Role, Service, Target, Topology};
+use crate::probe::Observers;
+
+/// All that is particular to a check.
+#[async_trait(?Send)]
+pub(super) trait Definition {
+    /// What it says and needs.
+    fn facts(&self) -> Facts<'_>;
+
+    /// Judges the check by what the observers have seen. Only what was seen since `since`, in
+    /// seconds of the run, counts as current. Without this, the latest test decides. It is
+    /// called only when the `watches` of its facts are current, and `on` selects a machine.
+    ///
+    /// Get all observations through [`evidence`]. It fails with a doubt if they do not count.
+    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+        latest_test(&self.facts().words, history, since)
+    }
+
+    /// Tests the cluster, if its facts say `is_tested`. This is repeated as long as a step or an
+    /// invariant needs it. An error of the test itself is never [`Judgement::False`].
+    async fn test(&self, _: &TestContext<'_>) -> Tested {
+        (
+            Judgement::unknown(Obstacle::Quorate, "this check has no test"),
+            Json::Null,
+        )
+    }
+
+    /// Details for the message of a failed check. They change all the time, so they are not a part
+    /// of the [`Judgement`].
+    fn details(&self, _: &Topology, _: &History, _: f64) -> Option<String> {
+        None
+    }
+}
+
+/// The result of a test, and what it found, for the event log.
+pub(crate) type Tested = (Judgement, Json);
+
+/// What is known about a check without a cluster.
+#[derive(Default)]
+pub(crate) struct Facts<'a> {
+    /// What it says, for example `all nodes Ready`. Results of tests are stored under these words,
+    /// so they contain all parameters.
+    pub words: String,
+    /// Its opposite, where `not` before these words would be a double negative.
+    pub(crate) negated: Option<&'static str>,
+    /// The machines that it names. Without them, it is about all machines that matter.
+    pub on: Option<&'a Target>,
+    /// The roles of these machines. Without them, they are all that run the service in `needs`.
+    pub roles: &'static [Role],
+    /// The service that must run on these machines for the check to succeed.
+    pub needs: Option<Service>,
+    /// The kind and the name of the workload that it is about. If the name has a namespace, the
+    /// watches cover all namespaces.
+    pub workload: Option<(&'static str, &'a str)>,
+    /// The watches that it relies on. Its result is unknown until each has listed all objects
+    /// since the step began.
+    pub watches: &'static [&'static str],
+    /// What to write instead in `always`, if it makes sense only in a step.
+    pub(crate) instead_of_always: Option<&'static str>,
+    /// Whether it needs a test of its own, because the observers do not see enough.
+    pub(crate) is_tested: bool,
+}
+
+impl Facts<'_> {
+    /// A check that says this.
+    pub(super) fn new(words: impl Into<String>) -> Self {
+        Self {
+            words: words.into(),
+            ..Self::default()
+        }
+    }
+}
+
+/// What tests can use.
+pub struct TestContext<'a> {
+    pub topology: &'a Topology,
+    /// The machines.
+    pub fleet: &'a Arc<Fleet>,
+    /// The credentials of the cluster.
+    pub access: &'a Access,
+    pub(crate) observers: &'a Observers,
+    /// What was known when the test began.
+    pub history: History,
+    pub cancel: &'a CancellationToken,
+}
+
+/// The result of the latest test of a check, if the test began after `since`.
+pub(super) fn latest_test(check: &str, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    let test = history.tests.get(check).filter(|test| test.began >= since);
+    evidence::latest(
+        &format!("`{check}`"),
+        test,
+        evidence::SURVEY,
+        history,
+        since,
+    )
+    .map(|test| test.judgement.clone())
+}

@@ -1,0 +1,324 @@
+//! Chooses the machines that a step acts on: the current leader, or random machines (reproducible
+//! with the run's seed).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use sha2::{Digest, Sha256};
+
+use super::Engine;
+use super::failure::{Result, broken};
+use crate::event::What;
+use crate::fault::VerbExt;
+use crate::history::History;
+use crate::model::{MachineName, Part, Service, Target, Topology};
+use crate::process::slowness;
+use crate::record::Span;
+use crate::scenario::{Action, Procedure, Step, format_duration};
+
+/// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
+/// elects a leader within 2 s.
+const FIND_LEADER: Duration = Duration::from_secs(30);
+
+/// The machines of a target, if they were named or chosen before.
+pub(crate) fn known(
+    target: &Target,
+    topology: &Topology,
+    history: &History,
+) -> Option<Vec<MachineName>> {
+    match target {
+        Target::Machines(machines) => Some(machines.clone()),
+        Target::Chosen(name) => {
+            let chosen = history.chosen(name.as_deref());
+            Some(
+                topology
+                    .machines
+                    .keys()
+                    .filter(|name| chosen.iter().any(|it| it == name.as_str()))
+                    .cloned()
+                    .collect(),
+            )
+        }
+        Target::Part { .. } => None,
+    }
+}
+
+impl Engine<'_> {
+    /// The machines that a target currently selects.
+    pub(super) async fn machines(
+        &self,
+        step: usize,
+        target: &Target,
+        span: &Span,
+    ) -> Result<Vec<MachineName>> {
+        let Target::Part { part, of, name } = target else {
+            return Ok(
+                known(target, &self.scenario.topology, &self.monitor.history()).unwrap_or_default(),
+            );
+        };
+        let part = *part;
+        let random = format!("at random, seed {}", self.seed);
+        let (machines, why) = match part {
+            Part::OneMaster | Part::OneWorker | Part::Minority | Part::Majority => {
+                (pick(self, step, part, None)?, random)
+            }
+            Part::NextMaster => (vec![next_master(self, step)?], "it is its turn".to_owned()),
+            Part::NotEtcdLeader => {
+                let leader = leader(self, part, span).await?;
+                (
+                    pick(self, step, part, Some(&leader))?,
+                    format!("{random}; the etcd leader is on {leader}"),
+                )
+            }
+            Part::EtcdLeader | Part::ControllerManagerLeader | Part::SchedulerLeader => (
+                vec![leader(self, part, span).await?],
+                "it is the leader".to_owned(),
+            ),
+            Part::VipHolder => (
+                vec![leader(self, part, span).await?],
+                "it has the virtual address".to_owned(),
+            ),
+            Part::DnsMaster | Part::WorkerOf => most_pods(self, part, of.as_deref()).await?,
+        };
+        span.progress(format!("chosen: {}", MachineName::list(&machines)));
+        let names = machines.iter().map(ToString::to_string).collect();
+        self.recorder.record(What::Choice {
+            step,
+            part,
+            name: name.clone(),
+            machines: names,
+            why,
+        });
+        Ok(machines)
+    }
+
+    fn has_fault(&self, machine: &MachineName) -> bool {
+        self.monitor
+            .history()
+            .active_faults(machine.as_str())
+            .next()
+            .is_some()
+    }
+}
+
+fn candidates<'a>(
+    engine: &Engine<'a>,
+    part: Part,
+) -> impl Iterator<Item = &'a MachineName> + use<'a> {
+    let topology = &engine.scenario.topology;
+    topology
+        .of_role(part.role(topology.roles()))
+        .map(|machine| &machine.name)
+}
+
+/// The place of a machine in a random order. It is the same in every release of Quorate.
+fn rank(seed: u64, step: usize, name: &MachineName) -> impl Ord + use<> {
+    Sha256::digest(format!("{seed} {step} {name}"))
+}
+
+/// Picks random machines without an active fault. The result depends on the seed and the step, not
+/// on earlier choices.
+fn pick(
+    engine: &Engine<'_>,
+    step: usize,
+    part: Part,
+    except: Option<&MachineName>,
+) -> Result<Vec<MachineName>> {
+    let size = part.size(candidates(engine, part).count());
+    let healthy =
+        candidates(engine, part).filter(|name| !engine.has_fault(name) && Some(*name) != except);
+    let mut healthy: Vec<&MachineName> = healthy.collect();
+    if healthy.len() < size {
+        let healthy = healthy.len();
+        return Err(broken(format!(
+            "cannot choose `{part}`: too few machines without an active fault ({healthy} of the {size} needed)"
+        )));
+    }
+    healthy.sort_by_cached_key(|name| rank(engine.seed, step, name));
+    healthy.truncate(size);
+    let names = engine.scenario.topology.machines.keys();
+    Ok(names
+        .filter(|name| healthy.contains(name))
+        .cloned()
+        .collect())
+}
+
+/// The master whose turn it is, or the next one without an active fault.
+fn next_master(engine: &Engine<'_>, step: usize) -> Result<MachineName> {
+    let in_turn = |step: &&Step| {
+        let on_next = |on: &Target| {
+            matches!(
+                on,
+                Target::Part {
+                    part: Part::NextMaster,
+                    ..
+                }
+            )
+        };
+        step.fault().is_some_and(|fault| on_next(&fault.on))
+            || matches!(&step.action, Action::Run(Procedure { on: Some(on), .. }) if on_next(on))
+    };
+    let turn = engine.scenario.steps[..step].iter().filter(in_turn).count();
+    let masters: Vec<&MachineName> = candidates(engine, Part::NextMaster).collect();
+    let mut from_turn = masters.iter().cycle().skip(turn).take(masters.len());
+    let next = from_turn.find(|master| !engine.has_fault(master));
+    next.map(|master| (*master).clone())
+        .ok_or_else(|| broken("cannot choose `next-master`: every master has an active fault"))
+}
+
+/// Waits until the current leader is known.
+async fn leader(engine: &Engine<'_>, part: Part, span: &Span) -> Result<MachineName> {
+    let since = engine.recorder.now();
+    engine.world.refresh();
+    let find = |history: &History| match part {
+        Part::ControllerManagerLeader => {
+            component_leader(Service::KubeControllerManager, history, since)
+        }
+        Part::SchedulerLeader => component_leader(Service::KubeScheduler, history, since),
+        Part::VipHolder => {
+            let holder = history
+                .addressed
+                .iter()
+                .find(|(_, held)| held.at >= since && ***held);
+            holder.map(|(machine, _)| machine.clone())
+        }
+        _ => etcd_leader(history, since),
+    };
+    span.progress(format!("looking for `{part}`"));
+    let limit = FIND_LEADER * slowness();
+    let name = engine.wait(limit, find).await?;
+    let name = name.ok_or_else(|| {
+        broken(format!(
+            "cannot choose `{part}`: there was none for {}",
+            format_duration(limit)
+        ))
+    })?;
+    let known = engine
+        .scenario
+        .topology
+        .machines
+        .keys()
+        .find(|machine| machine.as_str() == name);
+    known
+        .cloned()
+        .ok_or_else(|| broken(format!("the chosen machine {name} is not in the topology")))
+}
+
+/// The machine with the most pods of a workload or of the cluster's DNS, and how many it runs.
+async fn most_pods(
+    engine: &Engine<'_>,
+    part: Part,
+    workload: Option<&str>,
+) -> Result<(Vec<MachineName>, String)> {
+    let nodes = engine.world.placement(workload).await;
+    let nodes = nodes
+        .map_err(|failure| failure.map(|reason| format!("cannot choose `{part}`: {reason}")))?;
+    let of = workload.unwrap_or("the cluster's DNS");
+    let count = |machine: &MachineName| {
+        nodes
+            .iter()
+            .filter(|node| *node == machine.as_str())
+            .count()
+    };
+    let healthy = candidates(engine, part).filter(|name| !engine.has_fault(name));
+    match healthy
+        .map(|machine| (count(machine), machine))
+        .max_by_key(|(count, _)| *count)
+    {
+        Some((count @ 1.., machine)) => Ok((
+            vec![machine.clone()],
+            format!("it runs {count} of {} pods of {of}", nodes.len()),
+        )),
+        _ => {
+            let role = part.role(engine.scenario.topology.roles()).plural();
+            Err(broken(format!(
+                "cannot choose `{part}`: none of the healthy {role} runs a pod of {of}"
+            )))
+        }
+    }
+}
+
+fn component_leader(service: Service, history: &History, since: f64) -> Option<String> {
+    let listed = history
+        .listed
+        .get(crate::check::names::COMPONENT_LEASES)?
+        .at?;
+    let holder = history
+        .leaders
+        .get(service.as_str())
+        .filter(|_| listed >= since)?;
+    // The lease still names a holder that has stopped, until it expires.
+    let has_stopped = history
+        .active_faults(holder)
+        .any(|fault| fault.verb.facts().disables.contains(&service));
+    (!has_stopped).then(|| holder.clone())
+}
+
+/// The machine of the member that more than half of all members follow.
+fn etcd_leader(history: &History, since: f64) -> Option<String> {
+    let mut followers: BTreeMap<&str, usize> = BTreeMap::new();
+    let members = history.etcd.values().filter(|member| member.at >= since);
+    for leader in members.filter_map(|member| member.leader.as_deref()) {
+        *followers.entry(leader).or_default() += 1;
+    }
+    let (leader, _) = followers
+        .into_iter()
+        .find(|(_, count)| *count > history.etcd.len() / 2)?;
+    let (machine, _) = history
+        .etcd
+        .iter()
+        .find(|(_, member)| member.member.as_deref() == Some(leader))?;
+    Some(machine.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise, nobody could repeat the runs of an earlier release.
+    #[test]
+    fn a_seed_always_chooses_the_same_machines() {
+        let first = |seed, step| {
+            let names = ["master1", "master2", "master3"].map(|name| MachineName(name.to_owned()));
+            names
+                .into_iter()
+                .min_by_key(|name| rank(seed, step, name))
+                .unwrap()
+                .to_string()
+        };
+        assert_eq!(
+            [first(1, 0), first(2, 0), first(3, 0), first(1, 1)],
+            ["master2", "master3", "master1", "master2"]
+        );
+    }
+
+    #[test]
+    fn the_etcd_leader_needs_more_than_half_of_all_members() {
+        for (members, followers, expected) in [
+            (3, 1, None),
+            (4, 2, None),
+            (5, 2, None),
+            (5, 3, Some("master0")),
+        ] {
+            let mut history = History::default();
+            for index in 0..members {
+                let what = What::Etcd(crate::event::Etcd {
+                    machine: format!("master{index}"),
+                    member: Some(index.to_string()),
+                    leader: (index < followers).then(|| "0".to_owned()),
+                    ..Default::default()
+                });
+                history.apply(&crate::event::Event {
+                    at: 1.0,
+                    wall: jiff::Timestamp::UNIX_EPOCH,
+                    what,
+                });
+            }
+            assert_eq!(
+                etcd_leader(&history, 0.0).as_deref(),
+                expected,
+                "{followers} of {members}"
+            );
+        }
+    }
+}

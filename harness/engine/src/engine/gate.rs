@@ -1,0 +1,157 @@
+//! The gate: proves that the cluster is healthy, before the first step and again after the last
+//! one.
+
+use std::time::Duration;
+
+use futures::future::{join, join_all, try_join, try_join_all};
+
+use super::failure::{Failure, Result, broken, end};
+use super::{Engine, Inspection};
+use crate::check::{ApiIs, Check, EtcdIs, Node};
+use crate::event::Phase;
+use crate::process::slowness;
+use crate::record::Span;
+use crate::scenario::format_duration;
+
+/// The time limit for each part of the gate.
+const LIMIT: Duration = Duration::from_secs(180);
+/// The same for a cluster that somebody else built: it should be healthy already.
+const LIMIT_ATTACHED: Duration = Duration::from_secs(60);
+/// The time limit for pods after the last step. If a container failed to start while the API was
+/// down, kubelet waits up to five minutes before it tries again.
+const LIMIT_PODS: Duration = Duration::from_secs(360);
+/// The pause before a failed attempt is repeated.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Waits until the cluster is healthy.
+///
+/// If the cluster is unhealthy before the first step, the run is broken, because the scenario has
+/// not done anything yet. After the last step ([`Phase::Scenario`]), the run has failed.
+pub(super) async fn pass(engine: &Engine<'_>, phase: Phase) -> Result<()> {
+    let gate = Gate { engine, phase };
+    let topology = &engine.scenario.topology;
+    let (clocks, inspections): (Vec<_>, Vec<_>) = engine
+        .world
+        .inspections()
+        .await
+        .into_iter()
+        .partition(|inspection| *inspection == Inspection::Clocks);
+    let basics = [
+        (
+            "check etcd",
+            Check::Etcd(EtcdIs::Healthy {
+                members: topology.members().count(),
+            }),
+        ),
+        ("check the API", Check::Api(ApiIs::Reachable)),
+        ("check the nodes", Check::Node(Node::ALL_READY)),
+        ("check the controllers", Check::ControllersWorking),
+    ];
+    // The nodes and controllers of a cluster also fail when its etcd does. So all checks end, and
+    // the cause comes first.
+    let clocks = join_all(clocks.into_iter().map(|clocks| gate.inspect_once(clocks)));
+    let (clocks, basics) = join(
+        clocks,
+        join_all(
+            basics
+                .iter()
+                .map(|(title, check)| gate.expect(title, check)),
+        ),
+    )
+    .await;
+    clocks.into_iter().chain(basics).collect::<Result<()>>()?;
+
+    let calico = crate::check::calico_check(topology).map(|check| ("check Calico", check));
+    // In a cluster that somebody else built, the address may belong to a machine that Quorate does
+    // not know.
+    let address = topology.recipe().and_then(|recipe| recipe.virtual_address);
+    let address = address.map(|_| ("check the virtual address", Check::VirtualAddressHeld));
+    let checks = try_join_all(
+        calico
+            .iter()
+            .chain(&address)
+            .map(|(title, check)| gate.expect(title, check)),
+    );
+    try_join(
+        try_join_all(inspections.into_iter().map(|it| gate.inspect(it))),
+        checks,
+    )
+    .await
+    .map(drop)
+}
+
+struct Gate<'a> {
+    engine: &'a Engine<'a>,
+    phase: Phase,
+}
+
+impl Gate<'_> {
+    fn span(&self, title: &str) -> Span {
+        self.engine.recorder.span(self.phase, title)
+    }
+
+    fn end(&self, span: &Span, result: Result<()>) -> Result<()> {
+        let result = result.map_err(|failure| match (self.phase, failure) {
+            (Phase::Scenario, failure) => {
+                failure.map(|reason| format!("after the last step: {reason}"))
+            }
+            (_, Failure::Failed(reason)) => broken(format!("the cluster is unhealthy: {reason}")),
+            (_, failure) => failure,
+        });
+        end(span, result)
+    }
+
+    fn limit(&self) -> Duration {
+        let is_attached =
+            self.phase == Phase::BringUp && self.engine.scenario.topology.attachment().is_some();
+        if is_attached { LIMIT_ATTACHED } else { LIMIT }
+    }
+
+    /// Waits for a check.
+    async fn expect(&self, title: &str, check: &Check) -> Result<()> {
+        let span = self.span(title);
+        let result = self.engine.expect(check, self.limit(), &span).await;
+        self.end(
+            &span,
+            result.map_err(|failure| failure.map(|reason| format!("expected {check}: {reason}"))),
+        )
+    }
+
+    async fn inspect_once(&self, inspection: Inspection) -> Result<()> {
+        let span = self.span(inspection.title());
+        self.end(&span, self.engine.world.inspect(inspection).await)
+    }
+
+    /// Looks again until all is well or the time is up. The last attempt decides whether the run
+    /// has failed or is broken.
+    async fn inspect(&self, inspection: Inspection) -> Result<()> {
+        let limit = match (self.phase, inspection) {
+            (Phase::Scenario, Inspection::Dns | Inspection::Workload) => LIMIT_PODS,
+            _ => self.limit(),
+        };
+        let limit = limit * slowness();
+        let span = self.span(inspection.title());
+        let mut last = broken("no answer");
+        let attempts = async {
+            while let Err(failure) = self.engine.world.inspect(inspection).await {
+                if failure != last {
+                    span.progress(failure.reason());
+                }
+                last = failure;
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        let result = match self
+            .engine
+            .cancel
+            .run_until_cancelled(tokio::time::timeout(limit, attempts))
+            .await
+        {
+            Some(Ok(())) => Ok(()),
+            Some(Err(_)) => Err(last
+                .map(|reason| format!("still failing after {}: {reason}", format_duration(limit)))),
+            None => Err(Failure::Interrupted),
+        };
+        self.end(&span, result)
+    }
+}

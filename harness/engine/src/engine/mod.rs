@@ -1,0 +1,438 @@
+//! Runs the steps of a scenario on a cluster that is up, and decides the verdict. It knows the
+//! cluster only as a [`World`] and by its events, so verdicts can be tested without machines.
+//!
+//! `monitor` follows the events, and a `tracker` says what they mean for one check. `gate` proves
+//! the cluster healthy, `invariants` watches `always`, `choice` turns targets into machines, and
+//! `demand` runs the tests that some checks need.
+
+mod choice;
+mod demand;
+pub mod failure;
+mod gate;
+mod invariants;
+mod monitor;
+mod tracker;
+mod world;
+
+use std::cell::{OnceCell, RefCell};
+use std::pin::pin;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use crate::check::{self, Check, Doubt, Invariant, Judgement, Obstacle, TOLERANCE};
+use crate::event::{Phase, What};
+use crate::fault::{self, Ended, Fault, Peers, Verb};
+use crate::history::History;
+use crate::model::{MachineName, Target};
+use crate::process::slowness;
+use crate::record::{Recorder, Span};
+use crate::scenario::{Action, Procedure, Scenario, Step, format_duration};
+pub(crate) use choice::known as known_machines;
+use failure::{Failure, Result, end, unseen};
+pub(crate) use monitor::Monitor;
+use monitor::Tracked;
+use tracker::{Breach, Tracker};
+pub(crate) use world::{Inspection, World};
+
+/// How long the check of a `hold` may take to become true. After a fault, a kubelet may take 21 s
+/// to confirm its pods.
+const FIRST: Duration = Duration::from_secs(25);
+/// How long a step whose time is up waits for requests that are under way.
+const LATE: Duration = Duration::from_secs(10);
+
+/// A scenario and the cluster that it runs on.
+pub struct Engine<'a> {
+    scenario: &'a Scenario,
+    world: &'a dyn World,
+    monitor: &'a Monitor,
+    recorder: &'a Recorder,
+    cancel: &'a CancellationToken,
+    /// The seed of random choices.
+    seed: u64,
+    /// The invariants, once they are watched.
+    invariants: RefCell<Vec<Tracked>>,
+    /// How an invariant was violated, once that is in the log.
+    violation: OnceCell<String>,
+}
+
+/// Records the steps and the invariants of a scenario, so that reports also list those that were
+/// not reached.
+pub(crate) fn record_plan(scenario: &Scenario, recorder: &Recorder) {
+    for (index, step) in scenario.steps.iter().enumerate() {
+        recorder.record(What::StepPlanned {
+            step: index,
+            title: step.to_string(),
+            line: step.line(),
+            expects: step.expects(),
+        });
+    }
+    for always in &scenario.always {
+        recorder.record(What::InvariantPlanned {
+            invariant: always.invariant.to_string(),
+            line: always.line,
+            durability: always.invariant == Invariant::WritesNoneLost,
+        });
+    }
+}
+
+impl<'a> Engine<'a> {
+    pub fn new(
+        scenario: &'a Scenario,
+        world: &'a dyn World,
+        monitor: &'a Monitor,
+        recorder: &'a Recorder,
+        cancel: &'a CancellationToken,
+        seed: u64,
+    ) -> Self {
+        Self {
+            scenario,
+            world,
+            monitor,
+            recorder,
+            cancel,
+            seed,
+            invariants: RefCell::default(),
+            violation: OnceCell::new(),
+        }
+    }
+
+    /// Waits until the cluster is healthy, before the first step.
+    pub(crate) async fn prove(&self) -> Result<()> {
+        self.monitor.follow(gate::pass(self, Phase::BringUp)).await
+    }
+
+    /// Runs the steps, repeats the gate, and judges the invariants. Stops at the first failure.
+    pub async fn run(&self) -> Result<()> {
+        let checks: Vec<&Check> = self
+            .scenario
+            .always
+            .iter()
+            .filter_map(|always| always.invariant.check())
+            .collect();
+        let work = async {
+            self.watch_invariants().await?;
+            self.each_step().await?;
+            self.gate_again().await?;
+            self.check_invariants().await
+        };
+        let watched = async {
+            tokio::select! {
+                biased;
+                ended = work => ended,
+                // A command of the user's goes on after a violation, but the log must say when it happened.
+                ended = async { self.breach().await; std::future::pending().await } => ended,
+            }
+        };
+        self.monitor
+            .follow(self.test_during(&checks, watched))
+            .await
+    }
+
+    async fn each_step(&self) -> Result<()> {
+        for (index, step) in self.scenario.steps.iter().enumerate() {
+            let span =
+                self.recorder
+                    .span_about(Phase::Scenario, step.to_string(), None, Some(index));
+            let ended = end(&span, self.step(index, step, &span).await);
+            let place = format!("step {} (line {}, {step})", index + 1, step.line());
+            ended.map_err(|failure| failure.map(|reason| format!("{place}: {reason}")))?;
+        }
+        Ok(())
+    }
+
+    /// Repeats the gate after the last step, unless a fault is active.
+    async fn gate_again(&self) -> Result<()> {
+        let active: Vec<String> = {
+            let history = self.monitor.history();
+            let active = history.faults.iter().filter(|fault| fault.over.is_none());
+            active
+                .map(|fault| format!("`{}`", fault::describe(&fault.verb, &fault.machine)))
+                .collect()
+        };
+        if active.is_empty() {
+            return gate::pass(self, Phase::Scenario).await;
+        }
+        let active = active.join(", ");
+        self.recorder.notice(format!(
+            "the cluster was not checked after the last step, because these faults are still active: {active}"
+        ));
+        Ok(())
+    }
+
+    async fn step(&self, index: usize, step: &Step, span: &Span) -> Result<()> {
+        if step.fault().is_some() || step.upgrade().is_some() {
+            self.await_applications().await?;
+        }
+        let ended = match &step.action {
+            Action::Expect { check, within } => self.expect(check, *within, span).await,
+            Action::Hold {
+                check: Some(check),
+                time,
+            } => self.hold(check, *time, span).await,
+            Action::Hold { check: None, time } => self.wait(*time, |_| None::<()>).await.map(drop),
+            Action::Run(procedure) => self.run_step(index, procedure, span).await,
+            Action::Fault(Fault { verb, on }) => self.inject(index, verb, on, span).await.map(drop),
+        };
+        ended.and_then(|()| self.no_breach())
+    }
+
+    /// Waits until a check is true.
+    async fn expect(&self, check: &Check, within: Duration, span: &Span) -> Result<()> {
+        let tracked = self.look(check, Tracker::once_true);
+        self.test_during(&[check], self.await_true(check, &tracked, within, span))
+            .await
+    }
+
+    /// Waits until a check is true, and then fails unless it stays true for some time.
+    async fn hold(&self, check: &Check, time: Duration, span: &Span) -> Result<()> {
+        let tracked = self.look(check, Tracker::once_true);
+        let held = async {
+            self.await_true(check, &tracked, FIRST, span).await?;
+            self.wait(time, |_| self.check_breach(check, &tracked))
+                .await?
+                .map_or(Ok(()), Err)?;
+            // Nobody may have looked for a while, so new evidence must confirm it.
+            let confirmation = self.look(check, Tracker::at_once);
+            let confirmed = |_: &History| match self
+                .check_breach(check, &tracked)
+                .or_else(|| self.check_breach(check, &confirmation))
+            {
+                Some(failure) => Some(Err(failure)),
+                None => confirmation.borrow().first_true.map(|_| Ok(())),
+            };
+            let confirmed = self.wait(2 * TOLERANCE * slowness(), confirmed).await?;
+            confirmed.unwrap_or_else(|| Err(self.unmet(check, &confirmation.borrow())))
+        };
+        self.test_during(&[check], held).await
+    }
+
+    /// Tracks a check, by what the observers see from now on.
+    fn look(&self, check: &Check, tracker: fn(Invariant, f64) -> Tracker) -> Tracked {
+        let tracked = self.monitor.track(tracker(
+            Invariant::Stays(check.clone()),
+            self.recorder.now(),
+        ));
+        self.world.refresh();
+        tracked
+    }
+
+    /// Waits until a check has been true. The span reports what is still missing.
+    async fn await_true(
+        &self,
+        check: &Check,
+        tracked: &Tracked,
+        within: Duration,
+        span: &Span,
+    ) -> Result<()> {
+        let within = within * slowness();
+        let deadline = self.recorder.now() + within.as_secs_f64();
+        let mut reported = String::new();
+        let is_true = |_: &History| {
+            let tracker = tracked.borrow();
+            if let Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) =
+                &tracker.latest
+                && *reason != reported
+            {
+                span.progress(reason);
+                reported.clone_from(reason);
+            }
+            tracker.first_true
+        };
+        let seen = self.wait(within, is_true).await?;
+        if seen.is_some_and(|at| at <= deadline) {
+            return Ok(());
+        }
+        if self.has_stalled_before(deadline, within) {
+            return Err(Failure::Broken(
+                "the host did not let Quorate run for a part of this time".to_owned(),
+            ));
+        }
+        if seen.is_some() {
+            return Ok(());
+        }
+        // Requests that hang are still under way. If they fail, the cluster was too slow, not the
+        // time too short.
+        let unmet = self.unmet(check, &tracked.borrow());
+        let is_early = || {
+            matches!(
+                tracked.borrow().latest,
+                Judgement::Unknown(Doubt {
+                    obstacle: Obstacle::TooEarly,
+                    ..
+                })
+            )
+        };
+        self.wait(LATE * slowness(), |_| (!is_early()).then_some(()))
+            .await?;
+        let tracker = tracked.borrow();
+        Err(if tracker.first_true.is_some() {
+            unmet
+        } else {
+            self.unmet(check, &tracker)
+        })
+    }
+
+    /// Whether Quorate did not run when a time limit ended, or for a quarter of it.
+    fn has_stalled_before(&self, deadline: f64, within: Duration) -> bool {
+        let history = self.monitor.history();
+        let within = within.as_secs_f64();
+        history.has_stalled(deadline, deadline)
+            || history.stalled(deadline - within, deadline) > within / 4.0
+    }
+
+    /// The failure of a check that was not seen to be true in time.
+    fn unmet(&self, check: &Check, tracker: &Tracker) -> Failure {
+        let since = tracker.latest_since;
+        match &tracker.latest {
+            Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::TooEarly => {
+                let fix = format!("give this check at least {}", format_duration(TOLERANCE));
+                Failure::Broken(format!(
+                    "the time was too short to tell: {}; {fix}",
+                    doubt.reason
+                ))
+            }
+            Judgement::Unknown(doubt) => unseen("nobody could tell", doubt.clone()),
+            Judgement::False(reason) => Failure::Failed(format!("{reason} (since {since:.1} s)")),
+            Judgement::True => Failure::Failed(format!("it became true too late, at {since:.1} s")),
+        }
+        .with_details(self.details(check, tracker))
+    }
+
+    /// The failure of a check that must stay true, if it has not.
+    fn check_breach(&self, check: &Check, tracked: &Tracked) -> Option<Failure> {
+        let tracker = tracked.borrow();
+        let failure = match tracker.breach.clone()? {
+            Breach::False(violation) => Failure::Failed(violation.message),
+            Breach::Unseen(doubt) => unseen(
+                &format!(
+                    "nobody could tell for {}",
+                    format_duration(TOLERANCE * slowness())
+                ),
+                doubt,
+            ),
+        };
+        Some(failure.with_details(self.details(check, &tracker)))
+    }
+
+    fn details(&self, check: &Check, tracker: &Tracker) -> Option<String> {
+        check::details(
+            check,
+            &self.scenario.topology,
+            &self.monitor.judged(),
+            tracker.since,
+        )
+    }
+
+    /// Waits until `find` finds something, or the time is up. Fails if an invariant is breached or
+    /// the run is interrupted.
+    async fn wait<T>(
+        &self,
+        limit: Duration,
+        find: impl FnMut(&History) -> Option<T>,
+    ) -> Result<Option<T>> {
+        tokio::select! {
+            biased;
+            () = self.cancel.cancelled() => Err(Failure::Interrupted),
+            failure = self.breach() => Err(failure),
+            found = tokio::time::timeout(limit, self.monitor.find(find)) => Ok(found.ok()),
+        }
+    }
+
+    /// Waits until an invariant is breached.
+    async fn breach(&self) -> Failure {
+        self.monitor.find(|_| self.no_breach().err()).await
+    }
+
+    async fn run_step(&self, index: usize, procedure: &Procedure, span: &Span) -> Result<()> {
+        let during = match &procedure.during {
+            Some(Fault { verb, on }) => Some((verb, self.inject(index, verb, on, span).await?)),
+            None => None,
+        };
+        let on = match &procedure.on {
+            Some(target) => Some(self.machines(index, target, span).await?),
+            None => None,
+        };
+        self.run_procedure(index, procedure, on.as_deref()).await?;
+        if let Some((verb, on)) = during {
+            let inverse = fault::inverse(verb).unwrap_or(Verb::Restore);
+            self.inject(index, &inverse, &Target::Machines(on), span)
+                .await?;
+        }
+        match &procedure.repairs {
+            Some(target) => {
+                self.expect_repaired(&self.machines(index, target, span).await?)
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Runs the procedure of a step. A violated invariant stops an upgrade, but not a command of
+    /// the user's: that could leave their cluster half changed.
+    async fn run_procedure(
+        &self,
+        step: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+    ) -> Result<()> {
+        let stop = self.cancel.child_token();
+        let mut work = pin!(self.world.run(step, procedure, on, &stop));
+        let ended = tokio::select! {
+            ended = &mut work => ended,
+            _ = self.breach(), if procedure.upgrade.is_some() => {
+                stop.cancel();
+                work.await
+            }
+        };
+        self.no_breach().and(ended)
+    }
+
+    /// Fails if machines still had a fault. They have none afterwards.
+    async fn expect_repaired(&self, on: &[MachineName]) -> Result<()> {
+        let Ended {
+            reverted, failed, ..
+        } = self.world.revert(on).await;
+        match (failed.as_slice(), reverted.as_slice()) {
+            ([], []) => Ok(()),
+            ([], reverted) => Err(Failure::Failed(format!(
+                "not repaired: {}",
+                reverted.join(", ")
+            ))),
+            (failed, _) => Err(Failure::Broken(failed.join("; "))),
+        }
+    }
+
+    /// Injects or reverts a fault, and returns the machines.
+    async fn inject(
+        &self,
+        step: usize,
+        verb: &Verb,
+        on: &Target,
+        span: &Span,
+    ) -> Result<Vec<MachineName>> {
+        let deadline = fault::LIMIT * slowness();
+        let injected = tokio::time::timeout(deadline, async {
+            let mut verb = verb.clone();
+            if let Verb::Partition { from, .. } = &mut verb
+                && let Peers::Choice(choice) = from
+            {
+                // `chosen` in later steps means the machines with the fault, so these are chosen
+                // first.
+                *from = Peers::Machines(self.machines(step, choice, span).await?);
+            }
+            let on = self.machines(step, on, span).await?;
+            self.world.inject(step, &verb, &on).await?;
+            Ok(on)
+        });
+        match injected.await {
+            Ok(Ok(on)) => Ok(on),
+            _ if self.cancel.is_cancelled() => Err(Failure::Interrupted),
+            Ok(failed) => failed,
+            Err(_) => Err(Failure::Broken(span.overdue(deadline))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,102 @@
+//! Tests of verdicts, without machines: the text of a scenario and a timeline of troubles go in,
+//! and the report comes out. The clock is paused, so minutes pass in milliseconds.
+
+mod attacks;
+mod language;
+mod progress;
+mod properties;
+mod time_limits;
+mod verdicts;
+mod world;
+
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use super::failure::last_event;
+use super::{Engine, Monitor, record_plan};
+use crate::event::{Event, Verdict};
+use crate::record::Recorder;
+use crate::scenario::{LoadOptions, Loaded, Rendering, Scenario, load};
+use quorate_reports::report::Summary;
+use world::{Script, Timeline};
+
+/// Reads a scenario without `name`. Without `topology`, it gets `cluster.yaml`.
+fn scenario(text: &str) -> Result<Scenario, String> {
+    loaded(text).map(|loaded| loaded.scenario)
+}
+
+/// The same with its warnings.
+fn loaded(text: &str) -> Result<Loaded, String> {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+    let topology = if text.contains("topology:") {
+        ""
+    } else {
+        "topology: ./cluster.yaml\n"
+    };
+    write("cluster.yaml", include_str!("cluster.yaml"));
+    write("workload.yaml", include_str!("workload.yaml"));
+    write(
+        "scenario.yaml",
+        &format!("name: scripted\n{topology}{}", textwrap::dedent(text)),
+    );
+    let loaded = load(
+        &folder.path().join("scenario.yaml"),
+        &LoadOptions::default(),
+    );
+    loaded.map_err(|problems| problems.render(Rendering::Plain))
+}
+
+/// Runs a scenario in the scripted world, and returns its report.
+fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
+    Summary::of(&events(scenario, timeline))
+}
+
+/// Runs a scenario in the scripted world, and returns its event log.
+fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        let recorder = Recorder::simulated("2026-11-23T06:00:00Z".parse().unwrap());
+        let mut events = recorder.follow();
+        let cancel = CancellationToken::new();
+        let monitor = Monitor::new(&recorder, &scenario.topology);
+        let world = Script::new(scenario, timeline, &recorder, &cancel);
+        let engine = Engine::new(scenario, &world, &monitor, &recorder, &cancel, 1);
+        record_plan(scenario, &recorder);
+        let run = async {
+            engine.prove().await?;
+            // What the gate has seen must be older than the first step.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            world.begun.set(Some(recorder.now()));
+            engine.run().await
+        };
+        let ended = tokio::select! {
+            biased;
+            ended = run => ended,
+            never = world.observe() => match never {},
+        };
+        recorder.record(last_event(ended));
+        std::iter::from_fn(|| events.try_recv().ok()).collect()
+    })
+}
+
+/// Asserts the verdict of a scenario, and a part of its reason.
+#[track_caller]
+fn assert_verdict(text: &str, timeline: &Timeline, verdict: Verdict, reason: &str) -> Summary {
+    let summary = play(
+        &scenario(text).unwrap_or_else(|problems| panic!("{problems}")),
+        timeline,
+    );
+    assert!(
+        summary.verdict == verdict && summary.reason.contains(reason),
+        "{text}\n{timeline:?}\nexpected {verdict}: …{reason}…\n but got {}: {}",
+        summary.verdict,
+        summary.reason
+    );
+    summary
+}

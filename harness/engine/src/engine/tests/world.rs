@@ -1,0 +1,810 @@
+//! A scripted world: a healthy cluster, to which the faults of the scenario and the troubles of a
+//! timeline happen.
+
+use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
+use std::ops::Range;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde_json::Value as Json;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::check::{Check, Doubt, Judgement, Obstacle, Replicated, Tested, names};
+use crate::engine::failure::{Failure, Result};
+use crate::engine::{Inspection, World};
+use crate::event::{Etcd, EtcdHash, Pod, Ready, Readyz, Silence, StreamState, What, WritesAudit};
+use crate::fault::VerbExt;
+use crate::fault::active::ActiveFaults;
+use crate::fault::{Ended, Verb};
+use crate::history::History;
+use crate::model::{App, MachineName, Service, State};
+use crate::record::Recorder;
+use crate::scenario::{Procedure, Scenario};
+
+const TICK: Duration = Duration::from_millis(250);
+/// How many seconds clients wait for an answer.
+const TIMEOUT: f64 = 4.0;
+/// After this many seconds without a report of its kubelet, a node is NotReady.
+const GRACE: f64 = 45.0;
+
+/// What happens besides the faults of the scenario.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Trouble {
+    /// All requests to the API fail at once.
+    ApiDown,
+    /// All requests to the API hang.
+    ApiFrozen,
+    /// Every third request to the API fails.
+    ApiFlaky,
+    /// The API answers after 2.5 s.
+    ApiSlow,
+    /// The API answers reads, but rejects writes.
+    ReadOnly,
+    /// All requests to applications fail.
+    AppDown,
+    /// The long watch delivers nothing.
+    WatchStalls,
+    /// The long watch misses a write, and repeats another one.
+    WatchErrs,
+    /// An acknowledged write is missing.
+    WriteLost,
+    /// The API reports this node as NotReady.
+    NotReady(&'static str),
+    /// The Deployment `web` has an evicted pod.
+    Evicted,
+    /// The Deployment `late` has no pods.
+    Undeployed,
+    /// Checks with a test of their own are false.
+    TestsFail,
+    /// This part of the gate is not well.
+    Unwell(Inspection),
+    /// Quorate cannot reach etcd, not even over ssh.
+    EtcdUnreached,
+    /// Quorate's own scripts fail on the machines.
+    ScriptsFail,
+    /// The injection of a fault does not end.
+    FaultsHang,
+    /// The injection of a fault fails.
+    FaultsFail,
+    /// No API server lists the writes.
+    WritesUnlisted,
+    /// No observer reports anything, and no test ends.
+    Silent,
+    /// The host does not let Quorate run.
+    Stall,
+    /// The user presses Ctrl-C.
+    Interrupt,
+}
+
+/// Troubles with their times, in seconds since the cluster passed the gate. One that begins before
+/// that is there from the start.
+pub(super) type Timeline = [(Range<f64>, Trouble)];
+
+/// Somebody who sends requests.
+#[derive(Clone, Copy, PartialEq)]
+enum Client<'a> {
+    Api,
+    Writer,
+    App(&'a App),
+}
+
+pub(super) struct Script<'a> {
+    scenario: &'a Scenario,
+    timeline: &'a Timeline,
+    recorder: &'a Recorder,
+    cancel: &'a CancellationToken,
+    /// When the timeline begins, in seconds since the run started.
+    pub(super) begun: Cell<Option<f64>>,
+    faults: RefCell<ActiveFaults<MachineName>>,
+    /// When each fault was injected, and when each machine booted.
+    steps: RefCell<Vec<(MachineName, Verb, f64)>>,
+    is_refreshed: Cell<bool>,
+    is_writing: Cell<bool>,
+    acknowledged: Cell<usize>,
+}
+
+impl<'a> Script<'a> {
+    pub(super) fn new(
+        scenario: &'a Scenario,
+        timeline: &'a Timeline,
+        recorder: &'a Recorder,
+        cancel: &'a CancellationToken,
+    ) -> Self {
+        Self {
+            scenario,
+            timeline,
+            recorder,
+            cancel,
+            begun: Cell::default(),
+            faults: RefCell::default(),
+            steps: RefCell::default(),
+            is_refreshed: Cell::new(true),
+            is_writing: Cell::new(true),
+            acknowledged: Cell::default(),
+        }
+    }
+
+    /// When a trouble ends, in seconds from now, if it is under way.
+    fn rest_of(&self, trouble: Trouble) -> Option<f64> {
+        let now = self
+            .begun
+            .get()
+            .map_or(-f64::MIN_POSITIVE, |begun| self.recorder.now() - begun);
+        self.timeline
+            .iter()
+            .find(|(time, it)| *it == trouble && time.contains(&now))
+            .map(|(time, _)| time.end - now)
+    }
+
+    fn has(&self, trouble: Trouble) -> bool {
+        self.rest_of(trouble).is_some()
+    }
+
+    fn is_off(&self, machine: &MachineName) -> bool {
+        self.faults.borrow().on(machine).any(Verb::halts)
+    }
+
+    fn runs(&self, service: Service, machine: &MachineName) -> bool {
+        !self.is_off(machine)
+            && !self
+                .faults
+                .borrow()
+                .on(machine)
+                .any(|fault| *fault == Verb::StopService { service })
+    }
+
+    /// When a step last did this to a machine.
+    fn last(&self, machine: &MachineName, is_meant: impl Fn(&Verb) -> bool) -> Option<f64> {
+        self.steps
+            .borrow()
+            .iter()
+            .rfind(|(on, verb, _)| on == machine && is_meant(verb))
+            .map(|(.., at)| *at)
+    }
+
+    /// The machine of the etcd leader, if there is a quorum.
+    fn leader(&self) -> Option<&MachineName> {
+        let members = || {
+            self.scenario
+                .topology
+                .members()
+                .map(|machine| &machine.name)
+        };
+        let mut running = members().filter(|name| self.runs(Service::Etcd, name));
+        let leader = running.next();
+        leader.filter(|_| 2 * (running.count() + 1) > members().count())
+    }
+
+    fn is_api_up(&self) -> bool {
+        let mut balancers = self.scenario.topology.balancers();
+        !self.has(Trouble::ApiDown)
+            && self.leader().is_some()
+            && balancers.any(|it| self.runs(Service::Haproxy, &it.name))
+    }
+
+    /// Records what the observers see, four times a second.
+    pub(super) async fn observe(&self) -> Infallible {
+        let mut waiting = Vec::new();
+        let mut reported = Vec::new();
+        let mut gap = None;
+        let mut tick = 0;
+        loop {
+            if let Some(rest) = self.rest_of(Trouble::Stall) {
+                tokio::time::advance(Duration::from_secs_f64(rest + 0.001)).await;
+            }
+            if self.has(Trouble::Interrupt) {
+                self.cancel.cancel();
+            }
+            if self.has(Trouble::Silent) {
+                waiting.clear();
+            } else {
+                self.send(tick, &mut waiting);
+                self.stream(tick, &mut gap);
+                self.report(tick, &mut reported);
+            }
+            tick += 1;
+            sleep(TICK).await;
+        }
+    }
+
+    /// Lets each client send a request, and ends those that are answered or have waited too long.
+    fn send(&self, tick: usize, waiting: &mut Vec<(Client<'a>, f64, usize)>) {
+        let now = self.recorder.now();
+        let apps = self
+            .scenario
+            .always
+            .iter()
+            .filter_map(|always| always.invariant.app())
+            .map(Client::App);
+        for client in [Client::Api, Client::Writer].into_iter().chain(apps) {
+            let sends = match client {
+                Client::Writer => {
+                    self.is_writing.get() && waiting.iter().all(|(other, ..)| *other != client)
+                }
+                Client::App(App::ReusedConnection) => tick.is_multiple_of(4),
+                Client::App(App::FromPod(_, on) | App::ApiFromPod(on)) if self.is_off(on) => false,
+                Client::App(app @ (App::FromPod(..) | App::ApiFromPod(_)))
+                    if self.has(Trouble::ScriptsFail) =>
+                {
+                    self.recorder.record(What::Unsent {
+                        client: app.to_string(),
+                        doubt: script_error(),
+                    });
+                    false
+                }
+                _ => true,
+            };
+            if sends && !waiting.contains(&(client, now, tick)) {
+                waiting.push((client, now, tick));
+            }
+        }
+        waiting.retain(|&(client, sent, number)| {
+            let answer = self.answer(client, now - sent, number);
+            answer
+                .map(|answer| self.record_request(client, now - sent, number, answer))
+                .is_none()
+        });
+    }
+
+    /// How a request ends that has waited so many seconds, if it ends now.
+    fn answer(
+        &self,
+        client: Client<'_>,
+        waited: f64,
+        number: usize,
+    ) -> Option<Result<(), &'static str>> {
+        let is_app = matches!(client, Client::App(app) if !app.address().is_empty());
+        Some(match () {
+            () if waited >= TIMEOUT => Err("no answer within 4s"),
+            () if is_app => {
+                if self.has(Trouble::AppDown) {
+                    Err("connection refused")
+                } else {
+                    Ok(())
+                }
+            }
+            () if self.has(Trouble::ApiFrozen) || self.has(Trouble::ApiSlow) && waited < 2.5 => {
+                return None;
+            }
+            () if !self.is_api_up() || self.has(Trouble::ApiFlaky) && number.is_multiple_of(3) => {
+                Err("connection refused")
+            }
+            () if client == Client::Writer && self.has(Trouble::ReadOnly) => {
+                Err("database space exceeded")
+            }
+            () => Ok(()),
+        })
+    }
+
+    fn record_request(
+        &self,
+        client: Client<'_>,
+        waited: f64,
+        number: usize,
+        answer: Result<(), &str>,
+    ) {
+        let ok = answer.is_ok();
+        let error = answer.err().map(str::to_owned);
+        let latency_ms = waited * 1e3;
+        self.recorder.record(match client {
+            Client::Api => {
+                let masters = self
+                    .scenario
+                    .topology
+                    .masters()
+                    .filter(|it| self.runs(Service::KubeApiserver, &it.name));
+                let masters: Vec<_> = masters.collect();
+                let server = masters
+                    .iter()
+                    .cycle()
+                    .nth(number % 6)
+                    .filter(|_| ok)
+                    .map(|it| it.name.to_string());
+                What::ApiSample {
+                    ok,
+                    status: None,
+                    latency_ms,
+                    server,
+                    error,
+                }
+            }
+            Client::Writer => {
+                self.acknowledged
+                    .set(self.acknowledged.get() + usize::from(ok));
+                What::Write {
+                    seq: number as u64,
+                    object: String::new(),
+                    acknowledged: ok,
+                    revision: None,
+                    latency_ms,
+                    error,
+                }
+            }
+            Client::App(app) => What::AppSample {
+                app: app.to_string(),
+                ok,
+                latency_ms,
+                error,
+            },
+        });
+    }
+
+    /// Records when the long watch stops or resumes. `gap` says since when it has stopped.
+    fn stream(&self, tick: usize, gap: &mut Option<f64>) {
+        let now = self.recorder.now();
+        let delivers = self.is_api_up() && !self.has(Trouble::WatchStalls);
+        if delivers && (tick == 0 || gap.is_some() || self.has(Trouble::WatchErrs)) {
+            self.record_stream(
+                StreamState::Delivers,
+                gap.take().map_or(0.0, |since| now - since),
+            );
+        } else if !delivers && gap.is_none() {
+            *gap = Some(now);
+            self.record_stream(StreamState::Stalls, 0.0);
+        }
+    }
+
+    fn record_stream(&self, state: StreamState, gap: f64) {
+        let now = self
+            .begun
+            .get()
+            .map_or(0.0, |begun| self.recorder.now() - begun);
+        let errors = u64::from(
+            self.timeline
+                .iter()
+                .any(|(time, it)| *it == Trouble::WatchErrs && time.start <= now),
+        );
+        let stream = What::Stream {
+            state,
+            gap,
+            revision: 1,
+            delivered: 1,
+            missed: errors,
+            repeated: errors,
+            relisted: 0,
+            error: None,
+        };
+        self.recorder.record(stream);
+    }
+
+    /// Records the states that have changed, and all of them every five seconds and after a
+    /// refresh.
+    fn report(&self, tick: usize, reported: &mut Vec<What>) {
+        let is_due = self.is_refreshed.take() || tick.is_multiple_of(20);
+        let is_changing = self
+            .timeline
+            .iter()
+            .any(|(_, trouble)| *trouble != Trouble::Silent)
+            || self
+                .steps
+                .borrow()
+                .iter()
+                .any(|(_, verb, _)| !matches!(verb, Verb::StopUnit { .. }));
+        if !is_due && !is_changing {
+            return;
+        }
+        let states = [self.servers(), self.objects()].concat();
+        // Watches say that they are up to date, but do not repeat their objects.
+        let is_repeated = |state: &What| {
+            !matches!(
+                state,
+                What::Node { .. } | What::Pod(_) | What::NodeLease { .. }
+            )
+        };
+        for (index, state) in states.iter().enumerate() {
+            if reported.get(index) != Some(state) || is_due && is_repeated(state) {
+                self.recorder.record(state.clone());
+            }
+        }
+        *reported = states;
+    }
+
+    /// What Quorate sees without the API.
+    fn servers(&self) -> Vec<What> {
+        let topology = &self.scenario.topology;
+        let mut states = Vec::new();
+        let mut hash = EtcdHash {
+            revision: 1,
+            hashes: [].into(),
+            behind: [].into(),
+        };
+        for name in topology.members().map(|machine| &machine.name) {
+            let machine = name.to_string();
+            let silent = |silence, error: &str| Etcd {
+                error: Some(error.to_owned()),
+                silence: Some(silence),
+                machine: name.to_string(),
+                ..Etcd::default()
+            };
+            states.push(What::Etcd(
+                if self.is_off(name) || self.has(Trouble::EtcdUnreached) {
+                    silent(Silence::Unreached, "no answer within 2s")
+                } else if self.runs(Service::Etcd, name) {
+                    hash.hashes.insert(machine.clone(), 7);
+                    let leader = self.leader().map(ToString::to_string);
+                    let members = Some(topology.members().count());
+                    Etcd {
+                        healthy: leader.is_some(),
+                        member: Some(machine.clone()),
+                        machine,
+                        leader,
+                        members,
+                        ..Etcd::default()
+                    }
+                } else {
+                    silent(Silence::Down, "connection refused")
+                },
+            ));
+        }
+        states.push(What::EtcdHash(hash));
+        states.extend(topology.masters().map(|machine| {
+            let ready = self.runs(Service::KubeApiserver, &machine.name) && self.leader().is_some();
+            What::Readyz(Readyz {
+                machine: machine.name.to_string(),
+                ready,
+                status: None,
+                error: (!ready).then(|| "no answer".to_owned()),
+            })
+        }));
+        let running = topology
+            .address_candidates()
+            .filter(|it| topology.virtual_address().is_some() && !self.is_off(&it.name));
+        states.extend((0..).zip(running).map(|(index, it)| What::VirtualAddress {
+            machine: it.name.to_string(),
+            held: index == 0,
+        }));
+        states
+    }
+
+    /// What the watches see.
+    fn objects(&self) -> Vec<What> {
+        let watches = [
+            names::NODES,
+            names::LEASES,
+            names::COMPONENT_LEASES,
+            names::DAEMON_SETS,
+            names::PODS,
+        ];
+        let watches = |error: Option<&str>| {
+            watches.map(|of| What::Watch {
+                of: of.into(),
+                connected: error.is_none(),
+                error: error.map(str::to_owned),
+            })
+        };
+        if !self.is_api_up() {
+            return watches(Some("connection refused")).into();
+        }
+        if self.has(Trouble::ApiFrozen) {
+            return Vec::new();
+        }
+        [
+            self.nodes(),
+            self.leases(),
+            self.pods(),
+            watches(None).into(),
+        ]
+        .concat()
+    }
+
+    fn nodes(&self) -> Vec<What> {
+        let now = self.recorder.now();
+        let each = self.scenario.topology.nodes().flat_map(|machine| {
+            let name = &machine.name;
+            let stops = |verb: &Verb| {
+                verb.halts()
+                    || *verb
+                        == Verb::StopService {
+                            service: Service::Kubelet,
+                        }
+            };
+            let stopped = self
+                .last(name, stops)
+                .filter(|_| !self.runs(Service::Kubelet, name));
+            let is_reported = |(_, it): &(_, Trouble)| {
+                matches!(it, Trouble::NotReady(node) if *node == name.as_str()) && self.has(*it)
+            };
+            let is_lost =
+                stopped.is_some_and(|at| now - at > GRACE) || self.timeline.iter().any(is_reported);
+            let ready = if is_lost { Ready::Unknown } else { Ready::True };
+            // Every ten seconds.
+            let age = now - (stopped.unwrap_or(now) / 10.0).floor() * 10.0;
+            [
+                What::Node {
+                    node: name.to_string(),
+                    ready,
+                    reason: "scripted".to_owned(),
+                    roles: Vec::new(),
+                },
+                What::NodeLease {
+                    node: name.to_string(),
+                    renewed: self.recorder.wall()
+                        - Duration::from_millis((age * 1e3).round() as u64),
+                },
+            ]
+        });
+        each.collect()
+    }
+
+    fn leases(&self) -> Vec<What> {
+        let each = [Service::KubeControllerManager, Service::KubeScheduler].map(|service| {
+            // They begin at different ends, so that nobody can confuse them.
+            let mut running = self
+                .scenario
+                .topology
+                .masters()
+                .filter(|it| self.runs(service, &it.name));
+            let holder = if service == Service::KubeScheduler {
+                running.last()
+            } else {
+                running.next()
+            };
+            let machine = holder.map(|machine| machine.name.to_string());
+            What::ComponentLease {
+                component: service.to_string(),
+                machine,
+                holder: String::new(),
+                transitions: 0,
+                acquired: None,
+            }
+        });
+        each.into()
+    }
+
+    /// `sh-cgi` runs on each master. All other workloads have four pods on the workers.
+    fn pods(&self) -> Vec<What> {
+        let pod = |owner: &str, index: usize, on: &MachineName, phase: &str| {
+            let booted = self
+                .last(on, |verb| {
+                    matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash)
+                })
+                .unwrap_or(0.0);
+            let age = Duration::from_millis(((self.recorder.now() - booted) * 1e3).round() as u64);
+            What::Pod(Pod {
+                owner: owner.to_owned(),
+                pod: format!("{owner}-{index}"),
+                node: Some(on.to_string()),
+                phase: phase.to_owned(),
+                ready: phase == "Running",
+                terminating: false,
+                address: None,
+                started: Some(self.recorder.wall() - age),
+            })
+        };
+        let topology = &self.scenario.topology;
+        let mut pods = vec![What::DaemonSet {
+            name: "sh-cgi".to_owned(),
+            exists: true,
+            desired: 0,
+            ready: 0,
+        }];
+        pods.extend(
+            topology
+                .masters()
+                .enumerate()
+                .map(|(index, it)| pod("sh-cgi", index, &it.name, "Running")),
+        );
+        for (index, worker) in self.workers().enumerate() {
+            pods.push(pod(
+                &Replicated::Deployment.owner("web"),
+                index,
+                worker,
+                "Running",
+            ));
+            pods.push(pod(
+                &Replicated::StatefulSet.owner("db"),
+                index,
+                worker,
+                "Running",
+            ));
+            let phase = if self.has(Trouble::Undeployed) {
+                "absent"
+            } else {
+                "Running"
+            };
+            pods.push(pod(
+                &Replicated::Deployment.owner("late"),
+                index,
+                worker,
+                phase,
+            ));
+        }
+        let evicted = self.workers().next().filter(|_| self.has(Trouble::Evicted));
+        pods.extend(
+            evicted.map(|worker| pod(&Replicated::Deployment.owner("web"), 9, worker, "Failed")),
+        );
+        pods
+    }
+
+    /// The workers of four pods. The first has three of them.
+    fn workers(&self) -> impl Iterator<Item = &MachineName> {
+        let workers: Vec<_> = self
+            .scenario
+            .topology
+            .of_role(crate::model::Role::Worker)
+            .map(|it| &it.name)
+            .collect();
+        [0, 0, 0, 1]
+            .into_iter()
+            .filter_map(move |index| workers.get(index).copied())
+    }
+
+    /// Waits while no observer works.
+    async fn unless_silent(&self) {
+        while self.has(Trouble::Silent) {
+            sleep(TICK).await;
+        }
+    }
+}
+
+fn script_error() -> Doubt {
+    Doubt::new(Obstacle::Quorate, "nsenter: command not found")
+}
+
+#[async_trait(?Send)]
+impl World for Script<'_> {
+    fn refresh(&self) {
+        self.is_refreshed.set(true);
+    }
+
+    async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
+        let begun = self.recorder.wall();
+        // Steps end between two ticks of the observers.
+        sleep(Duration::from_millis(10)).await;
+        if let Some(rest) = self.rest_of(Trouble::FaultsHang) {
+            sleep(Duration::from_secs_f64(rest)).await;
+        }
+        if self.has(Trouble::FaultsFail) {
+            return Err(Failure::Broken("the fault had no effect".to_owned()));
+        }
+        for name in on {
+            let was_off = self.is_off(name);
+            let reverted = self.faults.borrow_mut().revert(name, verb);
+            self.faults.borrow_mut().add(name.clone(), verb);
+            self.steps
+                .borrow_mut()
+                .push((name.clone(), verb.clone(), self.recorder.now()));
+            if was_off != self.is_off(name) {
+                let state = if was_off {
+                    State::Running
+                } else {
+                    State::Stopped
+                };
+                self.recorder.record(What::Machine {
+                    machine: name.to_string(),
+                    state,
+                    proof: String::new(),
+                    since: None,
+                });
+            }
+            let machine = name.to_string();
+            self.recorder.record(What::Fault {
+                step: Some(step),
+                machine,
+                verb: verb.clone(),
+                reverted,
+                begun,
+                proof: String::new(),
+            });
+        }
+        Ok(())
+    }
+
+    async fn revert(&self, on: &[MachineName]) -> Ended {
+        let faults = self.faults.borrow();
+        let reverted = on
+            .iter()
+            .flat_map(|name| faults.on(name))
+            .map(|verb| verb.as_str().to_owned())
+            .collect();
+        Ended {
+            reverted,
+            ..Ended::default()
+        }
+    }
+
+    /// `sleep SECONDS` takes this long, `false` fails, and an upgrade takes a minute.
+    async fn run(
+        &self,
+        _: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+        cancel: &CancellationToken,
+    ) -> Result<()> {
+        let seconds = procedure
+            .command
+            .strip_prefix("sleep ")
+            .and_then(|seconds| seconds.parse().ok());
+        let seconds = seconds.unwrap_or(if procedure.upgrade.is_some() {
+            60.0
+        } else {
+            0.01
+        });
+        let ended = cancel
+            .run_until_cancelled(sleep(Duration::from_secs_f64(seconds)))
+            .await;
+        let all: Vec<_> = self.scenario.topology.machines.keys().cloned().collect();
+        self.recorder.record(What::Procedure {
+            machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect(),
+        });
+        ended.ok_or(Failure::Interrupted)?;
+        if procedure.command == "false" {
+            Err(Failure::Failed("`false` failed".to_owned()))
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn test(&self, _: &Check, _: History, _: &CancellationToken) -> Tested {
+        sleep(Duration::from_millis(100)).await;
+        self.unless_silent().await;
+        let judgement = match () {
+            () if self.has(Trouble::ScriptsFail) => script_error().into(),
+            () if !self.is_api_up() => {
+                Judgement::unknown(Obstacle::Cluster, "the API could not be asked")
+            }
+            () => Judgement::unless(
+                self.has(Trouble::TestsFail)
+                    .then(|| "the test failed".to_owned()),
+            ),
+        };
+        (judgement, Json::Null)
+    }
+
+    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>> {
+        Ok(match workload {
+            Some("web") => self.workers().map(ToString::to_string).collect(),
+            Some(_) => Vec::new(),
+            None => vec!["master2".to_owned()],
+        })
+    }
+
+    async fn inspections(&self) -> Vec<Inspection> {
+        vec![Inspection::Clocks, Inspection::Workload]
+    }
+
+    async fn inspect(&self, inspection: Inspection) -> Result<()> {
+        if self.has(Trouble::Unwell(inspection)) {
+            Err(Failure::Failed(format!("{inspection:?} is unwell")))
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn stop_writing(&self) -> Result<()> {
+        self.is_writing.set(false);
+        sleep(TICK).await;
+        if !self.has(Trouble::Silent) && self.is_api_up() && !self.has(Trouble::WatchStalls) {
+            self.record_stream(StreamState::Delivers, 0.0);
+        } else if !self.has(Trouble::Silent) {
+            self.record_stream(StreamState::Stalls, 0.0);
+        }
+        Ok(())
+    }
+
+    async fn audit(&self) -> Result<(), Doubt> {
+        if self.leader().is_none() || self.has(Trouble::WritesUnlisted) {
+            return Err(Doubt::new(
+                Obstacle::Cluster,
+                "no API server lists the writes",
+            ));
+        }
+        let lost = usize::from(self.has(Trouble::WriteLost));
+        let acknowledged = self.acknowledged.get();
+        let audit = WritesAudit {
+            server: "master1".to_owned(),
+            acknowledged,
+            last: 0,
+            lost,
+            disordered: 0,
+            leftover: 0,
+            examples: Vec::new(),
+        };
+        if !self.has(Trouble::Silent) {
+            self.recorder.record(What::WritesAudit(audit));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,83 @@
+//! What the engine needs from a cluster. The real one is in `run`, and the tests of verdicts have a
+//! scripted one.
+
+use async_trait::async_trait;
+use tokio_util::sync::CancellationToken;
+
+use super::failure::Result;
+use crate::check::{Check, Doubt, Tested};
+use crate::fault::{Ended, Verb};
+use crate::history::History;
+use crate::model::MachineName;
+use crate::scenario::Procedure;
+
+/// A cluster with its observers, which record what they see as events. So do faults and procedures.
+#[async_trait(?Send)]
+pub trait World {
+    /// Makes every observer report the current state again, even if nothing has changed.
+    fn refresh(&self);
+
+    /// Injects or reverts a fault, and proves that.
+    async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()>;
+
+    /// Reverts all faults on these machines.
+    async fn revert(&self, on: &[MachineName]) -> Ended;
+
+    /// Runs the procedure of a step, on these machines or on this host.
+    async fn run(
+        &self,
+        step: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+        cancel: &CancellationToken,
+    ) -> Result<()>;
+
+    /// Tests the cluster once for a check that needs a test. `history` is what is known so far.
+    async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested;
+
+    /// The machine of each running pod of a workload, or of the cluster's DNS.
+    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>>;
+
+    /// The parts of the gate that apply to this cluster, besides its checks.
+    async fn inspections(&self) -> Vec<Inspection>;
+
+    /// Looks once at a part of the cluster.
+    async fn inspect(&self, inspection: Inspection) -> Result<()>;
+
+    /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given
+    /// up.
+    async fn stop_writing(&self) -> Result<()>;
+
+    /// Reads back all writes, and records what is missing.
+    async fn audit(&self) -> Result<(), Doubt>;
+}
+
+/// A part of the gate that the observers do not see.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Inspection {
+    /// The clocks of the machines agree with the host's.
+    Clocks,
+    /// The container runtime of each node runs.
+    Runtimes,
+    /// The programs of the control plane have been running for a moment.
+    ControlPlanes,
+    /// No connection between etcd members is stuck.
+    Peers,
+    /// The cluster's DNS works.
+    Dns,
+    /// The workload of the topology has all its pods.
+    Workload,
+}
+
+impl Inspection {
+    pub(super) fn title(self) -> &'static str {
+        match self {
+            Self::Clocks => "check the clocks",
+            Self::Runtimes => "check the container runtimes",
+            Self::ControlPlanes => "check the control planes",
+            Self::Peers => "check the connections of etcd",
+            Self::Dns => "check the DNS",
+            Self::Workload => "check the workload",
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! What the module of a fault says about it.
+
+use std::fmt::Display;
+
+use jiff::Timestamp;
+
+use super::key::Key;
+use super::{FaultContext, Verb};
+use crate::machine::capability::Capability;
+use crate::model::{MachineName, Service};
+
+/// What Quorate knows about a fault.
+#[derive(Default)]
+pub struct Facts {
+    /// Its name in scenario files.
+    pub name: &'static str,
+    /// What it acts on within the machine: a service, a unit, a program or a certificate.
+    pub subject: Option<String>,
+    /// Its other parameters, to be read after the machine's name.
+    pub details: String,
+    /// The step that reverts it. Without one, it is over as soon as it has happened.
+    pub inverse: Option<Verb>,
+    /// What it changes until then, for the owner of the cluster.
+    pub changes: Option<Changes>,
+    /// The services that nobody can use while it is active.
+    pub(crate) disables: Vec<Service>,
+    /// Whether the others may lose the machine's etcd member, although it is not disabled.
+    pub(crate) risks_etcd: bool,
+    /// The service that the machine must have.
+    pub(crate) acts_on: Option<Service>,
+    /// The services that must run on the machine to inject it.
+    pub needs: &'static [Service],
+    /// The services that must run on the machine to revert it with `restore`.
+    pub(crate) needs_to_restore: &'static [Service],
+    /// What a provider and its host must be capable of. `SeparateDisk` also gives the machines
+    /// such a disk.
+    pub(crate) requires: Option<Capability>,
+    /// The programs that it needs on the machine, beyond a shell and what kubelet needs, and other
+    /// needs that `attach/lacks.sh` knows. `requires` includes `etcd-disk` and `restart`.
+    pub programs: &'static [&'static str],
+    /// What to do instead in a cluster that kubeadm has not built, if it works only with kubeadm.
+    pub(crate) without_kubeadm: Option<&'static str>,
+    /// The script that injects it into a machine and reverts it. Faults without one have their own
+    /// functions for that.
+    pub(super) script: Option<Prepare>,
+}
+
+/// Prepares the script for a machine.
+type Prepare = Box<dyn Fn(&FaultContext<'_>, &MachineName) -> Script + Send + Sync>;
+
+/// What a fault changes in a cluster until it is reverted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Changes {
+    /// What it does, as a phrase: `drops packets …`.
+    pub how: &'static str,
+    /// Whether the machine reverts it if the host that runs Quorate is gone for [`super::LEASE`].
+    pub(crate) ends_itself: bool,
+}
+
+impl Facts {
+    /// A fault that is over as soon as it has happened, or a step that reverts others.
+    pub(super) fn brief(key: &'static Key) -> Self {
+        Self {
+            name: key.name(),
+            ..Self::default()
+        }
+    }
+
+    /// A fault that lasts until `restore`, or until its script reverts it on the machine.
+    pub(super) fn on_machine(key: &'static Key, how: &'static str) -> Self {
+        let changes = Some(Changes {
+            how,
+            ends_itself: true,
+        });
+        Self {
+            inverse: Some(Verb::Restore),
+            changes,
+            ..Self::brief(key)
+        }
+    }
+
+    /// A fault that lasts until `restore`. Only Quorate can revert it.
+    pub(super) fn from_outside(key: &'static Key, how: &'static str) -> Self {
+        let changes = Some(Changes {
+            how,
+            ends_itself: false,
+        });
+        Self {
+            inverse: Some(Verb::Restore),
+            changes,
+            ..Self::brief(key)
+        }
+    }
+
+    /// Whether the others may lose the machine's etcd member while it is active.
+    pub(crate) fn takes_etcd(&self) -> bool {
+        self.risks_etcd || self.disables.contains(&Service::Etcd)
+    }
+}
+
+/// A script for a machine, with its arguments. It exits with 3 if the fault has already ended, and
+/// with 4 if it refuses to inject it.
+pub(super) struct Script {
+    pub(super) text: &'static str,
+    /// The arguments that inject the fault.
+    pub(super) inject: Vec<String>,
+    /// The arguments that revert it.
+    pub(super) undo: Vec<String>,
+}
+
+/// The arguments of a script.
+pub(super) fn args(args: &[&dyn Display]) -> Vec<String> {
+    args.iter().map(ToString::to_string).collect()
+}
+
+/// What was done to a machine and confirmed.
+pub(super) struct Done {
+    /// The wall clock just before it.
+    pub(super) begun: Timestamp,
+    /// What was read back.
+    pub(super) proof: String,
+}

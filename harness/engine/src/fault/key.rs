@@ -1,0 +1,197 @@
+//! How faults are written in a scenario: what their modules have in common.
+
+use serde_json::Value as Json;
+
+use super::{Fault, KEYS, Verb, VerbExt};
+use crate::model::{MachineName, Service, Target};
+use crate::syntax::problem::{Problems, listed};
+use crate::syntax::source::Place;
+use crate::syntax::table::{Field, Fields, Table};
+use crate::syntax::target::{self, Scope};
+use crate::syntax::yaml::Node;
+
+/// The step of a fault: its key, and how the value of that key is read.
+pub(crate) struct Key {
+    pub(super) field: Field,
+    /// What a mapping of parameters is, in messages.
+    pub(super) what: &'static str,
+    pub(super) fields: &'static [Field],
+    pub(super) value: Value,
+}
+
+/// The value of a step's key.
+pub(super) enum Value {
+    /// Machines: `kill: master2`.
+    Machines(Verb),
+    /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`. The fault's
+    /// own module reads these.
+    Mapping(Decode),
+}
+
+/// Reads the parameters of a fault.
+pub(super) type Decode = fn(&Given<'_>, &mut Problems) -> Option<Verb>;
+
+/// A mapping whose machines were read.
+pub(super) struct Given<'a> {
+    pub(super) node: &'a Node,
+    pub(super) fields: Fields<'a>,
+    pub(super) on: Option<Target>,
+    pub(super) scope: &'a Scope,
+}
+
+/// Reads the value of a step that injects or reverts a fault.
+pub(crate) fn decode(
+    key: &str,
+    value: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Fault> {
+    KEYS.iter()
+        .find(|known| known.name() == key)?
+        .decode(value, scope, problems)
+}
+
+impl Key {
+    /// A step without parameters.
+    pub(super) const fn machines(example: &'static str, doc: &'static str, verb: Verb) -> Self {
+        Self {
+            field: Field::required(example, doc, target::schema),
+            what: "",
+            fields: &[],
+            value: Value::Machines(verb),
+        }
+    }
+
+    /// The name of the step.
+    pub(crate) fn name(&self) -> &'static str {
+        self.field.name
+    }
+
+    /// The table of the step, with this key alone.
+    pub(crate) fn table(&'static self) -> Table {
+        Table {
+            what: "a step",
+            fields: std::slice::from_ref(&self.field),
+        }
+    }
+
+    /// The JSON Schema of its parameters.
+    pub(super) fn schema(&self) -> Json {
+        self.parameters().schema()
+    }
+
+    fn parameters(&self) -> Table {
+        Table {
+            what: self.what,
+            fields: self.fields,
+        }
+    }
+
+    /// Reads the value of the key.
+    pub(super) fn decode(
+        &self,
+        node: &Node,
+        scope: &Scope,
+        problems: &mut Problems,
+    ) -> Option<Fault> {
+        let (verb, on, place) = match &self.value {
+            Value::Machines(verb) => (
+                Some(verb.clone()),
+                target::decode(node, scope, problems),
+                &node.place,
+            ),
+            Value::Mapping(decode) => {
+                let fields = self.parameters().open(node, problems)?;
+                let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
+                let given = Given {
+                    node,
+                    fields,
+                    on,
+                    scope,
+                };
+                (
+                    decode(&given, problems),
+                    given.on.clone(),
+                    given.place("on"),
+                )
+            }
+        };
+        let (verb, on) = (verb?, on?);
+        let service = verb.facts().acts_on;
+        service
+            .is_none_or(|service| runs(service, &on, scope, place, problems))
+            .then_some(Fault { verb, on })
+    }
+}
+
+impl<'a> Given<'a> {
+    /// The place of a parameter, or else of all parameters.
+    fn place(&self, name: &'static str) -> &'a Place {
+        &self.fields.get(name).unwrap_or(self.node).place
+    }
+
+    /// Reports a problem with a parameter unless its value is good.
+    pub(super) fn check(
+        &self,
+        name: &'static str,
+        is_good: bool,
+        problem: impl Into<String>,
+        fix: &str,
+        problems: &mut Problems,
+    ) -> Option<()> {
+        if !is_good {
+            problems.error(self.place(name), problem).fix(fix);
+        }
+        is_good.then_some(())
+    }
+}
+
+/// The key that names the machines.
+pub(super) const ON: Field = Field::required("on: master2", "Machines to act on", target::schema);
+
+/// Whether all of the machines run a service.
+fn runs(
+    service: Service,
+    on: &Target,
+    scope: &Scope,
+    place: &Place,
+    problems: &mut Problems,
+) -> bool {
+    let roles = service.roles(scope.roles());
+    let (wrong, fix) = match on {
+        Target::Machines(machines) => {
+            let runs = |machine: &&MachineName| {
+                scope.role(machine).is_none_or(|role| roles.contains(&role))
+            };
+            let able = scope.machines.keys().filter(runs).map(MachineName::as_str);
+            let wrong = machines
+                .iter()
+                .filter(|machine| !runs(machine))
+                .map(MachineName::as_str);
+            (listed(wrong), format!("it runs on {}", listed(able)))
+        }
+        Target::Part { part, .. } => {
+            let role = part.role(scope.roles());
+            let wrong = if roles.contains(&role) {
+                ""
+            } else {
+                role.plural()
+            };
+            (
+                wrong.to_owned(),
+                format!(
+                    "choose among the {}",
+                    listed(roles.iter().map(|role| role.plural()))
+                ),
+            )
+        }
+        // The plan knows which machines an earlier step chose from.
+        Target::Chosen(_) => return true,
+    };
+    if !wrong.is_empty() {
+        problems
+            .error(place, format!("{service} does not run on {wrong}"))
+            .fix(fix);
+    }
+    wrong.is_empty()
+}

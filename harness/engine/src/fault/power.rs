@@ -1,0 +1,327 @@
+//! `kill`, `stop`, `start`, `reboot`, `crash`, `pause` and `resume`: the power of machines,
+//! switched by their provider. Machines that nobody can switch from outside can still restart
+//! themselves.
+
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use tokio_util::sync::CancellationToken;
+
+use super::key::Key;
+use super::{Done, Facts, FaultContext, FaultError, Result, Verb, VerbExt};
+use crate::machine::MachineError;
+use crate::machine::capability::Capability;
+use crate::machine::power::{Observed, State};
+use crate::model::{MachineName, Service};
+use crate::process::ProcessError;
+
+pub(super) static KILL: Key =
+    Key::machines("kill: master2", "Cut the power to machines", Verb::Kill);
+pub(super) static STOP: Key =
+    Key::machines("stop: master2", "Shut machines down cleanly", Verb::Stop);
+pub(super) static START: Key = Key::machines(
+    "start: master2",
+    "Power machines on after `kill` or `stop`",
+    Verb::Start,
+);
+pub(super) static REBOOT: Key = Key::machines(
+    "reboot: master2",
+    "Shut machines down cleanly and power them on again",
+    Verb::Reboot,
+);
+pub(super) static CRASH: Key = Key::machines(
+    "crash: master2",
+    "Restart machines at once, as after a crash: nothing is shut down, and files may be incomplete",
+    Verb::Crash,
+);
+pub(super) static PAUSE: Key = Key::machines(
+    "pause: master2",
+    "Freeze machines: nothing in them runs",
+    Verb::Pause,
+);
+pub(super) static RESUME: Key = Key::machines(
+    "resume: master2",
+    "Let paused machines continue",
+    Verb::Resume,
+);
+
+/// How long a machine may take to change its state after it was switched.
+const SETTLE: Duration = Duration::from_secs(30);
+/// How long to wait for an answer from a machine that restarts itself.
+const GONE_AFTER: Duration = Duration::from_secs(5);
+const POLL: Duration = Duration::from_millis(250);
+
+pub(super) fn facts(verb: &Verb) -> Facts {
+    let off = |key| {
+        let how = "switches the machine off through its provider or your own commands";
+        Facts {
+            inverse: Some(Verb::Start),
+            disables: Service::all(),
+            ..Facts::from_outside(key, how)
+        }
+    };
+    let (requires, facts) = match verb {
+        Verb::Kill => (Capability::Power, off(&KILL)),
+        Verb::Stop => (Capability::Power, off(&STOP)),
+        Verb::Pause => {
+            let lasting = Facts::from_outside(
+                &PAUSE,
+                "freezes the machine through its provider; `resume` corrects its clock",
+            );
+            (
+                Capability::Pause,
+                Facts {
+                    inverse: Some(Verb::Resume),
+                    disables: Service::all(),
+                    ..lasting
+                },
+            )
+        }
+        Verb::Resume => (Capability::Pause, Facts::brief(&RESUME)),
+        Verb::Reboot => (Capability::Restart, Facts::brief(&REBOOT)),
+        Verb::Crash => (Capability::Restart, Facts::brief(&CRASH)),
+        _ => (Capability::Power, Facts::brief(&START)),
+    };
+    Facts {
+        requires: Some(requires),
+        ..facts
+    }
+}
+
+/// Switches a machine as the verb says, and waits until it is in the new state.
+pub(super) async fn switch(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Done> {
+    let restarts = matches!(verb, Verb::Reboot | Verb::Crash);
+    if restarts && !context.fleet.can([machine], Capability::Power).await {
+        return restart_from_inside(context, machine, verb).await;
+    }
+    let (from, to) = match verb {
+        Verb::Start => (State::Stopped, State::Running),
+        Verb::Resume => (State::Paused, State::Running),
+        Verb::Pause => (State::Running, State::Paused),
+        Verb::Reboot | Verb::Crash => (State::Running, State::Running),
+        _ => (State::Running, State::Stopped),
+    };
+    let before = match (verb, context.step) {
+        (Verb::Start, None) => state_after_shutdown(context, machine).await?,
+        _ => context
+            .fleet
+            .state(machine, context.cancel)
+            .await
+            .map_err(|error| FaultError::from(error).refused())?,
+    };
+    if before.state == to && context.step.is_none() {
+        return Err(FaultError::Gone(format!("{machine} was already {to}")));
+    }
+    if before.state != from {
+        let (verb, proof) = (verb.as_str(), before.proof);
+        return Err(FaultError::Refused(format!(
+            "`{verb}` would do nothing to {machine}: {proof}"
+        )));
+    }
+    let begun = Timestamp::now();
+    if restarts {
+        // If this ends halfway, the machine is off.
+        context.active.begin(machine, &Verb::Kill)?;
+    }
+    let switched = tell_provider(context, machine, verb).await;
+    if restarts && switched.is_ok() {
+        context.active.forget(machine, &Verb::Kill);
+    }
+    // What failed or was interrupted may have happened halfway.
+    let uncancelled = CancellationToken::new();
+    let cancel = if switched.is_ok() {
+        context.cancel
+    } else {
+        &uncancelled
+    };
+    let observed = settled(context, machine, to, cancel).await;
+    if let Some(observed) = observed
+        .as_ref()
+        .ok()
+        .filter(|observed| observed.proof != before.proof)
+    {
+        context.fleet.record_state(machine, observed.clone());
+    }
+    switched?;
+    let Observed { state, proof, .. } = observed?;
+    // Every boot has its own time in the proof, so a reboot that changed nothing did not happen.
+    if state != to || proof == before.proof {
+        return Err(FaultError::Other(format!(
+            "`{}` had no effect on {machine}: {proof}",
+            verb.as_str()
+        )));
+    }
+    Ok(Done { begun, proof })
+}
+
+async fn tell_provider(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<(), MachineError> {
+    let (fleet, cancel) = (context.fleet, context.cancel);
+    match verb {
+        Verb::Start => fleet.start(machine, cancel).await,
+        Verb::Reboot => {
+            fleet.halt(machine, cancel).await?;
+            fleet.start(machine, cancel).await
+        }
+        Verb::Crash => {
+            fleet.kill(machine, cancel).await?;
+            fleet.start(machine, cancel).await
+        }
+        Verb::Pause => fleet.pause(machine, cancel).await,
+        Verb::Resume => fleet.resume(machine, cancel).await,
+        Verb::Stop => fleet.halt(machine, cancel).await,
+        _ => fleet.kill(machine, cancel).await,
+    }
+}
+
+/// The state of a machine that a killed run may have told to shut down. It may still be doing so.
+async fn state_after_shutdown(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+) -> Result<Observed> {
+    loop {
+        let observed = context.fleet.state(machine, context.cancel).await?;
+        let stays = async {
+            // On a running machine, this only connects.
+            context.fleet.start(machine, context.cancel).await.is_ok()
+                && context
+                    .script(
+                        machine,
+                        "is it shutting down",
+                        "systemctl is-system-running || true",
+                        &[],
+                    )
+                    .await
+                    .is_ok_and(|doing| doing != "stopping")
+        };
+        if observed.state != State::Running || stays.await {
+            return Ok(observed);
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// The state of a machine, once it is the wanted one. The user's own commands may return before.
+async fn settled(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+    wanted: State,
+    cancel: &CancellationToken,
+) -> Result<Observed, MachineError> {
+    let end = Instant::now() + SETTLE;
+    loop {
+        let observed = context.fleet.state(machine, cancel).await?;
+        if observed.state == wanted || Instant::now() > end {
+            return Ok(observed);
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+async fn restart_from_inside(
+    context: &FaultContext<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Done> {
+    // In a container, only the first process is new.
+    let read = r#"echo "boot $(cat /proc/sys/kernel/random/boot_id), first process $(cut -d ' ' -f 22 /proc/1/stat)""#;
+    let before = context
+        .script(machine, "look at the boot", read, &[])
+        .await?;
+    let restart: &[&str] = match verb {
+        Verb::Crash => &["reboot", "--force", "--force", "--no-sync"],
+        _ => &["systemctl", "reboot"],
+    };
+    let begun = Timestamp::now();
+    let restart = context
+        .fleet
+        .ssh(machine)?
+        .command(restart)
+        .deadline(GONE_AFTER);
+    match restart.run_async(context.cancel).await {
+        // ssh returns 255 if the connection ends, which may happen before the command does.
+        Err(error @ ProcessError::Status { status, .. })
+            if status.code().is_some_and(|code| code != 255) =>
+        {
+            return Err(FaultError::Other(format!("{machine}: {error}")));
+        }
+        _ => {}
+    }
+    // The step has a time limit.
+    while !context.cancel.is_cancelled() {
+        // This only connects again. The machine may still be shutting down, or need minutes to
+        // boot.
+        if context.fleet.start(machine, context.cancel).await.is_ok()
+            && let Ok(proof) = context.script(machine, "look at the boot", read, &[]).await
+            && proof != before
+        {
+            return Ok(Done { begun, proof });
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Err(FaultError::Other(format!(
+        "interrupted before {machine} was back"
+    )))
+}
+
+use crate::written;
+use serde_json::json;
+
+impl written::Fault {
+    /// Cuts the power to machines. [`start`](Self::start) reverts it.
+    ///
+    /// YAML: `kill: master2`
+    pub fn kill(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "kill": on.into() }))
+    }
+
+    /// Shuts machines down cleanly. [`start`](Self::start) reverts it.
+    ///
+    /// YAML: `stop: master2`
+    pub fn stop(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "stop": on.into() }))
+    }
+
+    /// Powers machines on after [`kill`](Self::kill) or [`stop`](Self::stop).
+    ///
+    /// YAML: `start: master2`
+    pub fn start(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "start": on.into() }))
+    }
+
+    /// Shuts machines down cleanly and powers them on again.
+    ///
+    /// YAML: `reboot: master2`
+    pub fn reboot(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "reboot": on.into() }))
+    }
+
+    /// Restarts machines at once, as after a crash. Nothing is shut down, and files may be
+    /// incomplete.
+    ///
+    /// YAML: `crash: master2`
+    pub fn crash(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "crash": on.into() }))
+    }
+
+    /// Freezes machines: nothing in them runs. [`resume`](Self::resume) reverts it.
+    ///
+    /// YAML: `pause: master2`
+    pub fn pause(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "pause": on.into() }))
+    }
+
+    /// Lets machines continue after [`pause`](Self::pause).
+    ///
+    /// YAML: `resume: master2`
+    pub fn resume(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "resume": on.into() }))
+    }
+}

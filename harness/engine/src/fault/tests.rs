@@ -1,0 +1,76 @@
+use std::time::Duration;
+
+use jiff::SignedDuration;
+
+use std::collections::BTreeSet;
+
+use super::*;
+use crate::scenario::{LoadOptions, load};
+
+/// What the examples of all steps do, in the order of the reference.
+pub(crate) fn all() -> Vec<Verb> {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("scenario.yaml");
+    let steps: String = KEYS
+        .iter()
+        .map(|key| format!("  - {}\n", key.field.example))
+        .collect();
+    std::fs::write(
+        &file,
+        format!("name: all\ntopology: stacked-3\nsteps:\n{steps}"),
+    )
+    .unwrap();
+    let scenario = load(&file, &LoadOptions::default()).unwrap().scenario;
+    scenario
+        .steps
+        .iter()
+        .map(|step| step.fault().unwrap().verb.clone())
+        .collect()
+}
+
+#[test]
+fn every_step_has_the_name_of_its_verb() {
+    let steps: Vec<&str> = KEYS.iter().map(|key| key.name()).collect();
+    assert_eq!(steps, all().iter().map(Verb::as_str).collect::<Vec<_>>());
+    assert_eq!(steps.iter().collect::<BTreeSet<_>>().len(), steps.len());
+}
+
+#[test]
+fn every_fault_is_reverted_by_a_step_that_reverts_it() {
+    for verb in all() {
+        assert_eq!(verb.lasts(), inverse(&verb).is_some(), "{verb:?}");
+        if let Some(inverse) = inverse(&verb) {
+            assert!(
+                inverse.reverts() && reverts(&inverse, &verb),
+                "{verb:?} by {inverse:?}"
+            );
+            assert!(!verb.reverts(), "{verb:?} would need to be reverted itself");
+        }
+    }
+}
+
+#[test]
+fn verbs_are_written_to_events_and_read_back() {
+    let others = [
+        Verb::Partition {
+            from: Peers::Others,
+            direction: Direction::In,
+        },
+        Verb::Slow {
+            rate: None,
+            delay: Some(Duration::from_millis(1500)),
+            loss: Some(5),
+        },
+        Verb::SkewClock {
+            by: SignedDuration::from_mins(-5),
+        },
+    ];
+    for verb in all().into_iter().chain(others) {
+        let text = serde_json::to_string(&verb).unwrap();
+        assert!(
+            text.starts_with(&format!(r#"{{"verb":"{}""#, verb.as_str())),
+            "{text}"
+        );
+        assert_eq!(serde_json::from_str::<Verb>(&text).unwrap(), verb, "{text}");
+    }
+}

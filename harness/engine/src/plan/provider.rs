@@ -1,0 +1,178 @@
+//! Finds the steps that the machines do not support.
+
+use tokio_util::sync::CancellationToken;
+
+use super::walk::Walk;
+use crate::attach::{Needs, lacks};
+use crate::check::Check;
+use crate::fault::Direction;
+use crate::fault::VerbExt;
+use crate::fault::{Fault, Verb};
+use crate::machine::attached::Attached;
+use crate::machine::capability::Capability;
+use crate::machine::provider::Provider;
+use crate::model::{MachineName, Service};
+use crate::problem::{Error, Problem};
+use crate::scenario::{Problems, Scenario, Step};
+
+const SSH: u16 = 22;
+
+type Result<T> = std::result::Result<T, Error>;
+
+/// A step with a fault, and what it needs.
+struct Use<'a> {
+    step: &'a Step,
+    verb: &'static str,
+    /// The machines that it may act on.
+    machines: Vec<MachineName>,
+    /// What they must have if somebody else built them.
+    needed: Vec<&'static str>,
+}
+
+/// The steps that the machines do not support, with the reason and a fix. `provider` creates the
+/// machines, unless somebody else built the cluster. In that case, this logs in to the machines,
+/// but changes nothing.
+pub async fn unsupported(
+    scenario: &Scenario,
+    provider: Option<&dyn Provider>,
+    cancel: &CancellationToken,
+) -> Result<Problems> {
+    let attached = scenario
+        .topology
+        .attachment()
+        .map(Attached::new)
+        .transpose()?;
+    let (mut problems, mut reported) = (Problems::default(), Vec::new());
+    let (mut walk, mut uses) = (Walk::new(&scenario.topology), Vec::new());
+    for step in &scenario.steps {
+        let machines = walk.machines(step);
+        let Some(Fault { verb, .. }) = step.fault() else {
+            continue;
+        };
+        let facts = verb.facts();
+        let mut needed = facts.programs.to_vec();
+        needed.extend((facts.acts_on == Some(Service::Haproxy)).then_some("haproxy"));
+        let (who, lacks) = match (&attached, provider, facts.requires) {
+            (_, _, None) | (None, None, _) => ("", None),
+            (None, Some(provider), Some(capability)) => {
+                (provider.name(), provider.lacks(capability).await)
+            }
+            // Only the machines know whether etcd has a disk of its own.
+            (Some(_), _, Some(Capability::SeparateDisk)) => {
+                needed.push("etcd-disk");
+                ("", None)
+            }
+            (Some(attached), _, Some(capability)) => {
+                // Without power from outside, a machine restarts itself.
+                if capability == Capability::Restart
+                    && attached.lack(Capability::Power, &machines).await.is_some()
+                {
+                    needed.push("restart");
+                }
+                ("this cluster", attached.lack(capability, &machines).await)
+            }
+        };
+        // `start` lacks the same as `kill`.
+        if let Some(Problem { what: reason, fix }) = lacks
+            && !reported.contains(&reason)
+        {
+            problems
+                .error(
+                    &step.place,
+                    format!("{who} cannot `{}`: {reason}", verb.as_str()),
+                )
+                .fix(fix);
+            reported.push(reason);
+        }
+        if attached.is_some()
+            && let Verb::Block {
+                ports,
+                direction: Direction::Both | Direction::In,
+            } = verb
+            && ports.contains(&SSH)
+        {
+            let problem = format!("this would cut off Quorate, which logs in through port {SSH}");
+            problems
+                .error(&step.place, problem)
+                .fix("block other ports");
+        }
+        uses.push(Use {
+            step,
+            verb: verb.as_str(),
+            machines,
+            needed,
+        });
+    }
+    if attached.is_some() && problems.is_empty() {
+        missing(scenario, &uses, cancel).await
+    } else {
+        Ok(problems)
+    }
+}
+
+/// Looks for what steps need in a cluster that somebody else built: programs, disks and workloads.
+async fn missing(
+    scenario: &Scenario,
+    uses: &[Use<'_>],
+    cancel: &CancellationToken,
+) -> Result<Problems> {
+    let workloads = workloads(scenario);
+    let mut needs = Needs::default();
+    needs
+        .workloads
+        .extend(workloads.iter().map(|(_, workload)| workload.clone()));
+    for Use {
+        machines, needed, ..
+    } in uses.iter().filter(|it| !it.needed.is_empty())
+    {
+        for machine in machines {
+            needs
+                .machines
+                .entry(machine.clone())
+                .or_default()
+                .extend(needed);
+        }
+    }
+    let lacks = lacks(&scenario.topology, needs, cancel).await?;
+    let mut problems = Problems::default();
+    for Use {
+        step,
+        verb,
+        machines,
+        needed,
+    } in uses
+    {
+        let mut each = machines
+            .iter()
+            .flat_map(|on| needed.iter().map(|need| (on.clone(), (*need).to_owned())));
+        if let Some((on, reason)) = each.find_map(|need| lacks.machines.get_key_value(&need)) {
+            let problem = format!("this cluster cannot `{verb}`: on {}, {reason}", on.0);
+            problems
+                .error(&step.place, problem)
+                .fix("change the machine, or remove the step");
+        }
+    }
+    for (step, (kind, name)) in workloads {
+        if lacks.workloads.contains(&(kind, name.clone())) {
+            let problem = format!("this cluster has no {kind} `{name}`");
+            problems
+                .error(&step.place, problem)
+                .fix("name a workload that it has, or remove the check");
+        }
+    }
+    Ok(problems)
+}
+
+/// The kinds and names of the workloads that checks name, each with its step.
+fn workloads(scenario: &Scenario) -> Vec<(&Step, (&'static str, String))> {
+    let workload = |check: &Check| {
+        check
+            .facts()
+            .workload
+            .map(|(kind, name)| (kind, name.to_owned()))
+    };
+    scenario
+        .checks()
+        .filter_map(|(step, check)| Some((step, workload(check)?)))
+        .collect()
+}

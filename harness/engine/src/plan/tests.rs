@@ -1,0 +1,377 @@
+use std::path::Path;
+
+use super::*;
+use crate::scenario::{LoadOptions, load};
+
+/// Plans that work, one per line: the steps, and before them the topology if it is not `stacked-3`.
+const GOOD: &str = "
+isolate: etcd-leader; restore: chosen
+partition: { on: master1 }; block: { on: master1, ports: [6443] }; restore: machines
+isolate: minority; restore: masters
+wipe: master2; restore: [master2, master3]; wipe: master3
+isolate: master1; pause: master1; resume: master1; restore: master1; kill: master1
+slow: { on: master1, rate: 1mbit }; isolate: master1
+stop-service: { service: kubelet, on: master1 }; kill-service: { service: etcd, on: master1 }
+stop-service: { service: kubelet, on: master1 }; restart-service: { service: etcd, on: master2 }
+stop-service: { service: kubelet, on: master1 }; reboot: master1; stop-service: { service: etcd, on: master1 }
+stop-service: { service: kubelet, on: master1 }; kill: master1; start: master1; wipe: master1
+stop-service: { service: etcd, on: master1 }; fill-disk: { on: master1 }; restore: master1
+slow-disk: { on: master1, rate: 1MiB }; restart-service: { service: kubelet, on: master1 }
+fill-etcd: master1; kill-service: { service: etcd, on: master1 }; restore: master1
+eat-memory: { on: master1, leave: 1GiB }; restart-service: { service: etcd, on: master1 }; fill-etcd: master2; restore: masters
+kill: one-master; kill: one-master; kill: one-master; start: chosen
+external-etcd | kill-service: { service: etcd, on: etcd-leader }; kill: chosen
+external-etcd | kill: one-master; expect: { node: chosen, is: not-ready, within: 1m }
+kill: etcd-leader; expect: { node: chosen, is: not-ready, within: 90s }; start: chosen
+stop-service: { service: etcd, on: minority }; start-service: { service: etcd, on: chosen }
+stop-unit: { on: balancer, unit: cron }; stop-unit: { on: balancer, unit: ssh }; start-unit: { on: balancer, unit: cron }
+stop-unit: { on: master1, unit: cron }; reboot: master1; stop-unit: { on: master1, unit: cron }
+stacked-3-workers | kill: worker-of sh-cgi; start: chosen; kill: worker-of kube-system/coredns as lost; start: lost
+run: { command: sleep 1, within: 1m, while: { isolate: master2 } }; kill: master2
+expire: { on: master2, certificate: apiserver }; restore: master2
+partition: { on: not-etcd-leader, from: etcd-leader }; restore: chosen
+run: { command: sleep 1, within: 1m, on: one-master as sick }; reboot: sick
+stacked-3-workers | kill: one-worker as lost; wipe: one-master; start: lost
+stacked-3-workers | upgrade: next-master; upgrade: [master2, worker1]
+pause: one-master; hold: { not: { nodes: ready }, for: 10s }; resume: chosen
+run: { command: sleep 1, within: 1m, snapshot: saved }; run: { command: sleep 1, within: 1m, snapshot: restored }
+";
+
+/// The same for plans that are refused, with the index of the refused step, the start of the
+/// problem and the start of the fix.
+const BAD: &str = "
+upgrade: [master1, balancer] => 0: balancer does not run Kubernetes => name masters and workers
+restore: master1 => 0: there is no fault on master1 that `restore` can revert => remove
+stop-service: { service: kubelet, on: master1 }; start: master1 => 1: master1 is not off => write `- start-service: { service: kubelet
+kill: master1; restore: masters => 1: there is no fault on master1, master2, master3 that `restore` can revert => write `- start: master1` instead
+isolate: master1; restore: master2 => 1: there is no fault on master2 => write `- restore: master1` instead
+isolate: master1; isolate: masters => 1: cannot `isolate master1` while `isolate` is active there, since line 4 => write
+isolate: master1; partition: { on: master1 } => 1: cannot `partition master1 from all others` while `isolate` is active => write
+skew-clock: { on: master1, by: 5m }; pause: master1 => 1: cannot `pause master1` while `skew-clock` is active => write
+partition: { on: master1 }; kill: master1 => 1: cannot `kill master1` while `partition` is active there => write
+slow-disk: { on: master1, rate: 1MiB }; reboot: master1 => 1: cannot `reboot master1` while `slow-disk` is active => write
+isolate: minority; stop: chosen => 1: cannot `stop minority from line 4` while `isolate` is active => write `- restore: chosen`
+kill: one-worker => 0: `one-worker` selects no machine out of 0 workers => use a topology with more workers
+wipe: majority => 0: etcd would lose its quorum: 2 of 3 => wipe fewer
+wipe: masters => 0: etcd would lose its quorum: 3 of 3 => wipe fewer
+kill: master1; wipe: master2 => 1: etcd would lose its quorum: 2 of 3 => wipe fewer
+isolate: one-master; wipe: one-master => 1: etcd would lose its quorum: 2 of 3 => wipe fewer
+pause: master1; isolate: master1 => 1: master1 has been paused since line 4 => write `- resume: master1`
+stop-service: { service: kubelet, on: master1 }; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `stop-service kubelet` is active there, since line 4 => write `- start-service: { service: kubelet, on: master1 }`
+stop-service: { service: kubelet, on: master1 }; restart-service: { service: kube-scheduler, on: masters } => 1: cannot `restart-service kube-scheduler on master1` => write
+stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; start-service: { service: etcd, on: master1 } => 2: cannot `start-service etcd on master1` while `stop-service kubelet` => write
+stop-service: { service: containerd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while `stop-service containerd` is active => write
+wipe: master1; stop-service: { service: kubelet, on: master1 }; restore: master1 => 2: `restore` cannot revert `wipe` while `stop-service kubelet on master1` is active, since line 5 => write
+fill-etcd: master1; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `fill-etcd` is active => write
+partition: { on: master1, from: others }; wipe: master1 => 1: cannot `wipe master1` while `partition` is active => write
+stop-service: { service: etcd, on: master1 }; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while `stop-service etcd` is active there => write
+stop-service: { service: etcd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while `stop-service etcd` is active there => write
+wipe: master1; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while `wipe` is active there => write
+wipe: master1; kill-service: { service: etcd, on: master1 } => 1: cannot `kill-service etcd on master1` while `wipe` is active => write
+slow-disk: { on: master1, rate: 1MiB }; restart-service: { service: etcd, on: master1 } => 1: cannot `restart-service etcd on master1` while `slow-disk` is active => write
+isolate: master1; wipe: master1 => 1: cannot `wipe master1` while `isolate` is active => write
+eat-memory: { on: master1, leave: 64MiB }; kill: master1 => 1: cannot `kill master1` while `eat-memory` is active => write `- restore: master1`
+eat-memory: { on: master1, leave: 64MiB }; fill-etcd: master1 => 1: cannot `fill-etcd master1` while `eat-memory` is active => write
+eat-memory: { on: master1, leave: 64MiB }; expire: { on: master1, certificate: apiserver } => 1: cannot `expire apiserver on master1` while `eat-memory` is active => write
+slow-disk: { on: master1, rate: 1MiB }; eat-memory: { on: master1, leave: 64MiB } => 1: cannot `eat-memory master1 leaving 64MiB` while `slow-disk` is active => write
+stop-service: { service: kubelet, on: master1 }; reboot: master1; start-service: { service: kubelet, on: master1 } => 2: kubelet on master1 is not stopped => remove
+kill: masters; kill: one-master => 1: cannot choose `one-master`: 3 of 3 masters => revert
+kill: majority; kill: majority => 1: cannot choose `majority`: 2 of 3 masters => revert
+kill: one-master; start: master1 => 1: master1 is not off => write `- start: chosen` instead
+external-etcd | kill: one-master; wipe: chosen => 1: `chosen` is one of the masters, chosen by `one-master` => name the machines
+external-etcd | kill: etcd-leader; expect: { node: chosen, is: not-ready, within: 1m } => 1: `chosen` is one of the etcd machines => name
+external-etcd | pause: etcd-leader; expect: { api: reachable, on: chosen, within: 1m } => 1: `chosen` is one of the etcd machines => name
+external-etcd | isolate: etcd-leader; restart-service: { service: kube-apiserver, on: chosen } => 1: `chosen` is one of the etcd machines => name
+expect: { not: { lease: kube-scheduler, is: moved }, within: 60s } => 0: the lease of kube-scheduler cannot have moved => add a fault
+kill: master2; kill: master2; start: [master1, master2] => 1: master2 has been off since line 4 => write
+kill: master2; stop: masters => 1: master2 has been off since line 4 => write
+stop: master2; pause: master2 => 1: master2 has been off since line 4 => write
+pause: master2; kill: master2 => 1: master2 has been paused since line 4 => write
+start: master2 => 0: master2 is not off => remove
+pause: master2; start: master2 => 1: master2 is not off => write `- resume: master2`
+kill: master2; start: masters => 1: master1 is not off => write `- start: master2` instead
+kill: master2; start: master2; start: master2 => 2: master2 is not off => remove
+resume: master2 => 0: master2 is not paused => remove
+start-service: { service: kubelet, on: master1 } => 0: kubelet on master1 is not stopped => remove
+start-unit: { on: master1, unit: cron } => 0: cron on master1 is not stopped => remove
+stop-unit: { on: master1, unit: cron }; stop-unit: { on: masters, unit: cron } => 1: cannot `stop-unit cron on master1` while `stop-unit cron` is active there, since line 4 => write `- start-unit: { on: master1, unit: cron }`
+slow: { on: master1, rate: 1mbit }; run: { command: sleep 1, within: 1m, while: { isolate: master1 } } => 1: the end of this step would also revert `slow` on master1, from line 4 => write `- restore: master1` before
+run: { command: sleep 1, within: 1m, on: chosen } => 0: no earlier step has chosen machines => choose them
+run: { command: sleep 1, within: 1m, snapshot: restored } => 0: no earlier step saves the snapshot of etcd => add `snapshot: saved`
+partition: { on: master1, from: chosen } => 0: no earlier step has chosen machines => choose them
+expire: { on: master1, certificate: apiserver }; reboot: master1 => 1: cannot `reboot master1` while `expire apiserver` is active there, since line 4 => write `- restore: master1`
+kill: majority; run: { command: x, within: 1m, on: one-master }; start: chosen => 2: one-master from line 5 is not off => write `- start: victim` (with `majority as victim` on line 4) instead
+kill: vip-holder => 0: the cluster has no virtual address => use the topology `stacked-3-vip`
+expect: { virtual-address: held, within: 1m } => 0: the cluster has no virtual address => use the topology
+kill: worker-of sh-cgi => 0: `worker-of` selects no machine out of 0 workers => use a topology
+isolate: master1; run: { command: sleep 1, within: 1m, while: { isolate: masters } } => 1: cannot `isolate master1` while `isolate` is active => write
+stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on: masters } => 1: cannot `kill-service etcd on master1` while `stop-service etcd` is active there => write `- start-service
+kill: master1; stop-service: { service: etcd, on: master1 } => 1: master1 has been off since line 4 => write
+start: chosen => 0: no earlier step has chosen machines => choose them
+expect: { node: chosen, is: ready, within: 1m } => 0: no earlier step has chosen machines => choose them
+kill: one-master; start: one-master => 1: `start` cannot choose machines => write `- start: chosen` instead
+kill: one-master; kill: chosen => 1: one-master from line 4 has been off since line 4 => write `- start: chosen`
+kill: one-master; kill: one-master; start: chosen; start: chosen => 3: one-master from line 5 is not off => write `- start: victim` (with `one-master as victim` on line 4) instead
+pause: etcd-leader; start: chosen => 1: etcd-leader from line 4 is not off => write `- resume: chosen`
+start: first; kill: one-master as first => 0: no earlier step chooses machines as `first` => move this step
+kill: one-master as first; start: first; start: first => 2: one-master from line 4 is not off => remove
+kill: one-master as first; kill: one-master as second; start: second; kill: first => 3: one-master from line 4 has been off => write `- start: first`
+isolate: one-master as first; kill: one-master; kill: first => 2: cannot `kill one-master from line 4` => write `- restore: first`
+";
+
+/// The same for checks that will fail.
+const IMPOSSIBLE: &str = "
+kill: master2; expect: { nodes: ready, within: 5m } => 1: this check will fail: `kill master2` on line 4 is still active => write `- start: master2` before this step, or check the other nodes with `node`
+kill: master2; hold: 5s; hold: { node: master2, is: ready, for: 5m } => 2: this check will fail => write `- start: master2` before this step
+isolate: master2; expect: { daemonset: sh-cgi, pods: one-per-master, within: 5m } => 1: this check will fail: `isolate master2` on line 4 is still active => write `- restore: master2`
+stop-service: { service: kubelet, on: master1 }; expect: { nodes: ready, within: 5m } => 1: this check will fail: `stop-service kubelet on master1` => write `- start-service: { service: kubelet, on: master1 }`
+isolate: etcd-leader; expect: { etcd: healthy, members: 2, within: 5m } => 1: this check will fail: `isolate etcd-leader` on line 4 => write `- restore: chosen`
+pause: one-master; kill: one-master; expect: { api: balanced, within: 5m } => 2: this check will fail: `pause one-master` on line 4 => write `- resume: victim` (with `one-master as victim` on line 4) and `- start: chosen` before this step
+stop: minority as first; expect: { api: reachable, on: first, within: 5m } => 1: this check will fail: `stop minority` => write `- start: first`
+kill: master2; expect: { certificates: valid, within: 5m } => 1: this check will fail: `kill master2` on line 4 is still active => write `- start: master2`
+wipe: master1; expect: { etcd: healthy, within: 5m } => 1: this check will fail: `wipe master1` => write `- restore: master1`
+stop-service: { service: haproxy, on: balancer }; expect: { writes: acknowledged, within: 5m } => 1: this check will fail => write `- start-service
+{ extends: stacked-3, load-balancer: { balance: source } } | expect: { api: balanced, within: 5m } => 0: this check will fail: with `source`, all requests => check the masters
+external-etcd | kill: one-master; expect: { nodes: ready, within: 5m } => 1: this check will fail: `kill one-master` => write `- start: chosen`
+kill: master1; kill: master2; expect: { nodes: ready, within: 5m } => 2: this check will fail: `kill master1` on line 4 and `kill master2` on line 5 are still active => write `- start: master1` and `- start: master2` before this step
+kill: majority; expect: { api: reachable, within: 5m } => 1: this check will fail: 2 of 3 etcd members are down => write `- start: chosen` before this step, or expect `api: unreachable`
+";
+
+/// Plans with checks that may succeed.
+const POSSIBLE: &str = "
+kill: master2; expect: { not: { nodes: ready }, within: 5m }
+kill: master2; expect: { node: master2, is: not-ready, within: 5m }; expect: { node: master1, is: ready, within: 5m }
+kill: master2; expect: { api: balanced, on: [master1, master3], within: 5m }; hold: { api: reachable, for: 5m }
+kill: master2; start: master2; expect: { nodes: ready, within: 5m }; expect: { api: balanced, within: 5m }
+kill: balancer; hold: { etcd: healthy, for: 5m }
+pause: one-master; expect: { node: master1, is: ready, within: 5m }
+stop-service: { service: etcd, on: one-master }; kill: master1; expect: { api: reachable, within: 5m }
+stop-service: { service: kubelet, on: master1 }; hold: { etcd: healthy, for: 5m }; reboot: master1; expect: { nodes: ready, within: 5m }
+stop-service: { service: etcd, on: master1 }; expect: { nodes: ready, within: 5m }; expect: { api: balanced, within: 5m }
+partition: { on: masters }; expect: { etcd: healthy, within: 5m }
+stacked-3-workers | kill: worker1; expect: { daemonset: sh-cgi, pods: one-per-master, within: 5m }
+external-etcd | kill: etcd-leader; expect: { nodes: ready, within: 5m }; expect: { api: balanced, within: 5m }
+external-etcd | kill: one-master; expect: { etcd: healthy, within: 5m }
+kill: one-master; run: { command: ./remove-member.sh, within: 1m }; expect: { etcd: healthy, members: 2, within: 5m }
+";
+
+/// Plans steps that are separated by semicolons. The first is on line 4.
+fn scenario(always: &str, steps: &str) -> Scenario {
+    let (topology, steps) = steps.split_once(" | ").unwrap_or(("stacked-3", steps));
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("scenario.yaml");
+    let steps: String = steps
+        .split("; ")
+        .map(|step| format!("  - {step}\n"))
+        .collect();
+    std::fs::write(
+        &file,
+        format!("name: planned\ntopology: {topology}\nsteps:\n{steps}{always}"),
+    )
+    .unwrap();
+    load(&file, &LoadOptions::default()).unwrap().scenario
+}
+
+fn plan(steps: &str) -> Problems {
+    check(&scenario("", steps))
+}
+
+fn titles(steps: &str) -> Vec<String> {
+    let scenario = scenario("", steps);
+    assert!(!check(&scenario).has_errors(), "{steps}");
+    scenario.steps.iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn steps_that_work_together_are_planned() {
+    for steps in GOOD.trim().lines() {
+        let problems = plan(steps);
+        assert!(!problems.has_errors(), "{steps}: {problems:?}");
+    }
+}
+
+#[test]
+fn half_of_the_members_are_no_quorum() {
+    let fourth = "master4: { role: master, ip: 172.27.11.40, memory: 2GiB, cpus: 2 }";
+    let problems = plan(&format!(
+        "{{ extends: stacked-3, machines: {{ {fourth} }} }} | wipe: [master1, master2]"
+    ));
+    assert_only(
+        &problems,
+        "0: etcd would lose its quorum: 2 of 4",
+        "wipe fewer",
+        "four members",
+    );
+}
+
+#[test]
+fn steps_that_cannot_work_are_refused_with_their_line_and_a_fix() {
+    for case in BAD.trim().lines() {
+        let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else {
+            panic!("{case}")
+        };
+        let problems = plan(steps);
+        assert!(problems.has_errors(), "{case}");
+        assert_only(&problems, problem, fix, case);
+    }
+}
+
+/// Checks the only problem. `expected` has the index of its step and the start of its message: `1:
+/// master1 is off`.
+fn assert_only(problems: &Problems, expected: &str, fix: &str, case: &str) {
+    let (index, message) = expected.split_once(": ").unwrap();
+    let [problem] = *problems.iter().collect::<Vec<_>>() else {
+        panic!("{case}: {problems:?}")
+    };
+    assert_eq!(
+        problem.position().unwrap().0,
+        index.parse::<usize>().unwrap() + 4,
+        "{case}"
+    );
+    assert!(
+        problem.message().starts_with(message) && problem.help().unwrap().starts_with(fix),
+        "{case}: {problem:?}"
+    );
+}
+
+#[test]
+fn checks_that_will_fail_are_reported_with_their_line_and_a_fix() {
+    for case in IMPOSSIBLE.trim().lines() {
+        let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else {
+            panic!("{case}")
+        };
+        let warnings = plan(steps);
+        assert!(!warnings.has_errors(), "{case}");
+        assert_only(&warnings, problem, fix, case);
+    }
+}
+
+#[test]
+fn checks_that_may_succeed_are_not_reported() {
+    for steps in POSSIBLE.trim().lines() {
+        let warnings = plan(steps);
+        assert!(warnings.is_empty(), "{steps}: {warnings:?}");
+    }
+    for entry in Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../scenarios")
+        .read_dir()
+        .unwrap()
+    {
+        let path = entry.unwrap().path();
+        if path.is_file() {
+            let warnings = check(&load(&path, &LoadOptions::default()).unwrap().scenario);
+            assert!(warnings.is_empty(), "{}: {warnings:?}", path.display());
+        }
+    }
+}
+
+#[test]
+fn a_step_that_breaks_an_invariant_is_reported_once() {
+    let always = "always:\n  - etcd: healthy\n  - api: reachable\n";
+    let steps = "expect: { nodes: ready, within: 5m }; kill: master2; hold: 2m; kill: balancer; start: [balancer, master2]";
+    let warnings = check(&scenario(always, steps));
+    let lines: Vec<_> = warnings
+        .iter()
+        .map(|warning| warning.position().unwrap().0)
+        .collect();
+    assert_eq!(lines, [5, 7], "{warnings:?}");
+}
+
+#[test]
+fn all_steps_that_cannot_work_are_reported_at_once() {
+    let problems = plan("start: master1; kill: master2; start: master3");
+    assert!(problems.has_errors());
+    assert_eq!(
+        problems
+            .iter()
+            .map(|problem| problem.position().unwrap().0)
+            .collect::<Vec<_>>(),
+        [4, 6]
+    );
+}
+
+#[test]
+fn steps_keep_their_order_lines_and_deadlines() {
+    let scenario = scenario(
+        "",
+        "expect: { nodes: ready, within: 90s }; kill: [master1, master2]; hold: 30s",
+    );
+    let steps: Vec<_> = scenario
+        .steps
+        .iter()
+        .map(|step| (step.to_string(), step.line(), step.deadline()))
+        .collect();
+    let expected = [
+        (
+            "expect all nodes Ready within 1m30s",
+            4,
+            Duration::from_secs(90),
+        ),
+        ("kill master1, master2", 5, fault::LIMIT),
+        ("hold for 30s", 6, Duration::from_secs(30)),
+    ];
+    assert_eq!(
+        steps,
+        expected.map(|(title, line, limit)| (title.to_owned(), line, limit))
+    );
+}
+
+#[test]
+fn titles_include_the_parameters_of_a_fault() {
+    for (step, title) in [
+        (
+            "stop-service: { service: etcd, on: master2 }",
+            "stop-service etcd on master2",
+        ),
+        (
+            "partition: { on: master1 }",
+            "partition master1 from all others",
+        ),
+        (
+            "partition: { on: master1, from: other-masters, direction: in }",
+            "partition master1 from the other masters (incoming only)",
+        ),
+        (
+            "stacked-3-workers | partition: { on: master1, from: workers }",
+            "partition master1 from worker1, worker2",
+        ),
+        (
+            "block: { on: masters, ports: [2379, 2380] }",
+            "block master1, master2, master3 on ports 2379, 2380",
+        ),
+        (
+            "slow: { on: master1, rate: 500kbit, loss: 5% }",
+            "slow master1 to 500kbit/s dropping 5%",
+        ),
+        (
+            "fill-disk: { on: master1, leave: 1MiB }",
+            "fill-disk master1 leaving 1MiB",
+        ),
+        (
+            "slow-disk: { on: master1, rate: 64KiB }",
+            "slow-disk master1 to 64KiB/s",
+        ),
+        (
+            "eat-memory: { on: balancer, leave: 100MiB }",
+            "eat-memory balancer leaving 100MiB",
+        ),
+        (
+            "skew-clock: { on: balancer, by: -5m }",
+            "skew-clock balancer by -5m",
+        ),
+    ] {
+        assert_eq!(titles(step), [title]);
+    }
+}
+
+#[test]
+fn titles_name_chosen_machines() {
+    let steps = "kill: one-master as first; kill: one-master as second; expect: { node: first, is: not-ready, within: 90s }; start: first; start: chosen";
+    let expected = [
+        "expect first NotReady within 1m30s",
+        "start first",
+        "start the chosen machines",
+    ];
+    assert_eq!(titles(steps)[0], "kill one-master as first");
+    assert_eq!(titles(steps)[2..], expected);
+}

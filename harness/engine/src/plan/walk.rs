@@ -1,0 +1,744 @@
+//! Walks through the steps of a scenario and tracks the active faults, to find steps that cannot
+//! work and checks that must fail.
+
+use std::cell::OnceCell;
+use std::fmt;
+
+use crate::check::{Always, Check};
+use crate::check::{ApiIs, Facts, LeaseMoved, Node};
+use crate::fault;
+use crate::fault::VerbExt;
+use crate::fault::active::ActiveFaults;
+use crate::fault::{Fault, Peers, Verb};
+use crate::haproxy::Haproxy;
+use crate::model::{Machine, MachineName, Part, Role, Service, Target, Topology};
+use crate::problem::Problem;
+use crate::scenario::{Action, Problems, Procedure, Snapshot, Step};
+
+/// Each step is compared with all active faults, so their number is limited. A fault counts once
+/// for each machine.
+const MOST_ACTIVE_FAULTS: usize = 500;
+
+fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, Problem> {
+    Err(Problem::new(problem.into(), fix.into()))
+}
+
+/// What a fault acts on, as far as this is known before the run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Subject {
+    Machine(MachineName),
+    /// The machines that the step in this line chooses, and their name for later steps.
+    Chosen(Part, u32, Option<String>),
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Machine(name) => write!(f, "{name}"),
+            Self::Chosen(part, line, _) => write!(f, "{part} from line {line}"),
+        }
+    }
+}
+
+type ActiveFault = (Subject, Verb);
+
+/// The state of the cluster between two steps.
+#[derive(Debug)]
+pub(super) struct Walk<'a> {
+    topology: &'a Topology,
+    active: ActiveFaults<Subject>,
+    /// All faults so far, each with the line of its step.
+    injected: Vec<(ActiveFault, u32)>,
+    /// The choices so far.
+    choices: Vec<Subject>,
+    /// Whether a procedure of the user's has run. It can revert faults, and change what the
+    /// cluster consists of.
+    any_procedure: bool,
+    /// Whether a procedure has saved a snapshot of etcd.
+    any_snapshot: bool,
+    /// What the refused steps act on. What later steps find there is unknown.
+    refused: Vec<Target>,
+    /// The lines of the invariants that a step breaks.
+    broken: Vec<u32>,
+    /// The balancing algorithm. It is found only once, because that reads the whole configuration
+    /// of HAProxy.
+    balance: OnceCell<Option<String>>,
+    /// The checks that will fail.
+    pub(super) warnings: Problems,
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn new(topology: &'a Topology) -> Self {
+        Self {
+            topology,
+            active: ActiveFaults::default(),
+            injected: Vec::new(),
+            choices: Vec::new(),
+            any_procedure: false,
+            any_snapshot: false,
+            refused: Vec::new(),
+            broken: Vec::new(),
+            balance: OnceCell::new(),
+            warnings: Problems::default(),
+        }
+    }
+
+    /// Checks the next step and updates the active faults.
+    pub(super) fn step(&mut self, step: &Step) -> Result<(), Problem> {
+        match &step.action {
+            Action::Hold { check: None, .. } => Ok(()),
+            Action::Run(procedure) => self.run(procedure, step.line()),
+            Action::Expect { check, .. }
+            | Action::Hold {
+                check: Some(check), ..
+            } => {
+                // Only a warning, because such a scenario can show how a check fails.
+                if let Err(Problem { what, fix }) = self.can_succeed(check) {
+                    self.warnings.warning(&step.place, what).fix(fix);
+                }
+                if self.refused.is_empty() {
+                    self.check(check)
+                } else {
+                    Ok(())
+                }
+            }
+            Action::Fault(Fault { verb, on }) => {
+                let may_share = |other: &Target| match (other, on) {
+                    (Target::Machines(others), Target::Machines(on)) => {
+                        on.iter().any(|name| others.contains(name))
+                    }
+                    _ => true,
+                };
+                let is_known = !self.refused.iter().any(may_share);
+                let result = self.act(verb, on, step.line()).map(drop);
+                if result.is_err() {
+                    self.refused.push(on.clone());
+                }
+                if is_known { result } else { Ok(()) }
+            }
+        }
+    }
+
+    fn run(&mut self, procedure: &Procedure, line: u32) -> Result<(), Problem> {
+        if procedure.upgrade.is_some() {
+            self.can_upgrade(procedure.on.as_ref())?;
+        }
+        match procedure.snapshot {
+            Some(Snapshot::Saved) => self.any_snapshot = true,
+            Some(Snapshot::Restored) if !self.any_snapshot => {
+                let fix = "add `snapshot: saved` to the step that saves it, which must come before this one";
+                return invalid(
+                    "no earlier step saves the snapshot of etcd that this one restores",
+                    fix,
+                );
+            }
+            _ => {}
+        }
+        if let Some(Fault { verb, on }) = &procedure.during {
+            let subjects = self.act(verb, on, line)?;
+            self.active
+                .0
+                .retain(|(on, fault)| fault != verb || !subjects.contains(on));
+            let inverse = fault::inverse(verb);
+            let ends_too = |(on, other): &&ActiveFault| {
+                subjects.contains(on) && fault::inverse(other) == inverse
+            };
+            if let Some(other) = self.active.0.iter().find(ends_too) {
+                let name = other.1.as_str();
+                let on = &other.0;
+                let line = self.line(other);
+                let problem = format!(
+                    "the end of this step would also revert `{name}` on {on}, from line {line}"
+                );
+                return invalid(problem, self.revert_first(&[other]));
+            }
+        }
+        if let Some(on) = &procedure.on {
+            self.choose(on, line)?;
+        }
+        self.any_procedure = true;
+        if let Some(on) = &procedure.repairs {
+            let repaired = self.subjects(&Verb::Restore, on, line)?;
+            self.active
+                .0
+                .retain(|(subject, _)| !repaired.contains(subject));
+        }
+        Ok(())
+    }
+
+    /// Fails if Quorate cannot upgrade Kubernetes on these machines.
+    fn can_upgrade(&self, on: Option<&Target>) -> Result<(), Problem> {
+        if self.topology.attachment().is_some() {
+            let fix = "upgrade yours the usual way, in a `run` step";
+            return invalid("Quorate upgrades only clusters that it built", fix);
+        }
+        let Some(Target::Machines(machines)) = on else {
+            return Ok(());
+        };
+        match machines
+            .iter()
+            .find(|name| !self.topology.nodes().any(|node| node.name == **name))
+        {
+            Some(other) => {
+                let problem = format!("{other} does not run Kubernetes, so it cannot be upgraded");
+                invalid(problem, "name masters and workers")
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if the check needs a service that an active fault disables. Succeeds if that depends
+    /// on choices of the run, or on what the user's procedures did.
+    fn can_succeed(&self, check: &Check) -> Result<(), Problem> {
+        if self.any_procedure || matches!(check, Check::Not(_)) {
+            return Ok(());
+        }
+        let topology = self.topology;
+        let Facts {
+            on,
+            roles,
+            needs: Some(service),
+            ..
+        } = check.facts()
+        else {
+            return Ok(());
+        };
+        let roles = if roles.is_empty() {
+            service.roles(topology.roles())
+        } else {
+            roles
+        };
+        let mut on: Vec<Subject> = match on {
+            Some(Target::Machines(machines)) => {
+                machines.iter().cloned().map(Subject::Machine).collect()
+            }
+            Some(Target::Chosen(name)) => self.chosen(name.as_ref()).into_iter().cloned().collect(),
+            Some(Target::Part { .. }) => Vec::new(),
+            None => {
+                let machines = topology
+                    .machines
+                    .values()
+                    .filter(|machine| roles.contains(&machine.role));
+                machines
+                    .map(|machine| Subject::Machine(machine.name.clone()))
+                    .collect()
+            }
+        };
+        if service == Service::Haproxy && on.len() > 1 {
+            // Another balancer may take over.
+            on.clear();
+        }
+        let disabling = |service| {
+            self.active
+                .0
+                .iter()
+                .filter(move |(_, verb)| verb.facts().disables.contains(&service))
+        };
+        let faults: Vec<_> = disabling(service)
+            .filter(|(subject, _)| self.includes(&on, subject))
+            .collect();
+        if !faults.is_empty() {
+            let name = |fault: &&ActiveFault| {
+                let on: &dyn fmt::Display = match &fault.0 {
+                    Subject::Machine(name) => name,
+                    Subject::Chosen(part, ..) => part,
+                };
+                format!(
+                    "`{}` on line {}",
+                    fault::describe(&fault.1, &on),
+                    self.line(fault)
+                )
+            };
+            let names = faults.iter().map(name).collect::<Vec<_>>().join(" and ");
+            let are = if faults.len() == 1 { "is" } else { "are" };
+            let others = if *check == Check::Node(Node::ALL_READY) {
+                ", or check the other nodes with `node`"
+            } else {
+                ""
+            };
+            let problem = format!("this check will fail: {names} {are} still active");
+            return invalid(problem, self.revert_first(&faults) + others);
+        }
+        if let Check::Api(ApiIs::Balanced {
+            on: Target::Machines(on),
+        }) = check
+            && on.len() > 1
+            && let Some(balance @ ("source" | "stick on src" | "kube-vip")) = self.balance()
+        {
+            let problem = format!(
+                "this check will fail: with `{balance}`, all requests from this host go to one master"
+            );
+            return invalid(problem, "check the masters with `api: reachable` and `on`");
+        }
+        let down: Vec<_> = disabling(Service::Etcd).collect();
+        let (lost, members) = (
+            self.at_least(topology.roles().etcd, &down),
+            topology.members().count(),
+        );
+        if service == Service::Haproxy && 2 * lost >= members {
+            let problem = format!(
+                "this check will fail: {lost} of {members} etcd members are down, so the API does not work"
+            );
+            return invalid(
+                problem,
+                self.revert_first(&down) + ", or expect `api: unreachable`",
+            );
+        }
+        Ok(())
+    }
+
+    /// Whether the machines of `subject` are certain to be among these.
+    fn includes(&self, subjects: &[Subject], subject: &Subject) -> bool {
+        let all = |part: &Part| {
+            let mut candidates = self.topology.of_role(part.role(self.topology.roles()));
+            candidates.all(|machine| subjects.contains(&Subject::Machine(machine.name.clone())))
+        };
+        subjects.contains(subject) || matches!(subject, Subject::Chosen(part, ..) if all(part))
+    }
+
+    fn check(&self, check: &Check) -> Result<(), Problem> {
+        if let Facts {
+            on: Some(Target::Chosen(name)),
+            roles,
+            ..
+        } = check.facts()
+        {
+            let what = if roles.contains(&Role::Worker) {
+                "node of the cluster"
+            } else {
+                "API server"
+            };
+            self.has(self.chosen(name.as_ref())?, roles, what)?;
+        }
+        match check.inner() {
+            Check::LeaseMoved(LeaseMoved { component }) if self.injected.is_empty() => invalid(
+                format!(
+                    "the lease of {component} cannot have moved: there is no fault before this step"
+                ),
+                "add a fault before this step, for example `stop-service`",
+            ),
+            Check::PodsConnected(_) if self.topology.nodes().count() < 2 => invalid(
+                "this check needs pods on two nodes, but the cluster has only one",
+                "add a worker to the topology",
+            ),
+            Check::VirtualAddressHeld => self.has_virtual_address(),
+            _ => Ok(()),
+        }
+    }
+
+    /// How the balancer chooses a master, if Quorate builds it.
+    fn balance(&self) -> Option<&str> {
+        if self.has_kube_vip() {
+            return Some("kube-vip");
+        }
+        let read = || {
+            Some(
+                Haproxy::of(self.topology, &self.topology.recipe()?.load_balancer)
+                    .ok()?
+                    .behavior
+                    .balance,
+            )
+        };
+        self.balance.get_or_init(read).as_deref()
+    }
+
+    fn has_kube_vip(&self) -> bool {
+        self.topology
+            .recipe()
+            .is_some_and(|recipe| recipe.load_balancer.kube_vip.is_some())
+    }
+
+    fn has_virtual_address(&self) -> Result<(), Problem> {
+        match self.topology.virtual_address() {
+            Some(_) => Ok(()),
+            None => invalid(
+                "the cluster has no virtual address",
+                "use the topology `stacked-3-vip`",
+            ),
+        }
+    }
+
+    /// Warns about invariants that cannot hold from this step on.
+    pub(super) fn check_invariants(&mut self, always: &[Always], step: &Step) {
+        for Always { invariant, line } in always {
+            if let Some(check) = invariant.check()
+                && !self.broken.contains(line)
+                && self.can_succeed(check).is_err()
+            {
+                self.broken.push(*line);
+                let problem = format!(
+                    "the invariant on line {line} must always hold, but this step prevents it"
+                );
+                self.warnings.warning(&step.place, problem).fix(
+                    "move the check from `always` to `steps`, or allow an outage, for example with `api: { outage-below: 15s }`",
+                );
+            }
+        }
+    }
+
+    /// All machines on which a step may inject or revert a fault.
+    pub(super) fn machines(&mut self, step: &Step) -> Vec<MachineName> {
+        let fault = step
+            .fault()
+            .map(|Fault { verb, on }| self.subjects(verb, on, step.line()));
+        if let Action::Run(Procedure { on: Some(on), .. }) = &step.action {
+            // Later steps may act on the same machines.
+            _ = self.choose(on, step.line());
+        }
+        let subjects = fault.and_then(Result::ok).unwrap_or_default();
+        let machines = self.topology.machines.values();
+        let may_be_one = |machine: &&Machine| {
+            subjects.iter().any(|subject| match subject {
+                Subject::Machine(name) => *name == machine.name,
+                Subject::Chosen(part, ..) => part.role(self.topology.roles()) == machine.role,
+            })
+        };
+        machines
+            .filter(may_be_one)
+            .map(|machine| machine.name.clone())
+            .collect()
+    }
+
+    /// Injects a fault or reverts one, and returns what it acts on.
+    fn act(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
+        let subjects = self.subjects(verb, on, line)?;
+        if self.has_kube_vip() && verb.facts().acts_on == Some(Service::Haproxy) {
+            return invalid(
+                "this cluster has kube-vip instead of HAProxy",
+                "use `kill-process` with `name: kube-vip`",
+            );
+        }
+        if *verb == Verb::Restore {
+            self.restore(&subjects)?;
+            return Ok(subjects);
+        }
+        if *verb == Verb::Wipe {
+            self.keeps_quorum(&subjects)?;
+        }
+        if !verb.reverts() && self.active.0.len() + subjects.len() > MOST_ACTIVE_FAULTS {
+            let problem = format!(
+                "more than {MOST_ACTIVE_FAULTS} faults would be active, counted once for each machine"
+            );
+            return invalid(problem, "revert some faults before this step");
+        }
+        subjects
+            .iter()
+            .try_for_each(|subject| self.allows(verb, subject))?;
+        for subject in &subjects {
+            self.active.revert(subject, verb);
+            self.active.add(subject.clone(), verb);
+            if !verb.reverts() {
+                self.injected.push(((subject.clone(), verb.clone()), line));
+            }
+        }
+        Ok(subjects)
+    }
+
+    /// What a fault or its revert acts on.
+    fn subjects(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
+        if matches!(on, Target::Part { .. }) && verb.reverts() {
+            let problem = format!(
+                "`{}` cannot choose machines: it reverts an earlier fault",
+                verb.as_str()
+            );
+            return invalid(problem, self.instead(verb, &[]));
+        }
+        if let Verb::Partition {
+            from: Peers::Choice(from),
+            ..
+        } = verb
+        {
+            self.choose(from, line)?;
+        }
+        let subjects = self.choose(on, line)?;
+        if let (Target::Chosen(_), Some(service)) = (on, verb.facts().acts_on) {
+            self.has(
+                &subjects[0],
+                service.roles(self.topology.roles()),
+                service.as_str(),
+            )?;
+        }
+        Ok(subjects)
+    }
+
+    /// What a target means. Remembers a new choice.
+    fn choose(&mut self, target: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
+        let (part, name) = match target {
+            Target::Machines(machines) => {
+                return Ok(machines.iter().cloned().map(Subject::Machine).collect());
+            }
+            Target::Chosen(name) => return Ok(vec![self.chosen(name.as_ref())?.clone()]),
+            Target::Part { part, name, .. } => (*part, name.clone()),
+        };
+        if part == Part::VipHolder {
+            self.has_virtual_address()?;
+        }
+        let role = part.role(self.topology.roles());
+        let (what, of) = (role.plural(), self.topology.of_role(role).count());
+        if part.size(of) == 0 {
+            let fix = format!("use a topology with more {what}, or another target");
+            return invalid(
+                format!("`{part}` selects no machine out of {of} {what}"),
+                fix,
+            );
+        }
+        let faulty = self.at_least(role, &self.active.0.iter().collect::<Vec<_>>());
+        if of.saturating_sub(faulty) < part.size(of) {
+            let problem =
+                format!("cannot choose `{part}`: {faulty} of {of} {what} have an active fault");
+            return invalid(problem, "revert some of these faults before this step");
+        }
+        let subject = Subject::Chosen(part, line, name);
+        self.choices.push(subject.clone());
+        Ok(vec![subject])
+    }
+
+    /// The latest choice, or the one with this name.
+    fn chosen(&self, name: Option<&String>) -> Result<&Subject, Problem> {
+        let is_meant = |choice: &&Subject| {
+            name.is_none() || matches!(choice, Subject::Chosen(.., known) if known.as_ref() == name)
+        };
+        match (self.choices.iter().rfind(is_meant), name) {
+            (Some(subject), _) => Ok(subject),
+            (None, Some(name)) => invalid(
+                format!("no earlier step chooses machines as `{name}`"),
+                "move this step after the one that chooses them",
+            ),
+            (None, None) => invalid(
+                "no earlier step has chosen machines",
+                "choose them with a fault, for example `- kill: one-master`, or name the machine",
+            ),
+        }
+    }
+
+    /// Fails if the chosen machines have none of these roles. `what` is the missing part, for the
+    /// message.
+    fn has(&self, subject: &Subject, roles: &[Role], what: &str) -> Result<(), Problem> {
+        let Subject::Chosen(part, line, _) = subject else {
+            return Ok(());
+        };
+        let role = part.role(self.topology.roles());
+        if roles.contains(&role) {
+            return Ok(());
+        }
+        let of = role.plural();
+        let problem = format!(
+            "`chosen` is one of the {of}, chosen by `{part}` on line {line}, and has no {what}"
+        );
+        invalid(problem, "name the machines")
+    }
+
+    /// How many machines of a role these are: those that steps name, and those that steps choose.
+    /// They may be the same ones.
+    fn count<'s>(&self, role: Role, subjects: impl Iterator<Item = &'s Subject>) -> (usize, usize) {
+        let of = self.topology.of_role(role).count();
+        let mut named = 0;
+        let mut chosen = 0;
+        let mut seen = Vec::new();
+        for subject in subjects {
+            match subject {
+                _ if seen.contains(&subject) => {}
+                Subject::Machine(name) => {
+                    named += usize::from(self.topology.machines[name].role == role)
+                }
+                Subject::Chosen(part, ..) if part.role(self.topology.roles()) == role => {
+                    chosen += part.size(of)
+                }
+                Subject::Chosen(..) => {}
+            }
+            seen.push(subject);
+        }
+        (named, chosen)
+    }
+
+    /// The minimum number of machines of a role with these faults.
+    fn at_least(&self, role: Role, faults: &[&ActiveFault]) -> usize {
+        let (named, chosen) = self.count(role, faults.iter().map(|(subject, _)| subject));
+        named.max(chosen)
+    }
+
+    /// Fails if etcd may lose its quorum when these members are wiped: without quorum, no member
+    /// can join again.
+    fn keeps_quorum(&self, wiped: &[Subject]) -> Result<(), Problem> {
+        let lost = self
+            .active
+            .0
+            .iter()
+            .filter(|(_, verb)| verb.facts().takes_etcd())
+            .map(|(subject, _)| subject);
+        let (named, chosen) = self.count(self.topology.roles().etcd, wiped.iter().chain(lost));
+        let (count, members) = (named + chosen, self.topology.members().count());
+        if count <= Part::Minority.size(members) {
+            return Ok(());
+        }
+        invalid(
+            format!(
+                "etcd would lose its quorum: {count} of {members} members would be wiped or unreachable"
+            ),
+            "wipe fewer members at a time, or revert other faults first: without quorum, no member can join again",
+        )
+    }
+
+    /// Fails if the machine is not in the state that the step needs.
+    fn allows(&self, verb: &Verb, subject: &Subject) -> Result<(), Problem> {
+        if !matches!(verb, Verb::Start | Verb::Resume) {
+            self.is_running(subject)?;
+        }
+        let mut active = self.active.0.iter().filter(|(on, _)| on == subject);
+        if let Some(other) = active
+            .clone()
+            .find(|(_, active)| fault::conflict(active, verb))
+        {
+            let what = other
+                .1
+                .facts()
+                .subject
+                .map(|what| format!(" {what}"))
+                .unwrap_or_default();
+            let step = fault::describe(verb, subject);
+            let name = other.1.as_str();
+            let line = self.line(other);
+            let problem =
+                format!("cannot `{step}` while `{name}{what}` is active there, since line {line}");
+            return invalid(problem, self.revert_first(&[other]));
+        }
+        if verb.reverts()
+            && !active.any(|(_, active)| fault::inverse(active).as_ref() == Some(verb))
+        {
+            let problem = match (verb.facts().subject, verb) {
+                (Some(name), _) => format!("{name} on {subject} is not stopped"),
+                (None, Verb::Resume) => format!("{subject} is not paused"),
+                (None, _) => format!("{subject} is not off"),
+            };
+            return invalid(problem, self.instead(verb, std::slice::from_ref(subject)));
+        }
+        Ok(())
+    }
+
+    /// Fails if a fault has switched off or paused the machine.
+    fn is_running(&self, subject: &Subject) -> Result<(), Problem> {
+        let Some(fault) = self
+            .active
+            .0
+            .iter()
+            .find(|(on, verb)| on == subject && verb.halts())
+        else {
+            return Ok(());
+        };
+        let state = if fault.1 == Verb::Pause {
+            "paused"
+        } else {
+            "off"
+        };
+        let problem = format!("{subject} has been {state} since line {}", self.line(fault));
+        invalid(problem, self.revert_first(&[fault]))
+    }
+
+    /// Reverts all faults on these machines that `restore` can revert. Some of the machines may
+    /// have no fault.
+    fn restore(&mut self, subjects: &[Subject]) -> Result<(), Problem> {
+        let ends = |(subject, verb): &ActiveFault| {
+            fault::inverse(verb) == Some(Verb::Restore) && self.includes(subjects, subject)
+        };
+        let (restored, rest): (Vec<_>, Vec<_>) = self.active.0.iter().cloned().partition(ends);
+        self.active.0 = rest;
+        if restored.is_empty() {
+            let names = subjects
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join(", ");
+            let problem = format!("there is no fault on {names} that `restore` can revert");
+            return invalid(problem, self.instead(&Verb::Restore, subjects));
+        }
+        subjects
+            .iter()
+            .try_for_each(|subject| self.is_running(subject))?;
+        for (subject, verb) in &restored {
+            let needed = verb.facts().needs_to_restore;
+            let is_stopped = |(on, other): &&ActiveFault| {
+                on == subject
+                    && matches!(other, Verb::StopService { service } if needed.contains(service))
+            };
+            if let Some(other) = self.active.0.iter().find(is_stopped) {
+                let fault = verb.as_str();
+                let stop = fault::describe(&other.1, subject);
+                let line = self.line(other);
+                let problem = format!(
+                    "`restore` cannot revert `{fault}` while `{stop}` is active, since line {line}"
+                );
+                return invalid(problem, self.revert_first(&[other]));
+            }
+        }
+        Ok(())
+    }
+
+    /// The line of the step that injected an active fault.
+    fn line(&self, active: &ActiveFault) -> u32 {
+        self.injected
+            .iter()
+            .rfind(|(fault, _)| fault == active)
+            .map_or(0, |(_, line)| *line)
+    }
+
+    /// The advice for a step that has nothing to revert on these machines: the step that reverts
+    /// their fault, or the same step on the machines that have such a fault.
+    fn instead(&self, verb: &Verb, subjects: &[Subject]) -> String {
+        let here: Vec<_> = self
+            .active
+            .0
+            .iter()
+            .filter(|(subject, _)| subjects.contains(subject))
+            .collect();
+        let fault = here.iter().find(|(_, verb)| verb.halts()).or(here.last());
+        let elsewhere = self
+            .active
+            .0
+            .iter()
+            .filter(|(_, fault)| fault::inverse(fault).as_ref() == Some(verb));
+        match fault
+            .map_or_else(|| elsewhere.collect(), |fault| vec![*fault])
+            .as_slice()
+        {
+            [] => "remove this step".to_owned(),
+            faults => format!("write {} instead", self.undo(faults)),
+        }
+    }
+
+    /// The advice to revert faults before this step.
+    fn revert_first(&self, faults: &[&ActiveFault]) -> String {
+        format!("write {} before this step", self.undo(faults))
+    }
+
+    /// The steps that revert faults. If nothing names the machines of a choice, this includes how
+    /// to name them.
+    fn undo(&self, faults: &[&ActiveFault]) -> String {
+        let undo = |(subject, verb): &&ActiveFault| {
+            let mut naming = String::new();
+            let on: &str = match subject {
+                Subject::Machine(name) => name.as_str(),
+                Subject::Chosen(_, _, Some(name)) => name,
+                _ if self.choices.last() == Some(subject) => "chosen",
+                Subject::Chosen(part, line, None) => {
+                    let part = if *part == Part::WorkerOf {
+                        "worker-of NAME"
+                    } else {
+                        part.as_str()
+                    };
+                    naming = format!(" (with `{part} as victim` on line {line})");
+                    "victim"
+                }
+            };
+            let inverse = fault::inverse(verb).unwrap_or(Verb::Restore);
+            let value = match (&inverse, inverse.service()) {
+                (Verb::StartUnit { unit }, _) => format!("{{ on: {on}, unit: {unit} }}"),
+                (_, Some(service)) => format!("{{ service: {service}, on: {on} }}"),
+                _ => on.to_owned(),
+            };
+            format!("`- {}: {value}`{naming}", inverse.as_str())
+        };
+        let mut steps: Vec<String> = faults.iter().map(undo).collect();
+        steps.dedup();
+        steps.join(" and ")
+    }
+}

@@ -1,0 +1,393 @@
+//! The observers: they watch the cluster in the background and record its changes as events.
+
+mod answer;
+mod audit;
+mod certificates;
+mod etcd;
+mod grpc;
+mod hash;
+mod load;
+pub(crate) mod pod;
+mod poll;
+mod readyz;
+mod requests;
+mod restarts;
+mod route;
+mod stream;
+mod virtual_address;
+mod watch;
+mod writer;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use kube::Client;
+use quorate_connector::ReusedConnection;
+use tokio::sync::Mutex;
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::{Interval, MissedTickBehavior};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::check::Doubt;
+use crate::cluster::{Access, AccessError};
+use crate::event::{What, WritesAudit};
+use crate::machine::Fleet;
+use crate::model::{App, MachineName, Role, Topology};
+use crate::process::{ProcessError, slowness};
+use crate::record::Recorder;
+use crate::scenario::Scenario;
+pub(crate) use answer::{NoAnswer, chain, within};
+use certificates::ServerCertificates;
+use etcd::{Member, Poller};
+use readyz::ApiServer;
+use requests::Endpoint;
+pub(crate) use route::Route;
+use stream::Stream;
+pub(crate) use watch::machine;
+pub(crate) use watch::workload;
+pub(crate) use writer::NAMESPACE;
+use writer::{Writer, Writes};
+
+/// The time limit for one API server to list all writes.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long it is asked alone, before the next one is asked too.
+const AUDIT_HEAD_START: Duration = Duration::from_secs(1);
+
+/// How long clients wait for an answer. It is shorter than the balancer's default `timeout server`.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+/// How often observers report a state that stays the same. Otherwise nobody could tell it from an
+/// observer that has stopped.
+const REPEAT: Duration = Duration::from_secs(5);
+
+/// The pause before a failed request is repeated, or a script on a machine starts again. It ends
+/// with its machine.
+const RESTART: Duration = Duration::from_secs(1);
+
+/// What every observer needs.
+#[derive(Clone)]
+struct Context {
+    recorder: Recorder,
+    /// Changes when all observers must report the current state again, even if nothing has
+    /// changed.
+    refresh: tokio::sync::watch::Receiver<u64>,
+    cancel: CancellationToken,
+}
+
+impl Context {
+    /// Ticks in this interval. On a slow host, it is longer, so that observers do not slow the
+    /// machines down even more.
+    fn ticks(&self, interval: Duration) -> Interval {
+        let mut ticks = tokio::time::interval(interval * slowness());
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        ticks
+    }
+
+    /// A number that changes whenever it is time to report the same state again.
+    fn period(&self) -> u64 {
+        (self.recorder.now() / REPEAT.as_secs_f64()) as u64
+    }
+
+    /// Keeps a script running on a machine until cancelled, but not while the machine is off.
+    /// `on_line` gets all that it prints, and `on_error` why it failed.
+    async fn keep_running(
+        &self,
+        script: &str,
+        args: &[&str],
+        machine: &MachineName,
+        fleet: &Fleet,
+        on_line: impl Fn(&str) + Clone + Send + Sync + 'static,
+        on_error: impl Fn(ProcessError),
+    ) {
+        while !self.cancel.is_cancelled() {
+            if let Ok(session) = fleet.ssh(machine) {
+                let script = session
+                    .script(script, args)
+                    .deadline(Duration::MAX)
+                    .on_line(on_line.clone());
+                if let Err(error) = script.run_async(&self.cancel).await
+                    && !error.is_cancelled()
+                {
+                    tracing::debug!(%error, "a script of an observer ended");
+                    on_error(error);
+                }
+            }
+            self.cancel
+                .run_until_cancelled(tokio::time::sleep(RESTART))
+                .await;
+        }
+    }
+}
+
+/// The observers of a cluster. They end when this value is stopped or dropped.
+pub(crate) struct Observers {
+    tasks: JoinSet<()>,
+    /// The writer and the watch of its writes, until they are stopped.
+    writing: Mutex<Option<Writing>>,
+    writes: Writes,
+    /// The background load. Its result says how many writes succeeded.
+    load: Option<AbortOnDropHandle<u64>>,
+    /// A client that goes through the balancer.
+    balancer: Client,
+    /// All ways to the API: each master with a client of its API server, and then the balancer.
+    servers: Vec<(String, Client)>,
+    refresh: tokio::sync::watch::Sender<u64>,
+    context: Context,
+}
+
+struct Writing {
+    task: AbortOnDropHandle<()>,
+    stop: CancellationToken,
+}
+
+impl Observers {
+    pub(crate) async fn start(
+        access: &Access,
+        scenario: &Scenario,
+        recorder: &Recorder,
+        fleet: &Arc<Fleet>,
+    ) -> Result<Self, AccessError> {
+        let topology = &scenario.topology;
+        let (refresh, refreshed) = tokio::sync::watch::channel(0);
+        let cancel = CancellationToken::new();
+        let context = Context {
+            recorder: recorder.clone(),
+            refresh: refreshed,
+            cancel,
+        };
+        let mut tasks = JoinSet::new();
+        let balancer = access.through_balancer().await?;
+        watch::start(
+            &mut tasks,
+            &balancer,
+            scenario.needs_all_namespaces(),
+            &context,
+        );
+        let certificates = ServerCertificates::default();
+        let connector = access.balancer_connector().await?;
+        let api = Endpoint::Api {
+            connector: connector.clone(),
+            certificates: certificates.clone(),
+        };
+        tasks.spawn(requests::sample(None, api, context.clone()));
+        let mut apps = scenario.apps();
+        apps.insert(&App::ReusedConnection);
+        for app in apps {
+            let (name, address) = (app.to_string(), address(app, topology));
+            let (fleet, context) = (Arc::clone(fleet), context.clone());
+            let endpoint = match app {
+                App::FromPod(_, machine) => {
+                    tasks.spawn(pod::sample(name, address, machine.clone(), fleet, context));
+                    continue;
+                }
+                App::ApiFromPod(machine) => {
+                    tasks.spawn(pod::sample_api(
+                        name,
+                        balancer.clone(),
+                        machine.clone(),
+                        fleet,
+                        context,
+                    ));
+                    continue;
+                }
+                App::ReusedConnection => Endpoint::Reused(ReusedConnection::new(connector.clone())),
+                App::Http(_) => Endpoint::http(&address)?,
+                App::Tcp(_) => Endpoint::Tcp(address),
+                App::Lookup(_) => Endpoint::Lookup(address),
+            };
+            tasks.spawn(requests::sample(Some(name), endpoint, context));
+        }
+        if let Some(address) = topology.virtual_address() {
+            for machine in topology.address_candidates() {
+                let watch = virtual_address::watch(
+                    address,
+                    machine.name.clone(),
+                    Arc::clone(fleet),
+                    context.clone(),
+                );
+                tasks.spawn(watch);
+            }
+        }
+        if scenario.has_procedure() {
+            for machine in topology.masters().chain(topology.of_role(Role::Etcd)) {
+                tasks.spawn(restarts::watch(
+                    topology.layout,
+                    machine.name.clone(),
+                    Arc::clone(fleet),
+                    context.clone(),
+                ));
+            }
+        }
+        let mut servers = Vec::new();
+        for master in topology.masters() {
+            let (machine, connector) = (
+                master.name.to_string(),
+                access.api_server_connector(master.ip).await?,
+            );
+            servers.push((machine.clone(), access.directly(master.ip).await?));
+            let server = ApiServer {
+                machine,
+                connector,
+                certificates: certificates.clone(),
+                connection: None,
+            };
+            tasks.spawn(poll::poll(server, readyz::INTERVAL, context.clone()));
+        }
+        servers.push(("the balancer".to_owned(), balancer.clone()));
+        let mut members = Vec::new();
+        for machine in topology.members() {
+            let route = Route::new(
+                access.etcd_connector(machine.ip).await?,
+                &machine.name,
+                fleet,
+            );
+            let member = Member::new(machine.name.to_string(), route);
+            tasks.spawn(poll::poll(
+                Poller::new(member.clone()),
+                etcd::INTERVAL,
+                context.clone(),
+            ));
+            members.push(member);
+        }
+        tasks.spawn(hash::compare(members, context.clone()));
+        let load = scenario.load.writes.map(|per_second| {
+            AbortOnDropHandle::new(tokio::spawn(load::write(
+                balancer.clone(),
+                per_second,
+                context.clone(),
+            )))
+        });
+        let writes = Writes::default();
+        let writing = Writing::start(access, &writes, &context).await?;
+        Ok(Self {
+            tasks,
+            writing: Mutex::new(Some(writing)),
+            writes,
+            load,
+            balancer,
+            servers,
+            refresh,
+            context,
+        })
+    }
+
+    /// Makes every observer report the current state again, even if nothing has changed.
+    pub(crate) fn refresh(&self) {
+        self.refresh.send_modify(|count| *count += 1);
+    }
+
+    /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given
+    /// up.
+    pub(crate) async fn settle(&self) -> Result<(), JoinError> {
+        let Some(writing) = self.writing.lock().await.take() else {
+            return Ok(());
+        };
+        writing.stop.cancel();
+        writing.task.await
+    }
+
+    /// How many writes have been acknowledged.
+    pub(crate) fn acknowledged(&self) -> usize {
+        self.writes.lock().len()
+    }
+
+    /// Expects only the writes from before a snapshot of etcd, which was restored. Each pair says
+    /// how many writes had been acknowledged before and after a command: the one that saved the
+    /// snapshot, and the one that restored it. Returns whether an audit can tell that
+    /// it was restored, because objects that were created in between must be gone.
+    pub(crate) fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
+        self.writes.restored(saved, restored)
+    }
+
+    /// Lists all writes at the first API server that answers.
+    pub(crate) async fn audit(&self) -> Result<WritesAudit, Doubt> {
+        let each = (0..).zip(&self.servers).map(|(index, (name, client))| {
+            async move {
+                tokio::time::sleep(AUDIT_HEAD_START * index).await;
+                let writes = self.writes.lock().clone();
+                within(
+                    AUDIT_TIMEOUT * slowness(),
+                    "answer",
+                    audit::read(client.clone(), name, writes),
+                )
+                .await
+            }
+            .boxed()
+        });
+        let (audit, _) = futures::future::select_ok(each).await.map_err(|error| {
+            Doubt::new(
+                error.obstacle(),
+                format!("no API server lists the writes: {error}"),
+            )
+        })?;
+        self.context
+            .recorder
+            .record(What::WritesAudit(audit.clone()));
+        Ok(audit)
+    }
+
+    /// A client that goes through the balancer.
+    pub(crate) fn balancer(&self) -> &Client {
+        &self.balancer
+    }
+
+    /// Stops all observers and waits until they have ended. Fails if one has panicked. Returns how
+    /// many writes of the background load succeeded, if there was one.
+    pub(crate) async fn stop(mut self) -> Result<Option<u64>, JoinError> {
+        self.context.cancel.cancel();
+        while let Some(ended) = self.tasks.join_next().await {
+            ended?;
+        }
+        self.settle().await?;
+        match self.load {
+            Some(load) => load.await.map(Some),
+            None => Ok(None),
+        }
+    }
+}
+
+/// The address of an application. The name of a machine in it stands for its IP address.
+fn address(app: &App, topology: &Topology) -> String {
+    let (address, host) = (app.address(), app.host());
+    let machine = topology
+        .machines
+        .values()
+        .find(|machine| machine.name.as_str() == host);
+    machine.map_or_else(
+        || address.to_owned(),
+        |machine| address.replacen(&host, &machine.ip.to_string(), 1),
+    )
+}
+
+impl Writing {
+    async fn start(
+        access: &Access,
+        writes: &Writes,
+        context: &Context,
+    ) -> Result<Self, AccessError> {
+        let writer = Writer::new(
+            access.through_balancer().await?,
+            writes.clone(),
+            context.clone(),
+        );
+        let stream = Stream::new(
+            access.through_balancer().await?,
+            writes.clone(),
+            context.clone(),
+        );
+        let stop = context.cancel.child_token();
+        let (stopped, complete) = (stop.clone(), CancellationToken::new());
+        let task = tokio::spawn(async move {
+            let write = async {
+                writer.run(&stopped).await;
+                complete.cancel();
+            };
+            tokio::join!(write, stream.run(&complete));
+        });
+        Ok(Self {
+            task: AbortOnDropHandle::new(task),
+            stop,
+        })
+    }
+}

@@ -1,0 +1,64 @@
+//! Runs a scenario: gets a healthy cluster, runs the steps, checks the invariants, and cleans up.
+//!
+//! `session` opens a run, records its planned steps, and ends it, and `stages` lists what happens
+//! in between. [`crate::engine`] runs the steps, on the real cluster of `world`.
+
+mod attach;
+mod build;
+mod cluster;
+mod diagnosis;
+mod evidence;
+mod host;
+mod inspect;
+mod lock;
+mod procedure;
+pub mod retention;
+mod reuse;
+mod session;
+mod settings;
+mod stages;
+pub mod store;
+mod testbed;
+mod trust;
+mod watchdog;
+mod workload;
+mod world;
+
+use crate::artifact::Sources;
+
+pub use cluster::{Cluster, can_share_cluster};
+pub use session::Session;
+
+/// The options of a run.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The provider. By default, the first one that works on this host.
+    pub provider: Option<String>,
+    /// The Vagrant box of virtual machines.
+    pub vm_box: Option<String>,
+    /// The sources of the cluster's software.
+    pub sources: Sources,
+    /// Whether to use a cluster that an earlier command left.
+    pub reuse: bool,
+    /// What to do with the cluster when the run ends.
+    pub ending: Ending,
+    /// The seed for random choices. By default, a new one.
+    pub seed: Option<u64>,
+    /// How the command line said all this, as far as it influences how the cluster is built.
+    pub as_written: Vec<String>,
+}
+
+/// What a run does with its cluster when it ends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Ending {
+    /// Removes the machines.
+    #[default]
+    Remove,
+    /// Keeps the machines until `quorate clean`.
+    Keep,
+    /// Leaves the cluster for the next run if it is as it was built, and removes the machines
+    /// otherwise.
+    Leave,
+    /// Restores a cluster that somebody else built.
+    Restore,
+}

@@ -1,0 +1,305 @@
+//! Scenario and topology files as a whole.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use ipnet::Ipv4Net;
+
+use super::{
+    Action, Procedure, Scenario, background, cluster, library, shipped, step, topology, upgrade,
+};
+use crate::check::invariant;
+use crate::model::{
+    DEFAULT_NETWORK, KubernetesVersion, Machine, NetworkPlugin, Origin, Role, Topology, Workload,
+    relocate,
+};
+use crate::syntax::{
+    Field, Node, Place, Problems, Scope, Source, Table, at_most, name, target, text, text_schema,
+    yaml,
+};
+
+const MOST_INVARIANTS: usize = 100;
+
+pub static SCENARIO: Table = Table {
+    what: "a scenario",
+    fields: &[
+        Field::required(
+            "name: kill-master2",
+            "Name of the scenario: lowercase letters, digits and hyphens",
+            name::label_schema,
+        ),
+        Field::optional(
+            "description: a master loses power",
+            "What the scenario tests, and what a failure means",
+            text_schema,
+        ),
+        Field::required(
+            "topology: stacked-3",
+            "Cluster to test: the name of a topology, the path of its file relative to this one, or the topology \
+             itself",
+            topology::reference_schema,
+        ),
+        Field::optional(
+            "always: [{ api: { outage-below: 15s } }]",
+            "Invariants, which must hold from the first step to the end",
+            invariant::schema,
+        ),
+        Field::required(
+            "steps: [{ expect: { nodes: ready, within: 5m } }]",
+            "What happens, in order",
+            step::schema,
+        ),
+        Field::optional(
+            "load: { writes: 200 }",
+            "What keeps the cluster busy while the steps run. Default: only what Quorate checks",
+            || background::LOAD.schema(),
+        ),
+        Field::optional(
+            "finally: [{ run: { command: ./remove-shop.sh, within: 1m } }]",
+            "`run` steps at the end, after all faults were reverted. They run even if the scenario failed or was interrupted",
+            step::finally_schema,
+        ),
+    ],
+};
+
+/// What the command line overrides.
+#[derive(Debug, Clone, Default)]
+pub struct LoadOptions {
+    /// Moves all machines to another network of the same size.
+    pub network: Option<Ipv4Net>,
+    pub kubernetes_version: Option<KubernetesVersion>,
+    /// The Kubernetes version before an upgrade.
+    pub upgraded_from: Option<KubernetesVersion>,
+    pub network_plugin: Option<NetworkPlugin>,
+    /// The file of a cluster that somebody else built, to run on instead of the topology.
+    pub cluster: Option<PathBuf>,
+}
+
+/// A scenario with the warnings about it.
+#[derive(Debug, Clone)]
+pub struct Loaded {
+    pub scenario: Scenario,
+    pub warnings: Problems,
+}
+
+/// Reads a scenario and its topology.
+///
+/// # Errors
+/// All errors and warnings about the files.
+pub fn load(path: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
+    match validate(path, options)? {
+        (Some(scenario), warnings) => Ok(Loaded { scenario, warnings }),
+        (None, mut problems) => {
+            problems
+                .file_error(path, "this is a topology, not a scenario")
+                .fix("use a scenario that refers to it with `topology`");
+            Err(problems)
+        }
+    }
+}
+
+/// Reads the topology of a file, which may also be a scenario, or the default topology.
+///
+/// # Errors
+/// All errors and warnings about the files.
+pub fn load_topology(path: Option<&Path>, options: &LoadOptions) -> Result<Topology, Problems> {
+    let read = |problems: &mut Problems| match path {
+        Some(path) => shipped::read(path, problems),
+        None => library::default(),
+    };
+    finish(|problems| decode(&read(problems)?, options, problems))
+        .map(|((_, topology), _)| topology)
+}
+
+/// Checks a scenario or a topology. Returns the scenario, if it is one, and the warnings.
+///
+/// # Errors
+/// All errors and warnings about the files.
+pub fn validate(
+    path: &Path,
+    options: &LoadOptions,
+) -> Result<(Option<Scenario>, Problems), Problems> {
+    let decoded = finish(|problems| decode(&shipped::read(path, problems)?, options, problems));
+    decoded.map(|((scenario, _), warnings)| (scenario, warnings))
+}
+
+/// Reads a file of any kind: its topology, and the scenario if it is one.
+fn decode(
+    source: &Arc<Source>,
+    options: &LoadOptions,
+    problems: &mut Problems,
+) -> Option<(Option<Scenario>, Topology)> {
+    let node = yaml::parse(source, problems)?;
+    if node.get("apiVersion").is_some() && node.get("kind").is_some() {
+        problems
+            .error(&node.place, "this is a Kubernetes manifest, not a scenario")
+            .fix("use it as the `workload` of a topology; `quorate scenarios kill-one-master` prints a scenario");
+        None
+    } else if cluster::is_cluster(&node) {
+        Some((
+            None,
+            cluster::decode(&node, &mut Scope::default(), problems)?,
+        ))
+    } else if topology::is_topology(&node) {
+        Some((
+            None,
+            topology::decode(&node, options, &mut Scope::default(), problems)?,
+        ))
+    } else {
+        let scenario = decode_scenario(&node, options, problems)?;
+        let topology = scenario.topology.clone();
+        Some((Some(scenario), topology))
+    }
+}
+
+/// Runs `decode`. Returns the result and its warnings, or all problems if one of them is an error.
+/// So after an error, it does not matter what a decoder returns.
+pub(super) fn finish<T>(
+    decode: impl FnOnce(&mut Problems) -> Option<T>,
+) -> Result<(T, Problems), Problems> {
+    let mut problems = Problems::default();
+    let value = decode(&mut problems);
+    problems.sort();
+    match value {
+        Some(value) if !problems.has_errors() => Ok((value, problems)),
+        _ => Err(problems),
+    }
+}
+
+fn decode_scenario(
+    node: &Node,
+    options: &LoadOptions,
+    problems: &mut Problems,
+) -> Option<Scenario> {
+    let fields = SCENARIO.open(node, problems)?;
+    let name = fields.read("name", problems, |n, p| {
+        name::decode_label(n, "a scenario", p)
+    });
+    fields.read("description", problems, text);
+    let mut scope = Scope::default();
+    let mut topology = fields.read("topology", problems, |node, problems| {
+        let mut topology = topology::decode(node, options, &mut scope, problems)?;
+        if node.entries().is_some() && node.get("name").is_none() {
+            topology.name.clone_from(name.as_ref()?);
+        }
+        Some(topology)
+    });
+    if let Some(cluster) = &options.cluster {
+        scope = Scope::default();
+        let found = cluster::decode_file(cluster, &mut scope, problems);
+        // The topology says what the scenario needs.
+        if let (Some(wanted), Some(found), Some(node)) = (&topology, &found, fields.get("topology"))
+        {
+            check_size(wanted, found, &node.place, problems)?;
+        }
+        topology = found;
+    }
+    let steps = fields
+        .get("steps")
+        .and_then(Node::items)
+        .unwrap_or_default();
+    scope.choices = steps.iter().flat_map(target::choices).collect();
+    scope.runs = steps.iter().any(|step| step.get("run").is_some());
+    let load = fields.read("load", problems, |n, p| background::decode(n, &scope, p));
+    let always = fields.read("always", problems, |node, problems| {
+        at_most(node, MOST_INVARIANTS, "invariants", problems)?;
+        invariant::decode(node, &scope, problems)
+    });
+    let steps = fields.read("steps", problems, |n, p| step::decode(n, &scope, p));
+    let finally = fields.read("finally", problems, |n, p| {
+        step::decode_finally(n, &scope, p)
+    });
+    let source = &node.place.source;
+    let mut scenario = Scenario {
+        name: name?,
+        path: shipped::as_written(&source.path),
+        text: source.text.clone(),
+        topology: topology?,
+        load: load.unwrap_or_default(),
+        always: always.unwrap_or_default(),
+        steps: steps?,
+        finally: finally.unwrap_or_default(),
+    };
+    upgrade::choose_versions(&mut scenario, options, problems);
+    if let Some((machine, address)) = fixed_address(&scenario) {
+        if options.network.is_some() && machine.ip != address {
+            let (name, ip) = (&machine.name, machine.ip);
+            problems
+                .warning(&node.place, format!("the scenario names {address}, but the address of {name} is now {ip}"))
+                .fix("name the machine instead; scripts have its address in a variable, such as `$IP_MASTER1`");
+        }
+        if let Origin::Built(recipe) = &mut scenario.topology.origin {
+            recipe.any_network = false;
+        }
+    }
+    Some(scenario)
+}
+
+/// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command,
+/// a template or a manifest.
+fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
+    let (topology, recipe) = (&scenario.topology, scenario.topology.recipe()?);
+    let mut addresses: BTreeSet<_> = scenario
+        .apps()
+        .iter()
+        .flat_map(|app| addresses_in(app.address()))
+        .collect();
+    let mut scripts = BTreeSet::new();
+    for step in scenario.steps.iter().chain(&scenario.finally) {
+        let Action::Run(Procedure { command, .. }) = &step.action else {
+            continue;
+        };
+        addresses.extend(addresses_in(command));
+        let script = step
+            .place
+            .source
+            .folder()
+            .join(command.split_whitespace().next().unwrap_or_default());
+        let is_new = script
+            .canonicalize()
+            .is_ok_and(|script| scripts.insert(script));
+        if is_new && let Ok(script) = Source::open(&script, step.place.source.folder()) {
+            addresses.extend(addresses_in(&script.text));
+        }
+    }
+    if let Some(template) = &recipe.load_balancer.template {
+        addresses.extend(addresses_in(&template.text));
+    }
+    if let Workload::Manifest { text, .. } = &recipe.workload {
+        addresses.extend(addresses_in(text));
+    }
+    let mut machines = topology
+        .machines
+        .values()
+        .map(|machine| (machine, relocate(machine.ip, DEFAULT_NETWORK)));
+    machines.find(|(_, address)| addresses.contains(address))
+}
+
+fn addresses_in(text: &str) -> impl Iterator<Item = Ipv4Addr> {
+    text.split(|c: char| !c.is_ascii_digit() && c != '.')
+        .filter_map(|word| word.parse().ok())
+}
+
+/// Reports a cluster that is too small for a scenario.
+fn check_size(
+    wanted: &Topology,
+    found: &Topology,
+    place: &Place,
+    problems: &mut Problems,
+) -> Option<()> {
+    for role in [Role::Master, Role::Worker, Role::Etcd] {
+        let [wanted, found] = [wanted, found].map(|topology| topology.of_role(role).count());
+        if found < wanted {
+            let problem = format!(
+                "this scenario needs {wanted} {}, but the cluster has {found}",
+                role.plural()
+            );
+            let fix = "name a smaller topology, such as `stacked-3`, or run `kill-one-master`, which fits every cluster";
+            problems.error(place, problem).fix(fix);
+            return None;
+        }
+    }
+    Some(())
+}

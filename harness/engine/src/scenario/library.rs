@@ -1,0 +1,250 @@
+//! Finds topologies and workloads by name or path, and merges topologies with those that they
+//! extend.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use indexmap::IndexMap;
+use ipnet::Ipv4Net;
+
+use super::shipped::TOPOLOGIES;
+use crate::model::relocate;
+use crate::syntax::{
+    Entry, Node, Place, Problems, Source, Value, did_you_mean, listed, quoted, yaml,
+};
+
+const DEFAULT: &str = "stacked-3";
+
+/// The most files in a chain of `extends`.
+const LONGEST_CHAIN: usize = 10;
+
+/// A kind of file that others refer to by name or path.
+pub(super) struct Kind {
+    /// What it is called in messages.
+    pub(super) what: &'static str,
+    /// The folder with these files, next to the file that refers to them.
+    pub(super) folder: &'static str,
+    /// The names and texts of those that ship with Quorate.
+    pub(super) shipped: &'static [(&'static str, &'static str)],
+}
+
+impl Kind {
+    /// Reads the file with this name or path, which `by` refers to.
+    pub(super) fn find(
+        &self,
+        name: &str,
+        by: &Place,
+        problems: &mut Problems,
+    ) -> Option<Arc<Source>> {
+        let folder = by.source.folder();
+        let own = self.own(folder);
+        let is_path = name.contains('/')
+            || [".yaml", ".yml", ".json"]
+                .iter()
+                .any(|end| name.ends_with(end));
+        let path = if is_path {
+            Some(folder.join(name))
+        } else {
+            own.get(name).cloned()
+        };
+        if let Some(path) = path {
+            return crate::syntax::file::read_named(&path, by, self.what, problems);
+        }
+        let found = self.shipped(name);
+        if found.is_none() {
+            let known = self
+                .shipped
+                .iter()
+                .map(|(name, _)| *name)
+                .chain(own.keys().map(String::as_str));
+            let fix = did_you_mean(name, known.clone()).unwrap_or_else(|| {
+                format!(
+                    "write its path, such as `./{}.yaml`, or one of these names: {}",
+                    self.what,
+                    listed(known)
+                )
+            });
+            problems
+                .error(by, format!("unknown {} {}", self.what, quoted(name)))
+                .fix(fix);
+        }
+        found
+    }
+
+    fn shipped(&self, name: &str) -> Option<Arc<Source>> {
+        let (name, text) = self.shipped.iter().find(|(known, _)| *known == name)?;
+        Some(Source::new(&shipped_path(self.folder, name), text))
+    }
+
+    /// The user's own files by name: those in the folder of this kind below `folder`, or in
+    /// `folder` itself if that is its name.
+    fn own(&self, folder: &Path) -> BTreeMap<String, PathBuf> {
+        let itself = folder
+            .file_name()
+            .is_some_and(|name| name == self.folder)
+            .then(|| folder.to_owned());
+        let folders = itself.into_iter().chain([folder.join(self.folder)]);
+        let files = folders
+            .filter_map(|folder| folder.read_dir().ok())
+            .flatten()
+            .flatten()
+            .map(|file| file.path());
+        let named = files.filter_map(|path| {
+            Some((
+                path.file_name()?
+                    .to_str()?
+                    .strip_suffix(".yaml")?
+                    .to_owned(),
+                path,
+            ))
+        });
+        named.collect()
+    }
+}
+
+/// A topology merged with the one that it extends.
+pub(super) struct Found {
+    pub(super) node: Node,
+    /// Whether all topologies that it extends were found. Otherwise keys may be missing.
+    pub(super) complete: bool,
+}
+
+/// Reads the topology that a file refers to. `trail` has the files that led to it.
+pub(super) fn find(
+    reference: &Node,
+    trail: &mut Vec<PathBuf>,
+    problems: &mut Problems,
+) -> Option<Found> {
+    let Some(name) = reference.scalar() else {
+        problems
+            .expected("a topology", reference)
+            .fix("write its name or path, for example `topology: stacked-3`");
+        return None;
+    };
+    let source = TOPOLOGIES.find(name, &reference.place, problems)?;
+    let file = source
+        .path
+        .canonicalize()
+        .unwrap_or_else(|_| source.path.clone());
+    if trail.contains(&file) {
+        problems
+            .error(
+                &reference.place,
+                "this topology extends itself, or one that extends it",
+            )
+            .fix("remove `extends`, or name another topology, such as `stacked-3`");
+        return None;
+    }
+    if trail.len() == LONGEST_CHAIN {
+        problems
+            .error(
+                &reference.place,
+                format!("more than {LONGEST_CHAIN} topologies extend each other"),
+            )
+            .fix("merge some of them into one file");
+        return None;
+    }
+    trail.push(file);
+    let node = yaml::parse(&source, problems)?;
+    Some(expand(&node, trail, problems))
+}
+
+/// Merges a topology with the one that it extends.
+pub(super) fn expand(node: &Node, trail: &mut Vec<PathBuf>, problems: &mut Problems) -> Found {
+    let Some(reference) = node.get("extends") else {
+        return Found {
+            node: node.clone(),
+            complete: true,
+        };
+    };
+    let Some(Found {
+        node: mut base,
+        complete,
+    }) = find(reference, trail, problems)
+    else {
+        return Found {
+            node: node.clone(),
+            complete: false,
+        };
+    };
+    if let Some(network) = node
+        .get("network")
+        .and_then(|network| network.scalar()?.parse().ok())
+    {
+        move_addresses(&mut base, network);
+    }
+    if let Value::Map(entries) = &mut base.value {
+        entries.retain(|entry| entry.key != "name");
+    }
+    Found {
+        node: merge(base.value, node),
+        complete,
+    }
+}
+
+/// Moves the addresses of a topology to the network of one that extends it.
+fn move_addresses(base: &mut Node, network: Ipv4Net) {
+    let move_one = |ip: &mut Node| {
+        if let Some(Ok(address)) = ip.scalar().map(str::parse) {
+            ip.value = Value::Scalar(relocate(address, network).to_string());
+        }
+    };
+    base.get_mut("virtual-address")
+        .into_iter()
+        .for_each(move_one);
+    if let Some(Node {
+        value: Value::Map(machines),
+        ..
+    }) = base.get_mut("machines")
+    {
+        machines
+            .iter_mut()
+            .filter_map(|machine| machine.value.get_mut("ip"))
+            .for_each(move_one);
+    }
+}
+
+pub(super) fn default() -> Option<Arc<Source>> {
+    TOPOLOGIES.shipped(DEFAULT)
+}
+
+/// The path of a file that ships with Quorate and exists only in the command.
+pub(super) fn shipped_path(folder: &str, name: &str) -> PathBuf {
+    Path::new("<shipped>")
+        .join(folder)
+        .join(format!("{name}.yaml"))
+}
+
+/// Overrides the keys of a mapping with those of another, and merges the mappings in them.
+fn merge(base: Value, over: &Node) -> Node {
+    let Value::Map(below) = base else {
+        return over.clone();
+    };
+    let Some(above) = over.entries() else {
+        return over.clone();
+    };
+    let mut entries: IndexMap<String, Entry> = below
+        .into_iter()
+        .map(|entry| (entry.key.clone(), entry))
+        .collect();
+    for Entry { key, place, value } in above {
+        let value = match entries.get_mut(key) {
+            Some(below) => merge(mem::replace(&mut below.value.value, Value::Null), value),
+            None => value.clone(),
+        };
+        entries.insert(
+            key.clone(),
+            Entry {
+                key: key.clone(),
+                place: place.clone(),
+                value,
+            },
+        );
+    }
+    Node {
+        place: over.place.clone(),
+        value: Value::Map(entries.into_values().collect()),
+    }
+}

@@ -1,0 +1,233 @@
+//! Reads scenario and topology files. Each part of their format has a module with its keys and its
+//! decoder.
+//!
+//! [`crate::plan`] checks afterwards whether the steps make sense in their order.
+
+mod background;
+mod cluster;
+mod file;
+mod kubernetes;
+mod library;
+mod load_balancer;
+mod machine;
+mod network;
+mod network_plugin;
+mod procedure;
+mod shipped;
+mod step;
+mod topology;
+mod upgrade;
+mod workload;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::check::{Always, Check, Invariant};
+use crate::fault::Fault;
+use crate::fault::VerbExt;
+use crate::machine::capability::Capability;
+use crate::model::{App, Part, Target, Topology};
+pub(crate) use crate::syntax::duration::format_duration;
+pub use crate::syntax::duration::parse_duration;
+pub(crate) use crate::syntax::format_size;
+pub use crate::syntax::problem::Problems;
+pub use crate::syntax::problem::Rendering;
+pub use crate::syntax::size::parse_size;
+pub(crate) use crate::syntax::source::Place;
+pub use cluster::CLUSTER;
+pub(crate) use cluster::MASTERS;
+pub(crate) use cluster::load as load_cluster;
+pub use file::Loaded;
+pub use file::SCENARIO;
+pub use file::{LoadOptions, load, load_topology, validate};
+pub use procedure::Procedure;
+pub(crate) use procedure::Snapshot;
+pub use shipped::SCENARIOS;
+pub use shipped::Shipped;
+pub use topology::schema as topology_schema;
+pub use upgrade::Upgrade;
+
+/// A scenario and its topology.
+#[derive(Debug, Clone)]
+pub struct Scenario {
+    pub name: String,
+    /// Its file.
+    pub path: PathBuf,
+    /// The text of the file.
+    pub text: String,
+    /// The cluster that it runs on.
+    pub topology: Topology,
+    /// What keeps the cluster busy meanwhile.
+    pub load: Load,
+    /// The invariants, which must hold from the first step to the end.
+    pub always: Vec<Always>,
+    /// The steps, in order. Never empty.
+    pub steps: Vec<Step>,
+    /// The `run` steps at the end, which run whatever has happened.
+    pub finally: Vec<Step>,
+}
+
+/// What keeps a cluster busy while the steps run.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Load {
+    /// Writes per second through the balancer.
+    pub writes: Option<u32>,
+    /// The size of etcd's database in bytes.
+    pub database: Option<u64>,
+}
+
+impl Scenario {
+    /// The invariants without their positions.
+    pub fn invariants(&self) -> Vec<Invariant> {
+        self.always
+            .iter()
+            .map(|always| always.invariant.clone())
+            .collect()
+    }
+
+    /// All checks, each with its step. Invariants belong to the first one.
+    pub(crate) fn checks(&self) -> impl Iterator<Item = (&Step, &Check)> {
+        let in_steps = self.steps.iter().filter_map(|step| match &step.action {
+            Action::Expect { check, .. }
+            | Action::Hold {
+                check: Some(check), ..
+            } => Some((step, check)),
+            _ => None,
+        });
+        let in_invariants = self
+            .always
+            .iter()
+            .filter_map(|always| Some((&self.steps[0], always.invariant.check()?)));
+        in_steps.chain(in_invariants)
+    }
+
+    /// Whether a check of the steps, the invariants or the gate is about an object outside the
+    /// `default` namespace.
+    pub(crate) fn needs_all_namespaces(&self) -> bool {
+        let checks = self.checks().map(|(_, check)| check);
+        checks
+            .chain(&crate::check::calico_check(&self.topology))
+            .any(Check::needs_all_namespaces)
+    }
+
+    /// Whether it makes no sense on a cluster without DNS.
+    pub fn needs_dns(&self) -> bool {
+        let is_machine = |host: &str| {
+            self.topology
+                .machines
+                .keys()
+                .any(|machine| machine.as_str() == host)
+        };
+        let is_name = |host: &str| host.parse::<IpAddr>().is_err() && !is_machine(host);
+        let is_chosen = |step: &Step| {
+            matches!(
+                step.fault(),
+                Some(Fault {
+                    on: Target::Part {
+                        part: Part::DnsMaster,
+                        ..
+                    },
+                    ..
+                })
+            )
+        };
+        self.checks()
+            .any(|(_, check)| *check.inner() == Check::DnsResolves)
+            || self.steps.iter().any(is_chosen)
+            || self
+                .apps()
+                .iter()
+                .any(|app| matches!(app, App::FromPod(..)) && is_name(&app.host()))
+    }
+
+    /// The applications that must keep working, without duplicates.
+    pub fn apps(&self) -> BTreeSet<&App> {
+        self.always
+            .iter()
+            .filter_map(|always| always.invariant.app())
+            .collect()
+    }
+
+    /// Whether a step runs a command of the user's, or upgrades Kubernetes.
+    pub(crate) fn has_procedure(&self) -> bool {
+        self.steps
+            .iter()
+            .any(|step| matches!(step.action, Action::Run(_)))
+    }
+
+    /// Whether a step upgrades Kubernetes.
+    pub(crate) fn upgrades(&self) -> bool {
+        self.steps.iter().any(|step| step.upgrade().is_some())
+    }
+
+    /// Whether a step fills the disk of etcd, which then needs its own file system.
+    pub(crate) fn fills_disk(&self) -> bool {
+        let needs_disk =
+            |fault: &Fault| fault.verb.facts().requires == Some(Capability::SeparateDisk);
+        self.steps.iter().filter_map(Step::fault).any(needs_disk)
+    }
+}
+
+/// One step of a scenario.
+#[derive(Debug, Clone)]
+pub struct Step {
+    /// What it does.
+    pub action: Action,
+    /// Its position in the file.
+    pub place: Place,
+}
+
+impl Step {
+    /// Its line in the file, from 1.
+    pub fn line(&self) -> u32 {
+        self.place.line_number()
+    }
+
+    /// How it upgrades Kubernetes, if it does.
+    pub fn upgrade(&self) -> Option<&Upgrade> {
+        if let Action::Run(procedure) = &self.action {
+            procedure.upgrade.as_deref()
+        } else {
+            None
+        }
+    }
+
+    /// The fault that it injects or reverts.
+    pub fn fault(&self) -> Option<&Fault> {
+        match &self.action {
+            Action::Fault(fault)
+            | Action::Run(Procedure {
+                during: Some(fault),
+                ..
+            }) => Some(fault),
+            _ => None,
+        }
+    }
+}
+
+/// What a step does.
+#[derive(Debug, Clone)]
+pub enum Action {
+    /// Waits until a check is true.
+    Expect {
+        check: Check,
+        /// The time limit.
+        within: Duration,
+    },
+    /// Lets time pass.
+    Hold {
+        /// A check that must stay true.
+        check: Option<Check>,
+        /// For how long.
+        time: Duration,
+    },
+    /// Runs a command of the user's, or upgrades Kubernetes.
+    Run(Procedure),
+    /// Injects or reverts a fault.
+    Fault(Fault),
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,413 @@
+//! The scenarios, topologies and workloads that ship with Quorate. They are part of the command, so
+//! it needs no checkout.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::library::{Kind, shipped_path};
+use crate::syntax::{Diagnostic, Problems, Source, did_you_mean, quoted};
+
+/// A scenario that ships with Quorate.
+#[derive(Debug)]
+pub struct Shipped {
+    pub name: &'static str,
+    /// What a run answers.
+    pub question: &'static str,
+    /// How long it takes on two cores, with the creation of its cluster.
+    pub minutes: u32,
+    /// Whether `quorate run --suite` runs it.
+    pub in_suite: bool,
+    file: &'static str,
+}
+
+/// The text of a file in `scenarios/`, which `harness/engine/scenarios` links to. So the files are part of
+/// the package, too.
+macro_rules! text_of {
+    ($folder:literal, $name:literal) => {
+        include_str!(concat!("../../scenarios/", $folder, $name, ".yaml"))
+    };
+}
+
+macro_rules! scenario {
+    ($minutes:literal, $name:literal, $question:literal) => {
+        Shipped {
+            name: $name,
+            question: $question,
+            minutes: $minutes,
+            in_suite: false,
+            file: text_of!("", $name),
+        }
+    };
+}
+
+/// All scenarios, in groups with titles. The suite has one for each kind of failure, and takes
+/// about half an hour.
+pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
+    (
+        "A machine dies",
+        &[
+            scenario!(
+                3,
+                "kill-one-master",
+                "Does the API survive when a master dies?"
+            )
+            .in_suite(),
+            scenario!(3, "kill-master2", "The same, but it is always master2"),
+            scenario!(
+                2,
+                "crashed-master",
+                "Does a master that crashes come back by itself?"
+            )
+            .in_suite(),
+            scenario!(
+                3,
+                "kill-etcd-leader",
+                "Does the API survive when the etcd leader dies?"
+            )
+            .in_suite(),
+            scenario!(7, "kill-positions", "Does it matter which master dies?"),
+            scenario!(
+                4,
+                "five-masters",
+                "Do five masters survive when two die at once?"
+            ),
+            scenario!(
+                3,
+                "quorum-lost",
+                "Does the cluster recover when etcd loses its quorum?"
+            )
+            .in_suite(),
+            scenario!(
+                3,
+                "worker-lost",
+                "Does an application survive when a worker dies?"
+            )
+            .in_suite(),
+            scenario!(
+                3,
+                "power-cut",
+                "Does the cluster recover when all machines lose power?"
+            )
+            .in_suite(),
+            scenario!(
+                2,
+                "balancer-lost",
+                "Does the cluster recover when the balancer dies?"
+            )
+            .in_suite(),
+            scenario!(
+                4,
+                "two-balancers",
+                "Does another balancer take over when one dies?"
+            ),
+            scenario!(
+                5,
+                "balancers-on-masters",
+                "Does the virtual address move when its master dies?"
+            ),
+            scenario!(
+                4,
+                "dns-lost",
+                "Does the cluster's DNS survive when a master dies?"
+            ),
+            scenario!(
+                4,
+                "external-etcd",
+                "Does a cluster with external etcd survive a dead machine?"
+            ),
+            scenario!(
+                3,
+                "frozen-leader",
+                "Does the API survive when a master freezes and wakes up?"
+            )
+            .in_suite(),
+        ],
+    ),
+    (
+        "Planned maintenance",
+        &[
+            scenario!(
+                3,
+                "rolling-reboot",
+                "Can I reboot the masters one after the other?"
+            )
+            .in_suite(),
+            scenario!(
+                3,
+                "reboot-positions",
+                "Does it matter which master I reboot?"
+            ),
+            scenario!(
+                6,
+                "stop-positions",
+                "Does it matter which master I shut down?"
+            ),
+            scenario!(
+                4,
+                "power",
+                "Can I shut down, pause or reboot a master during the day?"
+            ),
+            scenario!(
+                14,
+                "upgrade",
+                "What does a Kubernetes upgrade cost my users?"
+            ),
+            scenario!(
+                16,
+                "failed-upgrade",
+                "Can I go on after an upgrade has failed?"
+            ),
+            scenario!(
+                6,
+                "renewed-certificates",
+                "Can I renew certificates, also after they have expired?"
+            ),
+            scenario!(4, "replace-dead-master", "Can I replace a dead master?"),
+            scenario!(
+                4,
+                "restored-snapshot",
+                "Can I restore etcd from a snapshot?"
+            ),
+            scenario!(
+                1,
+                "single",
+                "Does a cluster with only one master survive a reboot?"
+            ),
+        ],
+    ),
+    (
+        "A process dies",
+        &[
+            scenario!(
+                3,
+                "services",
+                "Does every service recover by itself when it crashes?"
+            ),
+            scenario!(
+                3,
+                "control-plane-stopped",
+                "Does another master take over when a control plane component stops?"
+            )
+            .in_suite(),
+            scenario!(
+                4,
+                "kubelet-stopped",
+                "Does the API survive when kubelet or containerd stops?"
+            )
+            .in_suite(),
+            scenario!(
+                2,
+                "kubelet-and-etcd",
+                "Does a master recover when kubelet and etcd crash together?"
+            ),
+            scenario!(
+                2,
+                "stop-etcd",
+                "Does the API survive when one etcd member stops?"
+            ),
+            scenario!(
+                4,
+                "readyz",
+                "Does every request succeed if the balancer checks `/readyz`?"
+            ),
+            scenario!(
+                4,
+                "pods-without-api",
+                "Do pods still reach each other while the API is down?"
+            )
+            .in_suite(),
+        ],
+    ),
+    (
+        "The network breaks",
+        &[
+            scenario!(
+                3,
+                "isolated-leader",
+                "Does the API survive when a master is unplugged?"
+            )
+            .in_suite(),
+            scenario!(
+                4,
+                "minority-partition",
+                "Does the API survive when a master cannot reach the others?"
+            ),
+            scenario!(
+                3,
+                "one-way-partition",
+                "Does the API survive when a master can receive but not send?"
+            ),
+            scenario!(
+                3,
+                "split-balancers",
+                "Does the API survive when two balancers cannot hear each other?"
+            ),
+            scenario!(
+                3,
+                "leader-lost-after-heal",
+                "Does etcd elect a leader quickly after a partition?"
+            ),
+        ],
+    ),
+    (
+        "Disks fail",
+        &[
+            scenario!(
+                3,
+                "full-disk",
+                "Does the cluster recover when a disk fills up?"
+            )
+            .in_suite(),
+            scenario!(
+                3,
+                "wiped-member",
+                "Can I replace an etcd member that lost its data?"
+            ),
+            scenario!(
+                3,
+                "slow-member",
+                "Does one slow disk or network slow down everyone?"
+            ),
+        ],
+    ),
+];
+
+pub(super) static TOPOLOGIES: Kind = Kind {
+    what: "topology",
+    folder: "topologies",
+    shipped: &[
+        ("external-etcd", text_of!("topologies/", "external-etcd")),
+        ("single", text_of!("topologies/", "single")),
+        ("stacked-3", text_of!("topologies/", "stacked-3")),
+        (
+            "stacked-3-readyz",
+            text_of!("topologies/", "stacked-3-readyz"),
+        ),
+        ("stacked-3-vip", text_of!("topologies/", "stacked-3-vip")),
+        (
+            "stacked-3-vip-on-masters",
+            text_of!("topologies/", "stacked-3-vip-on-masters"),
+        ),
+        (
+            "stacked-3-workers",
+            text_of!("topologies/", "stacked-3-workers"),
+        ),
+        ("stacked-5", text_of!("topologies/", "stacked-5")),
+    ],
+};
+
+pub(super) static WORKLOADS: Kind = Kind {
+    what: "manifest",
+    folder: "workloads",
+    shipped: &[("web", text_of!("workloads/", "web"))],
+};
+
+impl Shipped {
+    const fn in_suite(self) -> Self {
+        Self {
+            in_suite: true,
+            ..self
+        }
+    }
+
+    /// All scenarios.
+    pub fn all() -> impl Iterator<Item = &'static Self> {
+        SCENARIOS.iter().flat_map(|(_, scenarios)| *scenarios)
+    }
+
+    /// The scenario with this name.
+    pub fn named(name: &str, problems: &mut Problems) -> Option<&'static Self> {
+        let found = Self::all().find(|scenario| scenario.name == name);
+        if found.is_none() {
+            unknown(name, problems);
+        }
+        found
+    }
+
+    /// Its file.
+    pub fn text(&self) -> &'static str {
+        without_schema(self.file)
+    }
+
+    /// A path for [`super::load`]. It names the scenario even if the user has a file with the same
+    /// name.
+    pub fn path(&self) -> PathBuf {
+        shipped_path("", self.name)
+    }
+
+    fn source(&self) -> Arc<Source> {
+        Source::new(&self.path(), self.text())
+    }
+}
+
+/// How the user names a file: a scenario that ships with Quorate by its name, others by their path.
+pub(super) fn as_written(path: &Path) -> PathBuf {
+    let shipped = Shipped::all().find(|scenario| scenario.path() == path);
+    shipped.map_or_else(|| path.to_owned(), |scenario| scenario.name.into())
+}
+
+/// Reads what the user names: a file, or a scenario that ships with Quorate if there is neither a
+/// `/` nor an extension.
+pub(super) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
+    let name = path
+        .to_str()
+        .filter(|name| !name.contains('/') && path.extension().is_none());
+    let shipped =
+        Shipped::all().find(|scenario| scenario.path() == path || Some(scenario.name) == name);
+    let Some(name) = name else {
+        return shipped
+            .map(Shipped::source)
+            .or_else(|| crate::syntax::file::read(path, problems));
+    };
+    // The user may mean one of these. It does not matter if it is a copy.
+    let files = [
+        name.to_owned(),
+        format!("{name}.yaml"),
+        format!("{name}.yml"),
+        format!("scenarios/{name}.yaml"),
+    ];
+    let is_other = |file: &&String| {
+        let file = Path::new(file);
+        let source = Source::open(file, file.parent().unwrap_or(file));
+        source.is_ok_and(|it| {
+            shipped.is_none_or(|shipped| shipped.text() != without_schema(&it.text))
+        })
+    };
+    match (files.iter().find(is_other), shipped) {
+        (None, Some(shipped)) => return Some(shipped.source()),
+        (None, None) => unknown(name, problems),
+        (Some(file), None) => {
+            unknown(name, problems).fix(format!("for the file, write `./{file}`"))
+        }
+        (Some(file), Some(_)) => problems
+            .option_error(format!(
+                "{} is the name of a file, not only of a scenario",
+                quoted(name)
+            ))
+            .fix(format!(
+                "for the file, write `./{file}`; to use a scenario of Quorate, rename the file"
+            )),
+    };
+    None
+}
+
+fn unknown<'a>(name: &str, problems: &'a mut Problems) -> &'a mut Diagnostic {
+    let fix =
+        did_you_mean(name, Shipped::all().map(|scenario| scenario.name)).unwrap_or_else(|| {
+            "`quorate scenarios` lists all names; for a file, write its path".to_owned()
+        });
+    problems
+        .option_error(format!(
+            "no scenario named {} comes with Quorate",
+            quoted(name)
+        ))
+        .fix(fix)
+}
+
+/// A scenario without the line that tells editors in the repository where its schema is.
+fn without_schema(text: &str) -> &str {
+    match text.split_once('\n') {
+        Some((first, rest)) if first.starts_with("# yaml-language-server:") => rest,
+        _ => text,
+    }
+}

@@ -1,0 +1,252 @@
+//! Generates tables in the documentation: the keys of scenario files, from the JSON Schemas, and
+//! the scenarios that ship.
+
+use std::path::Path;
+
+use serde_json::Value as Json;
+
+use super::{SCENARIOS, Shipped};
+use crate::check::key as check;
+use crate::fault::VerbExt;
+use crate::fault::{self, Changes};
+use crate::syntax::{duration, name, share, size, target};
+
+const END: &str = "<!-- end -->";
+
+/// The mappings whose keys make up one table.
+fn mappings(table: &str) -> Vec<Json> {
+    let scenario = super::SCENARIO.schema();
+    let mut topology = super::topology_schema();
+    let cluster = super::CLUSTER.schema();
+    // The required keys of a topology without `extends`.
+    topology["required"] = topology["else"]["required"].clone();
+    let steps = scenario["properties"]["steps"]["items"]["oneOf"]
+        .as_array()
+        .unwrap();
+    let always = scenario["properties"]["always"]["items"]["anyOf"]
+        .as_array()
+        .unwrap();
+    let attached = &cluster["properties"]["machines"]["additionalProperties"];
+    match table {
+        "cluster" => vec![cluster.clone()],
+        "cluster machines" => vec![attached.clone()],
+        "power" => vec![attached["properties"]["power"].clone()],
+        "scenario" => vec![scenario.clone()],
+        "topology" => vec![topology],
+        "steps" => steps.clone(),
+        "upgrade" => vec![super::upgrade::UPGRADE.schema()],
+        "checks" => always.last().unwrap()["oneOf"].as_array().unwrap().clone(),
+        "machines" => {
+            vec![topology["else"]["properties"]["machines"]["additionalProperties"].clone()]
+        }
+        key => {
+            let mappings = always.iter().chain([&topology, &scenario]).chain(steps);
+            let found = mappings
+                .map(|mapping| &mapping["properties"][key])
+                .find(|value| !value.is_null());
+            vec![found.expect(key).clone()]
+        }
+    }
+}
+
+/// The rows of a mapping's keys, required keys first. If the table has several mappings, arrows
+/// mark all keys but the first of each.
+fn rows(mapping: &Json, several: bool) -> String {
+    let properties = mapping["properties"].as_object().unwrap();
+    let required: Vec<_> = mapping["required"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Json::as_str)
+        .collect();
+    let optional = properties
+        .keys()
+        .map(String::as_str)
+        .filter(|key| !required.contains(key));
+    let keys = required.iter().copied().chain(optional);
+    let row = |(at, key): (usize, &str)| {
+        let arrow = if several && at > 0 { "↳ " } else { "" };
+        let mark = if required.contains(&key) {
+            ""
+        } else {
+            " (optional)"
+        };
+        let (schema, meaning) = (
+            &properties[key],
+            properties[key]["description"].as_str().unwrap(),
+        );
+        format!(
+            "| {arrow}`{key}`{mark} | {} | {meaning} |\n",
+            value(key, schema)
+        )
+    };
+    keys.enumerate().map(row).collect()
+}
+
+/// The values that a key can have.
+fn value(key: &str, schema: &Json) -> String {
+    let words = |words: &[Json]| {
+        words
+            .iter()
+            .map(|word| format!("`{}`", word.as_str().unwrap()))
+            .collect::<Vec<_>>()
+    };
+    let kinds = [
+        ("oneOf", target::schema(), "[target](#targets)"),
+        (
+            "oneOf",
+            check::EXPECTED.schema(),
+            "[check](#checks) with `within`",
+        ),
+        ("pattern", duration::schema(), "duration"),
+        ("pattern", size::schema(), "size"),
+        ("pattern", share::schema(), "percentage"),
+    ];
+    if let Some((_, _, name)) = kinds
+        .iter()
+        .find(|(part, kind, _)| schema[part] == kind[part])
+    {
+        (*name).to_owned()
+    } else if schema["type"] == "object" {
+        format!("[mapping](#{key})")
+    } else if let Some(all) = schema["enum"].as_array() {
+        words(all).join(", ")
+    } else if let Some(examples) = schema["examples"].as_array() {
+        format!("such as {}", words(&examples[..1]).concat())
+    } else if let (Some(min), Some(max)) = (schema["minimum"].as_u64(), schema["maximum"].as_u64())
+    {
+        format!("{min} to {max}")
+    } else if schema["type"] == "boolean" {
+        "`true` or `false`".to_owned()
+    } else if let Some(only) = schema["const"].as_bool() {
+        format!("`{only}`")
+    } else {
+        let is_name = [
+            name::label_schema(),
+            name::domain_schema(),
+            name::object_schema(),
+        ]
+        .iter()
+        .any(|it| it["pattern"] == schema["pattern"]);
+        let other = match key {
+            "hold" => "duration, or [check](#checks) with `for`",
+            "not" => "[check](#checks)",
+            "steps" => "list of [steps](#steps)",
+            "always" => "list of [invariants](#invariants)",
+            "finally" => "list of [`run`](#run) steps",
+            "while" => "one of the [faults](#steps)",
+            "on" if !schema["type"].is_string() => "`host` or [target](#targets)",
+            "topology" => "name, path or [mapping](#topology)",
+            "extends" => "name or path",
+            "workload" | "template" | "kube-vip" => "path",
+            "from" if !is_name => "`others`, `other-masters` or [target](#targets)",
+            "ports" => "such as `[2379, 2380]`",
+            "network" => "such as `172.27.11.0/24`",
+            "pod-subnet" => "such as `10.244.0.0/16`",
+            "ip" => "such as `172.27.11.10`",
+            "upgrade" => "[target](#targets) or [mapping](#upgrade)",
+            "version" | "to" => "such as `1.36`",
+            "description" => "text",
+            _ if is_name => "name",
+            _ => "text",
+        };
+        other.to_owned()
+    }
+}
+
+fn keys(table: &str) -> String {
+    let mappings = mappings(table);
+    let rows: String = mappings
+        .iter()
+        .map(|mapping| rows(mapping, mappings.len() > 1))
+        .collect();
+    format!("| key | value | meaning |\n|---|---|---|\n{rows}")
+}
+
+fn scenarios(group: &str) -> String {
+    let (_, scenarios) = SCENARIOS
+        .iter()
+        .find(|(title, _)| *title == group)
+        .expect(group);
+    let row = |Shipped {
+                   name,
+                   question,
+                   minutes,
+                   in_suite,
+                   ..
+               }: &Shipped| {
+        let suite = if *in_suite { "yes" } else { "" };
+        format!("| {question} | [`{name}`](../../scenarios/{name}.yaml) | {minutes} | {suite} |\n")
+    };
+    let rows: String = scenarios.iter().map(row).collect();
+    format!("| Question | Scenario | Minutes | In the suite |\n|---|---|---|---|\n{rows}")
+}
+
+/// What faults change. Those that change the same share a row.
+fn changes(_: &str) -> String {
+    let mut rows: Vec<(Vec<String>, Changes)> = Vec::new();
+    for verb in fault::tests::all() {
+        let Some(changes) = verb.facts().changes else {
+            continue;
+        };
+        match rows.last_mut().filter(|(_, same)| *same == changes) {
+            Some((names, _)) => names.push(format!("`{}`", verb.as_str())),
+            None => rows.push((vec![format!("`{}`", verb.as_str())], changes)),
+        }
+    }
+    let row = |(names, changes): &(Vec<String>, Changes)| {
+        let end = if changes.ends_itself {
+            "ends after 5 minutes"
+        } else {
+            "**stays** until `quorate clean`"
+        };
+        format!("| {} | {} | {end} |\n", names.join(", "), changes.how)
+    };
+    let rows: String = rows.iter().map(row).collect();
+    format!("| fault | what it does | if this host fails |\n|---|---|---|\n{rows}")
+}
+
+/// The page with new tables. Each begins with a comment that starts with `start` and has the name
+/// of the table.
+fn filled(page: &str, start: &str, table: fn(&str) -> String) -> String {
+    let mut parts = page.split(start);
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (name, rest) = part.split_once(" -->").expect("a table has a name");
+        let (_, rest) = rest.split_once(END).expect("a table has an end");
+        text += &format!("{start}{name} -->\n{}{END}{rest}", table(name));
+    }
+    text
+}
+
+#[test]
+fn the_reference_of_scenario_files_is_current() {
+    assert_current("reference/scenario.md", "<!-- keys: ", keys);
+}
+
+#[test]
+fn the_guide_to_scenarios_is_current() {
+    assert_current("how-to/choose-a-scenario.md", "<!-- scenarios: ", scenarios);
+}
+
+#[test]
+fn the_list_of_changes_is_current() {
+    assert_current(
+        "reference/what-quorate-changes.md",
+        "<!-- changes: ",
+        changes,
+    );
+}
+
+fn assert_current(page: &str, start: &str, table: fn(&str) -> String) {
+    let path = Path::new("../../docs").join(page);
+    let text = std::fs::read_to_string(&path).unwrap();
+    let current = filled(&text, start, table);
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        return std::fs::write(path, current).unwrap();
+    }
+    assert!(
+        text == current,
+        "docs/{page} is out of date: run this test with UPDATE_DOCS=1"
+    );
+}

@@ -1,0 +1,227 @@
+//! Topologies: the machines of a cluster and what runs on them.
+
+use ipnet::Ipv4Net;
+use serde_json::{Value as Json, json};
+
+use super::library::{self, Found};
+use super::{LoadOptions, kubernetes, load_balancer, machine, network, workload};
+use crate::model::{DEFAULT_NETWORK, Layout, Origin, Recipe, Topology, Workload};
+use crate::syntax::{Field, Node, Place, Problems, Scope, Table, Value, name, text_schema};
+
+static TOPOLOGY: Table = Table {
+    what: "a topology",
+    fields: &[
+        Field::optional(
+            "name: stacked-3",
+            "Name of the topology. Default: the name of the file, or of the scenario if it is inline",
+            name::label_schema,
+        ),
+        Field::optional(
+            "extends: stacked-3",
+            "Topology to start from, by name or path; the keys of this file override it, and machines are merged by \
+             name",
+            text_schema,
+        ),
+        Field::optional(
+            "domain: example.com",
+            "DNS domain of the host names. Default: example.com",
+            name::domain_schema,
+        ),
+        Field::optional(
+            "network: 10.0.5.0/24",
+            "Private network of the machines, /8 to /29. Default: 172.27.11.0/24, or another one if that is in use",
+            network::schema,
+        ),
+        Field::required(
+            "machines: { master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 } }",
+            "Machines by name: masters, balancers, workers and etcd machines",
+            || machine::schema(true),
+        ),
+        Field::optional(
+            "kubernetes: { pod-subnet: 10.244.0.0/16 }",
+            "Kubernetes version and settings",
+            || kubernetes::KUBERNETES.schema(),
+        ),
+        Field::optional(
+            "virtual-address: 172.27.11.200",
+            "Address of the API that keepalived moves between several balancers. Without balancers, HAProxy and keepalived run on the masters",
+            network::address_schema,
+        ),
+        Field::optional(
+            "load-balancer: { check: tcp }",
+            "Configures HAProxy, or replaces it with kube-vip",
+            || load_balancer::LOAD_BALANCER.schema(),
+        ),
+        Field::optional(
+            "workload: sh-cgi.yaml",
+            "Manifest to apply to the cluster: its path relative to this file, or `web` for four pods on workers. Default: the \
+             DaemonSet `sh-cgi`",
+            text_schema,
+        ),
+    ],
+};
+
+/// Reads a topology, or the name or path of one. Adds what scenarios can refer to.
+pub(super) fn decode(
+    node: &Node,
+    options: &LoadOptions,
+    scope: &mut Scope,
+    problems: &mut Problems,
+) -> Option<Topology> {
+    let Found { node, complete } = &match node.entries() {
+        Some(_) => library::expand(node, &mut Vec::new(), problems),
+        None => library::find(node, &mut Vec::new(), problems)?,
+    };
+    let fields = TOPOLOGY.open_part(node, *complete, problems)?;
+    let name = fields.read("name", problems, |n, p| {
+        name::decode_label(n, "a topology", p)
+    });
+    let network = match fields.get("network") {
+        Some(node) => network::decode(node, 29, problems),
+        // A base that was not found may have another network.
+        None => complete.then_some(DEFAULT_NETWORK),
+    };
+    let domain = fields
+        .read("domain", problems, name::decode_domain)
+        .unwrap_or("example.com".to_owned());
+    let virtual_address = fields.read("virtual-address", problems, |n, p| {
+        Some((network::decode_address(n, p)?, n))
+    });
+    let machines = fields.read("machines", problems, |node, problems| {
+        let machines = machine::decode(node, network, *complete, scope, problems);
+        machine::check_roles(
+            node,
+            scope,
+            machines.as_ref(),
+            virtual_address,
+            network?,
+            problems,
+        );
+        machines
+    });
+    let defaults = &Node {
+        place: node.place.clone(),
+        value: Value::Map(Vec::new()),
+    };
+    let kubernetes = kubernetes::decode(
+        fields.get("kubernetes").unwrap_or(defaults),
+        options,
+        problems,
+    );
+    let load_balancer = load_balancer::decode(
+        fields.get("load-balancer").unwrap_or(defaults),
+        scope,
+        problems,
+    );
+    let workload = match fields.get("workload") {
+        Some(node) => workload::decode(node, options, problems),
+        None => Some(Workload::ShCgi),
+    };
+    // A base that was not found may have another workload.
+    scope.workload = workload.clone().filter(|_| *complete);
+    let recipe = Recipe {
+        any_network: fields.get("network").is_none(),
+        domain,
+        kubernetes: kubernetes?,
+        load_balancer: load_balancer?,
+        virtual_address: virtual_address.map(|(address, _)| address),
+        workload: workload?,
+    };
+    let file = || {
+        node.place
+            .source
+            .path
+            .file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned()
+    };
+    let mut topology = Topology {
+        name: name.unwrap_or_else(file),
+        network: network?,
+        machines: machines?,
+        layout: Layout::KUBEADM,
+        origin: Origin::Built(recipe),
+    };
+    relocate(&mut topology, options, problems);
+    let recipe = topology.recipe()?;
+    let subnet = fields
+        .get("kubernetes")
+        .and_then(|node| node.get("pod-subnet"));
+    check_pod_subnet(
+        &topology,
+        recipe.kubernetes.pod_subnet,
+        &subnet.unwrap_or(node).place,
+        problems,
+    );
+    load_balancer::check_template(&topology, &recipe.load_balancer, problems);
+    Some(topology)
+}
+
+/// Moves all machines to the network from the command line.
+fn relocate(topology: &mut Topology, options: &LoadOptions, problems: &mut Problems) {
+    let Some(network) = options.network.map(|network| network.trunc()) else {
+        return;
+    };
+    let old = topology.network;
+    if network.prefix_len() == old.prefix_len() {
+        topology.move_to(network);
+    } else {
+        problems
+            .option_error(format!(
+                "the network {network} does not have the size of {old}"
+            ))
+            .fix(format!(
+                "use a network with the prefix length /{}",
+                old.prefix_len()
+            ));
+    }
+}
+
+fn check_pod_subnet(topology: &Topology, subnet: Ipv4Net, place: &Place, problems: &mut Problems) {
+    const FIX: &str = "use another `pod-subnet`, for example `10.244.0.0/16`";
+    if network::overlap(subnet, topology.network) {
+        problems
+            .error(
+                place,
+                format!(
+                    "the pod subnet {subnet} overlaps the network {}",
+                    topology.network
+                ),
+            )
+            .fix(FIX);
+    }
+    let (nodes, room) = (
+        topology.nodes().count(),
+        1usize << (24 - subnet.prefix_len()),
+    );
+    if nodes > room {
+        problems
+            .error(
+                place,
+                format!("the pod subnet {subnet} is too small for {nodes} nodes"),
+            )
+            .fix(FIX);
+    }
+}
+
+/// Whether a file is a topology, not a scenario.
+pub(super) fn is_topology(node: &Node) -> bool {
+    let has = |key| node.get(key).is_some();
+    !has("steps") && (has("machines") || has("extends") || has("network"))
+}
+
+/// The JSON Schema of a topology. With `extends`, no other key is required.
+pub fn schema() -> Json {
+    let mut schema = TOPOLOGY.schema();
+    let required = std::mem::replace(&mut schema["required"], json!([]));
+    schema["if"] = json!({ "required": ["extends"] });
+    schema["else"] =
+        json!({ "required": required, "properties": { "machines": machine::schema(false) } });
+    schema
+}
+
+/// The JSON Schema of `topology` in a scenario.
+pub(super) fn reference_schema() -> Json {
+    json!({ "oneOf": [text_schema(), schema()] })
+}

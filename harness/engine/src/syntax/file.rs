@@ -1,0 +1,36 @@
+//! Reads files, and reports those that cannot be read.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::{Place, Problems, Source};
+
+/// Reads a file from the command line.
+pub(crate) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
+    let report = |error: io::Error| {
+        let fix = "use the path of a YAML file in UTF-8, or a name that `quorate scenarios` lists";
+        problems.file_error(path, &error.to_string()).fix(fix);
+    };
+    Source::open(path, path.parent().unwrap_or(path))
+        .map_err(report)
+        .ok()
+}
+
+/// Reads a file that another file refers to. `what` says what kind of file it is, for messages.
+pub(crate) fn read_named(
+    path: &Path,
+    by: &Place,
+    what: &str,
+    problems: &mut Problems,
+) -> Option<Arc<Source>> {
+    // Without `.` in the middle.
+    let path = &path.components().collect::<PathBuf>();
+    let report = |error| {
+        let problem = format!("cannot read the {what} {}: {error}", path.display());
+        problems
+            .error(by, problem)
+            .fix("check the path, which is relative to this file");
+    };
+    Source::open(path, by.source.folder()).map_err(report).ok()
+}

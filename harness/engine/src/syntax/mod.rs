@@ -1,0 +1,30 @@
+//! The tools for reading scenario and topology files.
+//!
+//! Text becomes a tree in which every value has a position ([`yaml`]). Decoders read the tree with
+//! the help of tables ([`table`]), which also produce the JSON Schemas and the reference. Errors
+//! are collected, so that users see all of them at once ([`problem`]).
+
+pub(crate) mod duration;
+pub(crate) mod file;
+pub(crate) mod name;
+pub mod problem;
+pub(crate) mod rate;
+pub(crate) mod share;
+pub mod size;
+pub mod table;
+pub(crate) mod target;
+pub(crate) mod yaml;
+
+pub use problem::Problems;
+pub(crate) use problem::{Diagnostic, did_you_mean, listed, quoted};
+pub(crate) use quorate_model::source;
+pub(crate) use quorate_model::text::format_size;
+use quorate_model::unit;
+pub(crate) use source::Place;
+pub use source::Source;
+pub use table::{Choice, text};
+pub(crate) use table::{
+    Field, Table, Words, at_most, boolean, boolean_schema, list, number, number_schema, text_schema,
+};
+pub(crate) use target::Scope;
+pub use yaml::{Entry, Node, Value};

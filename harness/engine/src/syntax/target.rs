@@ -1,0 +1,371 @@
+//! Targets: the machines that a step acts on.
+
+use indexmap::IndexMap;
+use serde_json::{Value as Json, json};
+
+use super::{Node, Place, Problems, Value, did_you_mean, listed, name, quoted};
+use crate::fault::Peers;
+use crate::model::{MachineName, Part, Role, Roles, Service, Target, Workload};
+
+/// What steps can refer to. Parts of the topology that could not be read are missing; errors about
+/// them were reported already.
+#[derive(Debug, Default)]
+pub(crate) struct Scope {
+    /// The machines with their roles.
+    pub machines: IndexMap<MachineName, Option<Role>>,
+    /// Whether there are no other machines.
+    pub complete: bool,
+    /// Whether somebody else built the cluster.
+    pub attached: bool,
+    pub workload: Option<Workload>,
+    /// Whether the scenario runs commands, which can create more than the workload.
+    pub runs: bool,
+    /// The names that steps give to choices with `as`.
+    pub(crate) choices: Vec<(String, Place)>,
+}
+
+impl Scope {
+    /// The number of etcd members, if all roles are known.
+    pub(crate) fn members(&self) -> Option<usize> {
+        self.knows_roles()
+            .then(|| self.of(Service::Etcd.roles(self.roles())).len())
+    }
+
+    /// Whether all machines and their roles are known.
+    pub(crate) fn knows_roles(&self) -> bool {
+        self.complete && self.machines.values().all(Option::is_some)
+    }
+
+    /// Which machines run etcd and the balancers.
+    pub(crate) fn roles(&self) -> Roles {
+        Roles::new(|role| self.machines.values().any(|known| *known == Some(role)))
+    }
+
+    pub(crate) fn role(&self, machine: &MachineName) -> Option<Role> {
+        self.machines.get(machine).copied().flatten()
+    }
+
+    pub(crate) fn has_machine(&self, name: &str) -> bool {
+        self.machines.keys().any(|machine| machine.as_str() == name)
+    }
+
+    /// The machines with one of these roles.
+    pub(crate) fn of(&self, roles: &[Role]) -> Vec<MachineName> {
+        let is_meant = |role: &Option<Role>| role.is_some_and(|role| roles.contains(&role));
+        self.machines
+            .iter()
+            .filter(|(_, role)| is_meant(role))
+            .map(|(name, _)| name.clone())
+            .collect()
+    }
+
+    fn has_choice(&self, name: &str) -> bool {
+        self.choices.iter().any(|(known, _)| known == name)
+    }
+
+    /// Whether the workload has an object of one of these kinds and this name, or may have it: it
+    /// is only one of several things outside the `default` namespace.
+    pub(crate) fn has_object(
+        &self,
+        kinds: &[&str],
+        name: &str,
+        place: &Place,
+        problems: &mut Problems,
+    ) -> bool {
+        let Some(workload) = self.workload.as_ref().filter(|_| !name.contains('/')) else {
+            return true;
+        };
+        let known: Vec<&str> = kinds.iter().flat_map(|kind| workload.names(kind)).collect();
+        if known.contains(&name) {
+            return true;
+        }
+        // The search for a similar name is slow.
+        let similar = if problems.is_incomplete() {
+            None
+        } else {
+            did_you_mean(name, known)
+        };
+        let fix = similar.unwrap_or_else(|| {
+            format!(
+                "set `workload` in the topology to a manifest that has it, or write `NAMESPACE/{name}` if it is not in `default`"
+            )
+        });
+        let problem = format!(
+            "the workload has no {} {}",
+            kinds.join(" or "),
+            quoted(name)
+        );
+        if self.runs {
+            problems.warning(place, problem)
+        } else {
+            problems.error(place, problem)
+        }
+        .fix(fix);
+        self.runs
+    }
+
+    /// Reports a name that is no machine, unless there may be more machines. Never suggests another
+    /// target: it could mean more machines. `or_else` names what else can be there.
+    fn report_unknown(&self, name: &str, or_else: &str, place: &Place, problems: &mut Problems) {
+        if self.complete {
+            let machines = listed(self.machines.keys().map(MachineName::as_str));
+            let problem = format!("unknown machine {}", quoted(name));
+            problems
+                .error(place, problem)
+                .fix(format!("write one of {machines}{or_else}"));
+        }
+    }
+}
+
+/// The kinds of objects that `worker-of` can name.
+const OWNERS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
+/// The latest choice.
+const CHOSEN: &str = "chosen";
+
+/// The roles of the machines in a group.
+fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
+    Some(match word {
+        "masters" | "all-masters" | "control-plane" => &[Role::Master],
+        "workers" => &[Role::Worker],
+        "nodes" => &[Role::Master, Role::Worker],
+        "etcd" => Service::Etcd.roles(roles),
+        "machines" => &Role::ALL,
+        _ => return None,
+    })
+}
+
+/// Whether a word has a meaning as a target, so that neither a machine nor a choice can have it as
+/// its name.
+pub(crate) fn is_reserved(word: &str) -> bool {
+    matches!(word, CHOSEN | "others" | "other-masters")
+        || group(word, Roles::new(|_| true)).is_some()
+        || Part::of(word).is_some()
+}
+
+pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Target> {
+    match &node.value {
+        Value::Scalar(word) => decode_word(word, &node.place, scope, problems),
+        Value::List(items) if !items.is_empty() => {
+            decode_list(items, scope, problems).map(Target::Machines)
+        }
+        _ => {
+            let fix = "write a machine or a group, such as `master2` or `masters`";
+            problems.expected("a machine or a group", node).fix(fix);
+            None
+        }
+    }
+}
+
+fn decode_word(
+    word: &str,
+    place: &Place,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Target> {
+    // Unlike the other groups, this is also a common name for a machine.
+    let is_balancer = word == "balancer" && !scope.has_machine(word);
+    let roles = if is_balancer {
+        Some(&[Role::Balancer][..])
+    } else {
+        group(word, scope.roles())
+    };
+    let (choice, name) = with_name(word);
+    if let Some(roles) = roles {
+        let machines = scope.of(roles);
+        if machines.is_empty() && scope.knows_roles() {
+            let fix = match scope.attached {
+                true => "use another target",
+                false => "use another target, or a topology such as `stacked-3-workers`",
+            };
+            problems
+                .error(place, format!("the cluster has no {word}"))
+                .fix(fix);
+        }
+        Some(Target::Machines(machines))
+    } else if word == CHOSEN {
+        Some(Target::Chosen(None))
+    } else if scope.has_machine(word) {
+        Some(Target::Machines(vec![MachineName(word.to_owned())]))
+    } else if scope.has_choice(word) {
+        Some(Target::Chosen(Some(word.to_owned())))
+    } else if let Some((part, of)) = part(choice) {
+        let valid = of
+            .iter()
+            .all(|of| scope.has_object(&OWNERS, of, place, problems))
+            && name.is_none_or(|name| is_free(name, place, scope, problems));
+        valid.then(|| Target::Part {
+            part,
+            of,
+            name: name.map(str::to_owned),
+        })
+    } else if name.is_some() {
+        let problem = format!(
+            "{} is not a choice, so it cannot have a name",
+            quoted(choice)
+        );
+        problems
+            .error(place, problem)
+            .fix(format!("choices are {}", listed(part_names())));
+        None
+    } else {
+        let or_else = ", a group such as `masters`, or a choice such as `one-master`";
+        scope.report_unknown(word, or_else, place, problems);
+        None
+    }
+}
+
+/// Reads the name of a node.
+pub(crate) fn decode_node(
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<MachineName> {
+    let name = name::decode_label(node, "a machine", problems)?;
+    let nodes = scope.of(&[Role::Master, Role::Worker]);
+    if !scope.knows_roles() || nodes.iter().any(|known| known.as_str() == name) {
+        return Some(MachineName(name));
+    }
+    let fix = format!(
+        "write one of {}",
+        listed(nodes.iter().map(MachineName::as_str))
+    );
+    problems
+        .error(
+            &node.place,
+            format!("{} is not a node of the cluster", quoted(&name)),
+        )
+        .fix(fix);
+    None
+}
+
+/// Reads a choice, such as `one-master` or `worker-of web`.
+fn part(choice: &str) -> Option<(Part, Option<String>)> {
+    let (part, of) = choice
+        .split_once(' ')
+        .map_or((choice, None), |(part, of)| (part, Some(of)));
+    let part = Part::of(part)?;
+    let valid = of.map_or(part != Part::WorkerOf, |of| {
+        part == Part::WorkerOf && !of.contains(' ')
+    });
+    valid.then(|| (part, of.map(str::to_owned)))
+}
+
+/// Separates a choice from its name: `one-master as victim`.
+fn with_name(choice: &str) -> (&str, Option<&str>) {
+    choice
+        .split_once(" as ")
+        .map_or((choice, None), |(choice, name)| {
+            (choice.trim(), Some(name.trim()))
+        })
+}
+
+/// The names that steps give to choices.
+pub(crate) fn choices(steps: &Node) -> Vec<(String, Place)> {
+    match &steps.value {
+        Value::Map(entries) => entries
+            .iter()
+            .flat_map(|entry| choices(&entry.value))
+            .collect(),
+        Value::List(items) => items.iter().flat_map(choices).collect(),
+        Value::Scalar(text) => match with_name(text) {
+            (choice, Some(name)) if part(choice).is_some() => {
+                vec![(name.to_owned(), steps.place.clone())]
+            }
+            _ => Vec::new(),
+        },
+        Value::Null => Vec::new(),
+    }
+}
+
+/// Whether a choice can have this name.
+fn is_free(name: &str, place: &Place, scope: &Scope, problems: &mut Problems) -> bool {
+    let is_taken = scope
+        .choices
+        .iter()
+        .any(|(other, first)| other == name && first.start < place.start);
+    if is_taken || is_reserved(name) || scope.has_machine(name) {
+        let fix = format!(
+            "choose another name, or write only `{name}` for the machines that already have it"
+        );
+        problems
+            .error(place, format!("the name {} is already taken", quoted(name)))
+            .fix(fix);
+        return false;
+    }
+    name::check_label(name, "a choice", place, problems)
+}
+
+fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option<Vec<MachineName>> {
+    let mut machines: Vec<MachineName> = Vec::new();
+    for item in items {
+        if problems.has_too_many_errors() {
+            return None;
+        }
+        let name = item.scalar().unwrap_or_default();
+        if !scope.has_machine(name) {
+            if is_reserved(name) || scope.has_choice(name) {
+                let problem = format!("{} cannot be in a list", quoted(name));
+                problems
+                    .error(&item.place, problem)
+                    .fix("write it without a list, or list the machines");
+            } else {
+                scope.report_unknown(name, "", &item.place, problems);
+            }
+        } else if machines.iter().any(|machine| machine.as_str() == name) {
+            problems
+                .error(&item.place, format!("{} is listed twice", quoted(name)))
+                .fix("remove one of the two");
+        } else {
+            machines.push(MachineName(name.to_owned()));
+        }
+    }
+    (machines.len() == items.len()).then_some(machines)
+}
+
+/// Reads the machines that a partition cuts others off from.
+pub(crate) fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Peers> {
+    match node.scalar() {
+        Some("others") => return Some(Peers::Others),
+        Some("other-masters") => return Some(Peers::OtherMasters),
+        _ => {}
+    }
+    Some(match decode(node, scope, problems)? {
+        Target::Machines(machines) => Peers::Machines(machines),
+        choice => Peers::Choice(choice),
+    })
+}
+
+fn part_names() -> Vec<&'static str> {
+    Part::WORDS
+        .iter()
+        .map(|(name, part)| {
+            if *part == Part::WorkerOf {
+                "worker-of web"
+            } else {
+                name
+            }
+        })
+        .collect()
+}
+
+pub(crate) fn schema() -> Json {
+    let parts = part_names().join("`, `");
+    let words = format!(
+        "A machine; a group: `masters`, `workers`, `nodes`, `etcd`, `machines` or `balancer`; a choice that is made when the \
+         step runs: `{parts}`; or `{CHOSEN}`, the latest choice. `one-master as victim` names a choice for later steps"
+    );
+    schema_with(&words)
+}
+
+pub(crate) fn peers_schema() -> Json {
+    schema_with(
+        "`others`: all machines that are not in `on`; `other-masters`; or a target, such as `etcd-leader`",
+    )
+}
+
+fn schema_with(words: &str) -> Json {
+    json!({ "oneOf": [
+        { "type": "string", "description": words },
+        { "type": "array", "description": "Machines", "items": name::label_schema(), "minItems": 1, "uniqueItems": true },
+    ] })
+}

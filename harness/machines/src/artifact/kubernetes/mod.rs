@@ -1,0 +1,413 @@
+//! Kubernetes: a folder with its programs, and the version and images that they report.
+
+mod debian;
+mod default;
+mod release;
+
+use std::path::{Path, PathBuf};
+
+use semver::Version;
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+
+use super::download::checksums;
+use super::error::{ArtifactError, Result};
+use super::programs::Programs;
+use super::source::{Component, Context, Source, upstream_url, user_folder};
+use super::{cache, conda, parse_version};
+use crate::model::{KubernetesVersion, Release};
+use crate::process::Command;
+
+pub(crate) use default::DefaultKubernetes;
+
+/// <https://kubernetes.io/releases/download/#binaries>
+const UPSTREAM: &str = "https://dl.k8s.io";
+
+/// The programs that machines and their container images contain.
+const PROGRAMS: [&str; 7] = [
+    "kubeadm",
+    "kubelet",
+    "kubectl",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "kube-proxy",
+];
+
+/// The image of the workload. It is built like the images of the control plane.
+const WORKLOAD_IMAGE: &str = "docker.io/hectorvido/sh-cgi:latest";
+
+/// A Kubernetes release that machines can run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Kubernetes {
+    pub programs: Programs,
+    /// The container images that kubeadm needs, and that of the workload.
+    pub images: Vec<String>,
+}
+
+/// The version that the user asks for, if any.
+pub(super) type Wanted = Option<KubernetesVersion>;
+
+/// Whether a version is supported, and is what the user asked for.
+fn is_wanted(wanted: &Wanted, version: &Version) -> bool {
+    wanted.as_ref().map_or_else(
+        || Release::of(version).is_some(),
+        |wanted| wanted.accepts(version),
+    )
+}
+
+impl Component for Wanted {
+    type Found = Kubernetes;
+
+    fn name(&self) -> &'static str {
+        "Kubernetes"
+    }
+
+    fn wanted(&self) -> String {
+        self.as_ref().map_or_else(
+            || "Kubernetes".to_owned(),
+            |version| format!("Kubernetes {version}"),
+        )
+    }
+
+    async fn get(&self, source: &Source, context: &Context) -> Result<Kubernetes> {
+        let folder = match source {
+            Source::Folder(path) => return in_folder(path, self, context).await,
+            Source::Cache => in_cache(self, context)?,
+            Source::Mirror(url) => release::download(url, self, context).await?,
+            Source::Upstream => release::download(upstream_url(UPSTREAM), self, context).await?,
+            Source::CondaForge => from_conda(self, context).await?,
+            Source::Debian => debian::build(self, context).await?,
+        };
+        Kubernetes::in_cache(&folder, &context.cancel).await
+    }
+}
+
+/// Uses a folder of the user, without copying it.
+async fn in_folder(path: &Path, wanted: &Wanted, context: &Context) -> Result<Kubernetes> {
+    require_files(path, &PROGRAMS)?;
+    let (path, source) = user_folder(path)?;
+    let kubernetes = Kubernetes::inspect(&path, source, &context.cancel).await?;
+    match &kubernetes.programs.version {
+        version if is_wanted(wanted, version) => Ok(kubernetes),
+        version => Err(ArtifactError::Unavailable(format!("has {version}"))),
+    }
+}
+
+/// The newest release in the cache.
+fn in_cache(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
+    context
+        .cache
+        .newest("kubernetes", "", |version| is_wanted(wanted, version))
+        .ok_or_else(|| {
+            let releases = cache::releases(&context.cache.folder("kubernetes"), "");
+            let versions: Vec<String> = releases
+                .iter()
+                .map(|(version, _)| version.to_string())
+                .collect();
+            let versions = if versions.is_empty() {
+                "nothing".to_owned()
+            } else {
+                versions.join(", ")
+            };
+            ArtifactError::Unavailable(format!("has {versions}"))
+        })
+}
+
+/// Gets a release from conda-forge.
+async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
+    let newest = Release::newest(|release| release.conda_forge);
+    let version = wanted.clone().unwrap_or(KubernetesVersion {
+        release: newest,
+        exact: None,
+    });
+    if !version.release.conda_forge {
+        return Err(ArtifactError::Unavailable(format!(
+            "has no {version}, only releases up to {newest}"
+        )));
+    }
+    // There may be a newer patch release than in the cache.
+    let is_exact = |found: &Version| version.exact.as_ref() == Some(found);
+    if let Some(release) = context.cache.newest("kubernetes", conda::CHANNEL, is_exact) {
+        return Ok(release);
+    }
+    let packages =
+        ["kubernetes-server", "kubernetes-client"].map(|name| format!("{name}={version}"));
+    let version = async |programs: &Path| ask_version(programs, &context.cancel).await;
+    conda::install("kubernetes", &packages, &PROGRAMS, context, version).await
+}
+
+/// Fails unless a user's folder has these files.
+pub(super) fn require_files(folder: &Path, names: &[&str]) -> Result<()> {
+    if !folder.is_dir() {
+        return Err(ArtifactError::Unavailable("is not a folder".into()));
+    }
+    let missing: Vec<&str> = names
+        .iter()
+        .copied()
+        .filter(|name| !folder.join(name).is_file())
+        .collect();
+    if missing.is_empty() {
+        Ok(())
+    } else {
+        Err(ArtifactError::Unavailable(format!(
+            "lacks {}",
+            missing.join(", ")
+        )))
+    }
+}
+
+impl Kubernetes {
+    /// What its minor release needs.
+    pub fn release(&self) -> &'static Release {
+        Release::of(&self.programs.version).expect("other versions are refused when they are found")
+    }
+
+    /// The version of an image that kubeadm needs. Tags of etcd also have a build number, as in
+    /// `3.6.8-0`.
+    pub(super) fn image_version(&self, name: &str) -> Option<Version> {
+        let tag = |image: &String| {
+            image
+                .rsplit('/')
+                .next()?
+                .strip_prefix(name)?
+                .strip_prefix(':')
+                .map(str::to_owned)
+        };
+        parse_version(self.images.iter().find_map(tag)?.split('-').next()?)
+    }
+
+    /// A release in the cache. Inspecting it takes seconds, so the result is kept beside the
+    /// programs, which never change.
+    async fn in_cache(folder: &Path, cancel: &CancellationToken) -> Result<Self> {
+        let record = folder.join("kubernetes.json");
+        let known = std::fs::read(&record)
+            .ok()
+            .and_then(|text| serde_json::from_slice::<Self>(&text).ok());
+        if let Some(mut kubernetes) = known {
+            kubernetes.programs.folder = Some(folder.to_owned());
+            return Ok(kubernetes);
+        }
+        let kubernetes = Self::inspect(folder, cache::origin(folder)?, cancel).await?;
+        let write = || std::fs::write(&record, serde_json::to_vec_pretty(&kubernetes)?);
+        write().map_err(ArtifactError::file("write", &record))?;
+        Ok(kubernetes)
+    }
+
+    /// Asks the programs in a folder.
+    async fn inspect(folder: &Path, source: String, cancel: &CancellationToken) -> Result<Self> {
+        let version = ask_version(folder, cancel).await?;
+        if Release::of(&version).is_none() {
+            return Err(ArtifactError::Failed(
+                Release::unsupported(&version).to_string(),
+            ));
+        }
+        let images = ask_images(folder, &version, cancel).await?;
+        let sha256 = checksums(&PROGRAMS.map(|name| folder.join(name)), cancel).await?;
+        Ok(Self {
+            programs: Programs {
+                version,
+                source,
+                folder: Some(folder.to_owned()),
+                sha256,
+            },
+            images,
+        })
+    }
+}
+
+async fn ask_version(folder: &Path, cancel: &CancellationToken) -> Result<Version> {
+    let kubeadm = Command::new(folder.join("kubeadm"))
+        .args(["version", "--output", "short"])
+        .run_async(cancel)
+        .await;
+    let kubeadm = kubeadm
+        .map_err(ArtifactError::command("get the version of kubeadm"))?
+        .stdout;
+    let kubelet = Command::new(folder.join("kubelet"))
+        .arg("--version")
+        .run_async(cancel)
+        .await;
+    let kubelet = kubelet
+        .map_err(ArtifactError::command("get the version of kubelet"))?
+        .stdout;
+    let (kubeadm, kubelet) = (kubeadm.trim(), kubelet.trim());
+    let same = kubelet.strip_prefix("Kubernetes ") == Some(kubeadm);
+    parse_version(kubeadm).filter(|_| same).ok_or_else(|| {
+        let problem = format!(
+            "the programs in {} come from different releases: kubeadm reports `{kubeadm}`, kubelet `{kubelet}`",
+            folder.display()
+        );
+        ArtifactError::new(problem, "take all of them from the same release")
+    })
+}
+
+async fn ask_images(
+    folder: &Path,
+    version: &Version,
+    cancel: &CancellationToken,
+) -> Result<Vec<String>> {
+    let version = format!("v{version}");
+    let list = Command::new(folder.join("kubeadm")).args([
+        "config",
+        "images",
+        "list",
+        "--kubernetes-version",
+        &version,
+    ]);
+    let list = list
+        .run_async(cancel)
+        .await
+        .map_err(ArtifactError::command("list the images that kubeadm needs"))?;
+    let names = list
+        .stdout
+        .lines()
+        .map(str::trim)
+        .filter(|name| !name.is_empty());
+    Ok(names.chain([WORKLOAD_IMAGE]).map(str::to_owned).collect())
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::artifact::cache::Cache;
+    use crate::artifact::source::tests::{obtain_from, refusal};
+
+    /// Creates scripts that answer like the programs of a release.
+    pub(in crate::artifact) fn fake_programs(folder: &Path, version: &str) {
+        let staged = tempfile::tempdir().unwrap();
+        for name in PROGRAMS {
+            std::fs::write(staged.path().join(name), fake_program(name, version)).unwrap();
+        }
+        // Let `install` copy them: a file cannot be executed while this process has it open for
+        // writing.
+        let files = PROGRAMS.map(|name| staged.path().join(name));
+        let install = Command::new("install")
+            .args(["-D", "-m", "755", "-t"])
+            .arg(folder)
+            .args(files);
+        install.run(&CancellationToken::new()).unwrap();
+        std::fs::write(folder.join("origin"), "test").unwrap();
+    }
+
+    pub(in crate::artifact) fn fake_program(name: &str, version: &str) -> String {
+        let answer = match name {
+            "kubeadm" => format!(
+                "case $1 in version) echo v{version} ;; *) echo r.k8s.io/pause:3.2; echo r.k8s.io/coredns:1.7.0; \
+                 echo r.k8s.io/etcd:3.6.8-0 ;; esac"
+            ),
+            "kubelet" => format!("echo Kubernetes v{version}"),
+            other => format!("echo {other} {version}"),
+        };
+        format!("#!/bin/sh\n{answer}\n")
+    }
+
+    pub(in crate::artifact) fn kubernetes(version: &str, images: &[&str]) -> Kubernetes {
+        let programs = Programs {
+            version: version.parse().unwrap(),
+            source: "test".into(),
+            folder: Some("/k".into()),
+            sha256: [("kubelet".to_owned(), "aa".to_owned())].into(),
+        };
+        Kubernetes {
+            programs,
+            images: images.iter().map(|&image| image.to_owned()).collect(),
+        }
+    }
+
+    /// The version that a user asks for.
+    pub(in crate::artifact) fn wanted(version: &str) -> Wanted {
+        Some(version.parse().unwrap())
+    }
+
+    #[tokio::test]
+    async fn a_release_in_the_cache_is_inspected_once_and_a_folder_every_time() {
+        let folder = tempfile::tempdir().unwrap();
+        let (bin, cancel) = (folder.path().join("bin"), CancellationToken::new());
+        fake_programs(&bin, "1.20.2");
+        let first = Kubernetes::in_cache(&bin, &cancel).await.unwrap();
+        assert_eq!(first.programs.version.to_string(), "1.20.2");
+        let images = [
+            "r.k8s.io/pause:3.2",
+            "r.k8s.io/coredns:1.7.0",
+            "r.k8s.io/etcd:3.6.8-0",
+            WORKLOAD_IMAGE,
+        ];
+        assert_eq!(first.images, images);
+        assert_eq!(first.programs.sha256.len(), PROGRAMS.len());
+        fake_programs(&bin, "1.20.15");
+        assert_eq!(Kubernetes::in_cache(&bin, &cancel).await.unwrap(), first);
+        let cache = Cache::at(folder.path());
+        let changed = obtain_from(&[Source::Folder(bin)], &None, &cache)
+            .await
+            .unwrap();
+        assert_eq!(changed.programs.version.to_string(), "1.20.15");
+    }
+
+    #[tokio::test]
+    async fn a_folder_must_have_all_programs_of_one_supported_release() {
+        let temp = tempfile::tempdir().unwrap();
+        let cache = Cache::at(&temp.path().join("cache"));
+        let path = temp.path().join("bin");
+        let source = Source::Folder(path.clone());
+        assert_eq!(
+            refusal(source.clone(), &None, &cache).await,
+            "is not a folder"
+        );
+        fake_programs(&path, "1.20.2");
+        std::fs::remove_file(path.join("kubelet")).unwrap();
+        assert_eq!(
+            refusal(source.clone(), &None, &cache).await,
+            "lacks kubelet"
+        );
+        let other = temp.path().join("other");
+        fake_programs(&other, "1.30.0");
+        std::fs::rename(other.join("kubelet"), path.join("kubelet")).unwrap();
+        let error = obtain_from(std::slice::from_ref(&source), &None, &cache)
+            .await
+            .unwrap_err();
+        assert!(
+            error.to_string().contains("come from different releases"),
+            "{error}"
+        );
+        fake_programs(&path, "1.99.4");
+        // The next source is not tried: the user named this folder first.
+        let error = obtain_from(&[source, Source::Cache], &None, &cache)
+            .await
+            .unwrap_err();
+        assert!(
+            error
+                .to_string()
+                .contains("does not support Kubernetes 1.99.4"),
+            "{error}"
+        );
+    }
+
+    #[tokio::test]
+    async fn the_newest_release_in_the_cache_is_used() {
+        let temp = tempfile::tempdir().unwrap();
+        let cache = Cache::at(temp.path());
+        assert_eq!(refusal(Source::Cache, &None, &cache).await, "has nothing");
+        for version in ["1.31.9", "1.31.10", "1.99.0"] {
+            fake_programs(
+                &cache
+                    .folder("kubernetes")
+                    .join(format!("mirror-b-v{version}")),
+                version,
+            );
+        }
+        assert_eq!(
+            obtain_from(&[Source::Cache], &None, &cache)
+                .await
+                .unwrap()
+                .programs
+                .version
+                .to_string(),
+            "1.31.10"
+        );
+        assert_eq!(
+            refusal(Source::Cache, &wanted("1.32"), &cache).await,
+            "has 1.31.9, 1.31.10, 1.99.0"
+        );
+    }
+}

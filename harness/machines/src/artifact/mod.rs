@@ -1,0 +1,335 @@
+//! The software of a cluster: Kubernetes, etcd, containerd, CoreDNS and Calico, and the node image
+//! that contains them. Everything is cached.
+
+mod apt;
+pub(crate) mod cache;
+mod calico;
+mod conda;
+mod download;
+mod error;
+mod kubernetes;
+mod node;
+mod programs;
+mod script;
+mod source;
+pub(crate) mod tools;
+mod unused;
+mod upgrade;
+
+use std::path::PathBuf;
+
+use semver::Version;
+use tokio_util::sync::CancellationToken;
+
+use self::apt::Apt;
+use self::cache::Cache;
+use self::error::Result;
+use self::programs::Needed;
+use self::source::{Context, obtain};
+use crate::event::{Artifact, What};
+use crate::model::{CalicoRelease, KubernetesVersion};
+use crate::record::Recorder;
+
+pub use self::calico::Calico;
+pub(crate) use self::calico::CalicoImage;
+pub(crate) use self::error::ArtifactError;
+pub(crate) use self::kubernetes::DefaultKubernetes;
+pub use self::kubernetes::Kubernetes;
+pub(crate) use self::node::BOX;
+pub use self::node::Form;
+pub use self::programs::Programs;
+pub use self::source::Source;
+pub use self::unused::remove_unused;
+pub use self::upgrade::Upgrade;
+
+/// The sources of each component. They are tried in this order. An empty list means the default
+/// order.
+#[derive(Debug, Clone, Default)]
+pub struct Sources {
+    /// The sources of Kubernetes.
+    pub kubernetes_from: Vec<Source>,
+    /// The sources of etcd.
+    pub etcd_from: Vec<Source>,
+    /// The sources of containerd.
+    pub containerd_from: Vec<Source>,
+    /// The sources of CoreDNS.
+    pub coredns_from: Vec<Source>,
+    /// The sources of Calico.
+    pub calico_from: Vec<Source>,
+}
+
+/// The software that a cluster should have.
+#[derive(Debug, Clone, Default)]
+pub struct Request {
+    /// The version of Kubernetes. None for the newest version of the first source, or for
+    /// [`DefaultKubernetes`] if no source is named.
+    pub version: Option<KubernetesVersion>,
+    /// Present if the cluster starts with an older version, and is upgraded to this one later.
+    pub upgrade: Option<Upgrade>,
+    /// The Calico that connects pods, if any.
+    pub calico: Option<CalicoRelease>,
+    /// Whether the cluster must have DNS. Otherwise, it has one if CoreDNS can be downloaded.
+    pub dns: bool,
+    /// Where to get it.
+    pub sources: Sources,
+}
+
+impl Request {
+    /// The default Kubernetes, if the user asks for neither a version nor a source.
+    pub async fn default_kubernetes(
+        &self,
+        cancel: &CancellationToken,
+    ) -> Result<Option<DefaultKubernetes>> {
+        if self.version.is_some() || !self.sources.kubernetes_from.is_empty() {
+            return Ok(None);
+        }
+        DefaultKubernetes::get(cancel).await.map(Some)
+    }
+
+    async fn kubernetes(&self, context: &Context) -> Result<Kubernetes> {
+        let (mut version, mut sources) =
+            (self.version.clone(), self.sources.kubernetes_from.clone());
+        if let Some(default) = self.default_kubernetes(&context.cancel).await? {
+            context.recorder.notice(default.to_string());
+            (version, sources) = (Some(default.version), vec![default.source, Source::Cache]);
+        }
+        if let (Some(version), Some(upgrade)) = (&version, &self.upgrade) {
+            // Fails before anything is downloaded or built.
+            upgrade.first_version(version.release)?;
+        }
+        let default: &[Source] = match version {
+            Some(_) => &[
+                Source::Cache,
+                Source::Debian,
+                Source::Upstream,
+                Source::CondaForge,
+            ],
+            None => &[Source::Upstream, Source::Cache],
+        };
+        obtain(&version, or_default(&sources, default), context).await
+    }
+
+    /// Gets Kubernetes and everything that belongs to it.
+    async fn obtain(&self, context: &Context) -> Result<Software> {
+        let kubernetes = self.kubernetes(context).await?;
+        if self.calico.is_some() {
+            calico::require_support(&kubernetes)?;
+        }
+        let packaged = &[Source::Debian, Source::Cache, Source::Upstream];
+        let etcd = obtain(
+            &Needed::etcd(&kubernetes),
+            or_default(&self.sources.etcd_from, packaged),
+            context,
+        )
+        .await?;
+        let containerd = Needed::containerd(&kubernetes);
+        let containerd = obtain(
+            &containerd,
+            or_default(&self.sources.containerd_from, packaged),
+            context,
+        )
+        .await?;
+        let coredns =
+            programs::coredns(&kubernetes, &self.sources.coredns_from, self.dns, context).await?;
+        let sources = or_default(
+            &self.sources.calico_from,
+            &[Source::Cache, Source::Upstream],
+        );
+        let calico = match &self.calico {
+            Some(release) => Some(obtain(release, sources, context).await?),
+            None => None,
+        };
+        Ok(Software {
+            kubernetes,
+            etcd,
+            containerd,
+            coredns,
+            calico,
+        })
+    }
+}
+
+fn or_default<'a>(sources: &'a [Source], default: &'a [Source]) -> &'a [Source] {
+    if sources.is_empty() { default } else { sources }
+}
+
+/// The software in a node image that does not come from Debian's packages.
+#[derive(Debug, Clone)]
+pub struct Software {
+    pub kubernetes: Kubernetes,
+    pub etcd: Programs,
+    /// The container runtime.
+    pub containerd: Programs,
+    /// The DNS, unless the cluster has none.
+    pub coredns: Option<Programs>,
+    /// The network plugin, unless a bridge connects the pods.
+    pub calico: Option<Calico>,
+}
+
+impl Software {
+    /// All programs, with their names in events.
+    fn programs(&self) -> impl Iterator<Item = (&'static str, &Programs)> {
+        let calico = self.calico.as_ref().map(|calico| &calico.programs);
+        let always = [
+            ("kubernetes", &self.kubernetes.programs),
+            ("etcd", &self.etcd),
+            ("containerd", &self.containerd),
+        ];
+        always
+            .into_iter()
+            .chain(self.coredns.iter().map(|it| ("coredns", it)))
+            .chain(calico.map(|it| ("calico", it)))
+    }
+
+    /// The container images to build. kubeadm chooses the flags of etcd by the tag of its image, so
+    /// tags are true versions.
+    fn images(&self) -> Vec<String> {
+        let tagged = |image: &String| {
+            let version = match image.rsplit_once(':') {
+                Some((name, _)) if name.ends_with("/etcd") => Some((name, &self.etcd.version)),
+                Some((name, _)) if name.ends_with("/coredns") => {
+                    Some((name, &self.coredns.as_ref()?.version))
+                }
+                _ => None,
+            };
+            Some(version.map_or_else(
+                || image.clone(),
+                |(name, version)| format!("{name}:{version}"),
+            ))
+        };
+        self.kubernetes.images.iter().filter_map(tagged).collect()
+    }
+}
+
+/// The image or bundle with the software for the machines of a run.
+#[derive(Debug, Clone)]
+pub struct NodeImage {
+    /// The name of the image, e.g. `quorate/node:0123456789abcdef`, or of the box or bundle.
+    pub reference: String,
+    /// The file of the box.
+    pub vm_box: Option<PathBuf>,
+    /// The file of the bundle.
+    pub bundle: Option<PathBuf>,
+    /// The software inside.
+    pub software: Software,
+    /// The bundle with the Kubernetes that the cluster is upgraded to, if it is.
+    pub next: Option<PathBuf>,
+}
+
+/// Gets the node image for a request. Downloads and builds what is not cached; after an
+/// interruption, the next call continues.
+pub async fn node_image(
+    form: Form,
+    request: &Request,
+    recorder: &Recorder,
+    cancel: &CancellationToken,
+) -> Result<NodeImage> {
+    let context = &Context::new(Cache::of_user()?.create()?, recorder, cancel);
+    let record = |name: &str, programs: &Programs| {
+        let Programs {
+            version,
+            source,
+            sha256,
+            ..
+        } = programs.clone();
+        recorder.record(What::Artifact(Artifact {
+            name: name.into(),
+            version: version.to_string(),
+            source,
+            sha256,
+        }));
+    };
+    let mut software = request.obtain(context).await?;
+    let mut next = None;
+    if let Some(upgrade) = &request.upgrade {
+        let [old, new] = upgrade.software(request, software, context).await?;
+        let (reference, _) = get_or_build(Form::Bundle, &new, context).await?;
+        next = Some(Form::Bundle.file(&reference, &context.cache));
+        record("kubernetes-upgrade", &new.kubernetes.programs);
+        if new.etcd != old.etcd {
+            record("etcd-upgrade", &new.etcd);
+        }
+        software = old;
+    }
+    let (reference, checksum) = get_or_build(form, &software, context).await?;
+    software
+        .programs()
+        .for_each(|(name, programs)| record(name, programs));
+    recorder.record(What::Artifact(Artifact {
+        name: form.title().replace(' ', "-"),
+        version: reference
+            .rsplit([':', '-'])
+            .next()
+            .unwrap_or_default()
+            .to_owned(),
+        source: format!(
+            "Debian {} and Kubernetes {}",
+            apt::MACHINES,
+            software.kubernetes.programs.version
+        ),
+        sha256: [(reference.clone(), checksum)].into(),
+    }));
+    let file = || form.file(&reference, &context.cache);
+    let (vm_box, bundle) = (
+        matches!(form, Form::Box(_)).then(file),
+        (form == Form::Bundle).then(file),
+    );
+    Ok(NodeImage {
+        reference,
+        vm_box,
+        bundle,
+        software,
+        next,
+    })
+}
+
+/// Gets the name and the SHA-256 sum of the image or bundle with this software.
+async fn get_or_build(
+    form: Form,
+    software: &Software,
+    context: &Context,
+) -> Result<(String, String)> {
+    let reference = form.reference(software);
+    let existing = form.checksum(&reference, context).await?;
+    mark_used(software, &reference, existing.is_none(), context);
+    if let Some(checksum) = existing {
+        return Ok((reference, checksum));
+    }
+    let apt = Apt::derive(&context.cache, apt::MACHINES)?;
+    let step = context.step("Debian tree of the node image");
+    let tree = step.end(node::tree(&apt, &step).await)?;
+    let step = context.step(form.title());
+    step.end(form.build(&reference, &tree, software, &apt, &step).await)?;
+    let checksum = form.checksum(&reference, context).await?.ok_or_else(|| {
+        let problem = format!("{reference} was built, but has been deleted since");
+        ArtifactError::new(
+            problem,
+            "do not delete it while a run starts, and try again",
+        )
+    })?;
+    Ok((reference, checksum))
+}
+
+/// Marks everything as used now, so that `quorate clean --unused-for` does not remove it.
+fn mark_used(software: &Software, reference: &str, builds: bool, context: &Context) {
+    let folders = software
+        .programs()
+        .filter_map(|(_, programs)| programs.folder.as_ref());
+    let mut names: Vec<String> = folders
+        .filter_map(|folder| context.cache.name_of(folder))
+        .collect();
+    names.push(reference.to_owned());
+    if builds {
+        names.push(node::tree_name());
+    }
+    if let Err(error) = unused::mark(&context.cache, &names) {
+        context.recorder.notice(format!(
+            "`quorate clean --unused-for` may remove what this run uses: {error}"
+        ));
+    }
+}
+
+/// Reads a version, with or without a leading `v`.
+fn parse_version(text: &str) -> Option<Version> {
+    Version::parse(text.trim().trim_start_matches('v')).ok()
+}

@@ -1,0 +1,351 @@
+//! Access to a cluster: its credentials, and clients that use them.
+
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use kube::client::ConfigExt;
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Client, Config};
+use quorate_connector::Connector;
+use serde_json::{Value, json};
+
+use crate::problem::Problem;
+
+/// The time limit to connect.
+const CONNECT: Duration = Duration::from_secs(3);
+/// The time limit between two parts of an answer. The balancer cuts watches sooner.
+const READ: Duration = Duration::from_secs(15);
+
+/// What to do if the kubeconfig on a machine cannot be used.
+const OWN_KUBECONFIG: &str =
+    "name a kubeconfig of your own, with `--kubeconfig` or in the cluster file";
+
+/// Why a client could not be created.
+#[derive(Debug, thiserror::Error)]
+pub enum AccessError {
+    /// The kubeconfig is invalid.
+    #[error("cannot use the cluster's kubeconfig: {0}")]
+    Kubeconfig(#[from] kube::config::KubeconfigError),
+    /// The client cannot be created.
+    #[error("cannot create a client for the cluster: {0}")]
+    Client(#[from] kube::Error),
+    /// The kubeconfig cannot be written.
+    #[error("cannot write the cluster's kubeconfig: {0}")]
+    File(#[from] std::io::Error),
+    /// The kubeconfig is valid, but does not suit Quorate.
+    #[error(transparent)]
+    Unsuitable(#[from] Problem),
+    /// The address of a server is invalid.
+    #[error(transparent)]
+    Address(#[from] quorate_connector::InvalidAddress),
+}
+
+/// A kubeconfig with the address and the certificates of one that comes from a machine, and nothing
+/// else. The rest could make this host run a command, read one of its files, or accept any server.
+pub fn only_certificates(text: &str) -> Result<String, AccessError> {
+    let theirs =
+        serde_json::to_value(Kubeconfig::from_yaml(text)?).map_err(std::io::Error::from)?;
+    let find = |kind: &str, name: &Value| {
+        let named = theirs[format!("{kind}s")]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|named| named["name"] == *name);
+        named.map_or(&Value::Null, |named| &named[kind])
+    };
+    let context = find("context", &theirs["current-context"]);
+    let cluster = find("cluster", &context["cluster"]);
+    let user = find("user", &context["user"]);
+    let take = |from: &Value, key: &str| {
+        let missing = || {
+            Problem::new(
+                format!("the kubeconfig on the machine has no `{key}`"),
+                OWN_KUBECONFIG,
+            )
+        };
+        from[key].as_str().map(str::to_owned).ok_or_else(missing)
+    };
+    let server = take(cluster, "server")?;
+    if !is_server(&server) {
+        let problem = format!(
+            "the kubeconfig on the machine has the server {server:?}, which is not https://HOST:PORT"
+        );
+        return Err(Problem::new(problem, OWN_KUBECONFIG).into());
+    }
+    // Nothing but base64 may get between the lines below.
+    let data = |from, key| take(from, key).map(|text| text.replace(|c: char| !is_base64(c), ""));
+    let authority = data(cluster, "certificate-authority-data")?;
+    let certificate = data(user, "client-certificate-data")?;
+    let key = data(user, "client-key-data")?;
+    // Scripts expect the lines that kubeadm writes.
+    Ok(format!(
+        "apiVersion: v1
+kind: Config
+clusters:
+- name: cluster
+  cluster:
+    certificate-authority-data: {authority}
+    server: {server}
+users:
+- name: admin
+  user:
+    client-certificate-data: {certificate}
+    client-key-data: {key}
+contexts:
+- name: admin
+  context:
+    cluster: cluster
+    user: admin
+current-context: admin
+"
+    ))
+}
+
+fn is_base64(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "+/=".contains(c)
+}
+
+/// Whether a URL has a host, maybe a port, and nothing else. `quorate attach` writes it into the
+/// cluster file.
+fn is_server(url: &str) -> bool {
+    let address = url
+        .strip_prefix("https://")
+        .unwrap_or_default()
+        .trim_end_matches('/');
+    !address.is_empty()
+        && address
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c))
+}
+
+/// The credentials of a cluster, in a folder.
+#[derive(Debug, Clone)]
+pub struct Access {
+    folder: PathBuf,
+    api_port: u16,
+}
+
+impl Access {
+    /// The credentials in `folder`, which need not exist yet. The API servers listen on `api_port`.
+    pub fn new(folder: PathBuf, api_port: u16) -> Self {
+        Self { folder, api_port }
+    }
+
+    /// The administrator's kubeconfig. Its server is the balancer.
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.folder.join("kubeconfig")
+    }
+
+    /// The address of the API in a kubeconfig.
+    pub fn server(path: &Path) -> Result<String, AccessError> {
+        let kubeconfig = Kubeconfig::read_from(path)?;
+        let server = kubeconfig
+            .clusters
+            .into_iter()
+            .find_map(|named| named.cluster?.server);
+        server.ok_or(AccessError::Kubeconfig(
+            kube::config::KubeconfigError::MissingClusterUrl,
+        ))
+    }
+
+    /// Uses a kubeconfig with another address of the API. It must be the user's own, or come from
+    /// [`only_certificates`].
+    pub fn use_kubeconfig(&self, path: &Path, server: &str) -> Result<(), AccessError> {
+        let mut kubeconfig = Kubeconfig::read_from(path)?;
+        let users = kubeconfig
+            .auth_infos
+            .iter()
+            .filter_map(|user| user.auth_info.as_ref());
+        if !users
+            .into_iter()
+            .any(|user| user.client_certificate.is_some() || user.client_certificate_data.is_some())
+        {
+            return Err(Problem::new(
+                "the kubeconfig has no client certificate, and Quorate cannot use tokens and plugins",
+                "use the kubeconfig of an administrator, such as /etc/kubernetes/admin.conf",
+            )
+            .into());
+        }
+        set_server(&mut kubeconfig, server);
+        let text = serde_json::to_string(&kubeconfig).map_err(std::io::Error::from)?;
+        Ok(std::fs::write(self.kubeconfig(), text)?)
+    }
+
+    /// A file of etcd's client credentials: `ca.crt`, `client.crt` or `client.key`.
+    pub fn etcd(&self, file: &str) -> PathBuf {
+        self.folder.join("etcd").join(file)
+    }
+
+    /// A client that goes through the balancer, like any client of the cluster. It never retries.
+    pub async fn through_balancer(&self) -> Result<Client, AccessError> {
+        client(Kubeconfig::read_from(self.kubeconfig())?).await
+    }
+
+    /// A client for one API server, without the balancer.
+    pub async fn directly(&self, address: Ipv4Addr) -> Result<Client, AccessError> {
+        client(self.kubeconfig_of(address)?).await
+    }
+
+    /// Connects to the balancer without the `kube` client.
+    pub async fn balancer_connector(&self) -> Result<Connector, AccessError> {
+        connector(Kubeconfig::read_from(self.kubeconfig())?).await
+    }
+
+    /// Connects to the API server at an address without the `kube` client.
+    pub async fn api_server_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
+        connector(self.kubeconfig_of(address)?).await
+    }
+
+    fn kubeconfig_of(&self, address: Ipv4Addr) -> Result<Kubeconfig, AccessError> {
+        let mut kubeconfig = Kubeconfig::read_from(self.kubeconfig())?;
+        set_server(
+            &mut kubeconfig,
+            &format!("https://{address}:{}", self.api_port),
+        );
+        Ok(kubeconfig)
+    }
+
+    /// Connects to the etcd member at an address.
+    pub async fn etcd_connector(&self, address: Ipv4Addr) -> Result<Connector, AccessError> {
+        let path = |file: &str| self.etcd(file).display().to_string();
+        let kubeconfig = json!({
+            "clusters": [{ "name": "etcd", "cluster": {
+                "server": format!("https://{address}:2379"), "certificate-authority": path("ca.crt") } }],
+            "users": [{ "name": "etcd", "user": { "client-certificate": path("client.crt"), "client-key": path("client.key") } }],
+            "contexts": [{ "name": "etcd", "context": { "cluster": "etcd", "user": "etcd" } }],
+            "current-context": "etcd",
+        });
+        connector(Kubeconfig::from_yaml(&kubeconfig.to_string())?).await
+    }
+}
+
+fn set_server(kubeconfig: &mut Kubeconfig, server: &str) {
+    for cluster in kubeconfig
+        .clusters
+        .iter_mut()
+        .filter_map(|named| named.cluster.as_mut())
+    {
+        cluster.server = Some(server.to_owned());
+        if server.contains("//127.0.0.1:") {
+            // The servers behind `balance` do not know this address. All of them have this name.
+            cluster.tls_server_name = Some("kubernetes".to_owned());
+        }
+    }
+}
+
+/// Connects to an HTTP or HTTPS server outside of the cluster.
+pub fn connector_for(url: &str) -> Result<Connector, AccessError> {
+    let uri: http::Uri = url.parse().unwrap_or_default();
+    if uri.scheme_str() == Some("https") {
+        return Ok(Connector::new(
+            &uri,
+            None,
+            Config::new(uri.clone()).rustls_client_config()?,
+        )?);
+    }
+    Ok(Connector::plain(&uri))
+}
+
+async fn connector(kubeconfig: Kubeconfig) -> Result<Connector, AccessError> {
+    let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+    Ok(Connector::new(
+        &config.cluster_url,
+        config.tls_server_name.as_deref(),
+        config.rustls_client_config()?,
+    )?)
+}
+
+async fn client(kubeconfig: Kubeconfig) -> Result<Client, AccessError> {
+    let mut config =
+        Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+    config.connect_timeout = Some(CONNECT);
+    config.read_timeout = Some(READ);
+    config.default_retry = false;
+    config.proxy_url = None;
+    Ok(Client::try_from(config)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ADMIN: &str = "
+current-context: admin@theirs
+contexts:
+  - { name: other, context: { cluster: other, user: other } }
+  - { name: admin@theirs, context: { cluster: theirs, user: admin } }
+clusters:
+  - { name: other, cluster: { server: 'https://10.9.9.9' } }
+  - { name: theirs, cluster: { server: 'https://10.0.0.9:6443', certificate-authority-data: Y2E= } }
+users:
+  - { name: admin, user: { client-certificate-data: Y3J0, client-key-data: a2V5 } }
+";
+
+    #[test]
+    fn only_the_address_and_the_certificates_are_taken_from_a_machine() {
+        let taken = only_certificates(ADMIN).unwrap();
+        for value in [" server: https://10.0.0.9:6443\n", "Y2E=", "Y3J0", "a2V5"] {
+            assert!(taken.contains(value), "{taken}");
+        }
+        let smuggled =
+            only_certificates(&ADMIN.replace("a2V5", r#""a2V5\n    exec: { command: touch }""#))
+                .unwrap();
+        assert!(!smuggled.contains("exec:"), "{smuggled}");
+        for (after, added) in [
+            (
+                "a2V5",
+                "exec: { apiVersion: client.authentication.k8s.io/v1, command: touch, args: [/tmp/owned] }",
+            ),
+            (
+                "a2V5",
+                "auth-provider: { name: gcp, config: { cmd-path: /bin/touch } }",
+            ),
+            ("a2V5", "tokenFile: /etc/shadow"),
+            ("a2V5", "client-key: /etc/ssh/ssh_host_rsa_key"),
+            ("a2V5", "as: somebody"),
+            ("Y2E=", "proxy-url: 'http://10.6.6.6'"),
+            ("Y2E=", "insecure-skip-tls-verify: true"),
+            ("Y2E=", "certificate-authority: /dev/zero"),
+            ("Y2E=", "tls-server-name: other"),
+            ("Y2E=", "added-next-year: true"),
+        ] {
+            assert_eq!(
+                only_certificates(&ADMIN.replace(after, &format!("{after}, {added}"))).unwrap(),
+                taken,
+                "{added}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_kubeconfig_from_a_machine_needs_its_own_certificates_and_a_plain_address() {
+        for (from, to, problem) in [
+            (
+                "client-key-data: a2V5",
+                "client-key: /etc/key",
+                "has no `client-key-data`",
+            ),
+            (
+                "certificate-authority-data: Y2E=",
+                "insecure-skip-tls-verify: true",
+                "has no `certificate-authority-data`",
+            ),
+            (
+                "https://10.0.0.9",
+                "http://10.0.0.9",
+                "is not https://HOST:PORT",
+            ),
+            (
+                "'https://10.0.0.9:6443'",
+                r#""https://10.0.0.9\nvagrant: /tmp""#,
+                "is not https://HOST:PORT",
+            ),
+        ] {
+            let error = only_certificates(&ADMIN.replace(from, to))
+                .unwrap_err()
+                .to_string();
+            assert!(error.contains(problem), "{error}");
+        }
+    }
+}

@@ -1,0 +1,876 @@
+//! The configuration of HAProxy: Quorate's own, or a file of the user that was written for another
+//! cluster.
+//!
+//! Such a file keeps its behavior, but the masters of this cluster take the place of its API
+//! servers. It reaches no other machine: what else it names outside the cluster becomes this
+//! machine itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::Ipv4Addr;
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ipnet::Ipv4Net;
+use jiff::SpanRelativeTo;
+use jiff::fmt::friendly::SpanParser;
+use minijinja::context;
+
+use crate::model::{API_PORT, LoadBalancer, Machine, Role, Topology};
+use crate::problem::Problem;
+use crate::source::MAX_BYTES;
+use crate::text::{format_duration, format_size};
+
+mod tags;
+
+/// A configuration that works in a cluster.
+#[derive(Debug, Clone)]
+pub struct Haproxy {
+    /// The text of the file.
+    pub text: String,
+    /// The port on which clients reach the API.
+    pub port: u16,
+    /// What it does with API servers.
+    pub behavior: Behavior,
+}
+
+/// Why a configuration cannot work.
+#[derive(Debug, thiserror::Error)]
+pub enum BadHaproxy {
+    #[error(transparent)]
+    Template(#[from] minijinja::Error),
+    #[error("{problem}")]
+    Tag {
+        /// The bytes of the template.
+        range: Range<usize>,
+        problem: Problem,
+    },
+    #[error("{problem}")]
+    Config {
+        /// The line of the rendered file, from 0.
+        line: usize,
+        problem: Problem,
+    },
+}
+
+/// The settings with which HAProxy uses API servers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Behavior {
+    /// How it checks a server. Without a check, it never notices a dead one.
+    pub check: Option<String>,
+    pub balance: String,
+    /// How often it tries to connect again.
+    pub retries: u32,
+    /// Whether the last of these tries goes to another server.
+    pub redispatches: bool,
+    /// The pause between two checks, and between two checks of a server that has begun to fail.
+    pub pauses: [Duration; 2],
+    /// The checks in a row that must fail before it stops using a server.
+    pub fall: u32,
+    /// The checks in a row that must succeed before it uses the server again.
+    pub rise: u32,
+    /// How long a check waits for a server that does not answer.
+    pub(crate) patience: Duration,
+    /// The timeouts by name. Without one, HAProxy waits for ever.
+    pub timeouts: BTreeMap<&'static str, Duration>,
+}
+
+const TIMEOUTS: [&str; 3] = ["client", "connect", "server"];
+
+/// The longest line in bytes. The line of a server is copied for each master.
+const LONGEST_LINE: usize = 16 << 10;
+
+impl Haproxy {
+    /// The configuration for the balancer of a cluster.
+    pub fn of(topology: &Topology, settings: &LoadBalancer) -> Result<Self, BadHaproxy> {
+        let own = settings
+            .template
+            .as_ref()
+            .map(|template| template.text.as_str());
+        let text = tags::render(
+            own.unwrap_or(include_str!("haproxy/default.cfg")),
+            variables(topology, settings),
+        )?;
+        check_size(&text)?;
+        // Only OpenSSL of Fedora and its relatives has this profile.
+        let text = &text.replace("PROFILE=SYSTEM", "DEFAULT");
+        let sections = sections(text);
+        check_keywords(&sections)?;
+        check_names(&sections)?;
+        let api = api_servers(&sections)?;
+        let frontend = frontend(&sections, api)?;
+        let port = check_frontend(frontend, api, topology)?;
+        check_values(&sections)?;
+        check_servers(&sections, api)?;
+        let mut changed = moved_lines(&sections, frontend, topology);
+        changed.extend(master_lines(api, topology));
+        let lines = text
+            .lines()
+            .enumerate()
+            .map(|(at, line)| changed.get(&at).map_or(line, String::as_str));
+        let text = lines.map(|line| format!("{line}\n")).collect();
+        Ok(Self {
+            text,
+            port,
+            behavior: Behavior::of(frontend, api),
+        })
+    }
+}
+
+/// The variables of the template.
+pub fn variables(topology: &Topology, settings: &LoadBalancer) -> minijinja::Value {
+    let master =
+        |master: &Machine| context! { name => master.name.as_str(), ip => master.ip.to_string() };
+    context! {
+        address => listens_on(topology).to_string(),
+        port => default_port(topology),
+        masters => topology.masters().map(master).collect::<Vec<_>>(),
+        ..settings.settings.clone()
+    }
+}
+
+/// The address for the clients of the API. A balancer without the virtual address could not listen
+/// on it.
+fn listens_on(topology: &Topology) -> Ipv4Addr {
+    let balancer = topology
+        .of_role(Role::Balancer)
+        .next()
+        .filter(|_| topology.virtual_address().is_none());
+    balancer.map_or(Ipv4Addr::UNSPECIFIED, |balancer| balancer.ip)
+}
+
+/// The port for the clients of the API. On a master, the API server has the usual one.
+fn default_port(topology: &Topology) -> u16 {
+    if topology.roles().balancer == Role::Master {
+        8443
+    } else {
+        API_PORT
+    }
+}
+
+/// The lines that name an address outside of the cluster, with one inside. By their numbers.
+fn moved_lines(
+    sections: &[Section<'_>],
+    frontend: &Section<'_>,
+    topology: &Topology,
+) -> BTreeMap<usize, String> {
+    let balancer = listens_on(topology);
+    let mut changed = BTreeMap::new();
+    for section in sections {
+        for Line { at, words } in &section.lines {
+            // The place of the address, and what takes the place of one outside.
+            let (place, own) = match words[0] {
+                "bind" if section.at == frontend.at => (1, balancer),
+                "bind" | "log" => (1, Ipv4Addr::LOCALHOST),
+                "server" | "peer" | "mailer" | "nameserver" => (2, Ipv4Addr::LOCALHOST),
+                _ => continue,
+            };
+            let Some(addresses) = words.get(place) else {
+                continue;
+            };
+            let mut moved: Vec<String> = addresses
+                .split(',')
+                .map(|address| moved(address, own, topology.network))
+                .collect();
+            moved.dedup();
+            let moved = moved.join(",");
+            if moved != *addresses {
+                // HAProxy may listen on the same port itself. Nothing listens on port 1.
+                let moved = if words[0] == "server" {
+                    "127.0.0.1:1"
+                } else {
+                    &moved
+                };
+                let mut words = words.clone();
+                words[place] = moved;
+                changed.insert(*at, format!("    {}", words.join(" ")));
+            }
+        }
+    }
+    changed
+}
+
+/// The lines of the API servers, with the masters of the cluster. None if one of the servers is a
+/// master already.
+fn master_lines(api: &Section<'_>, topology: &Topology) -> BTreeMap<usize, String> {
+    let masters: Vec<(&str, String)> = topology
+        .masters()
+        .map(|it| (it.name.as_str(), it.ip.to_string()))
+        .collect();
+    let mut servers: Vec<&Line<'_>> = api.servers().collect();
+    // An address can have a prefix such as `ipv4@`, and a port.
+    let is_master = |address: &str| {
+        address
+            .split(['@', ':'])
+            .any(|part| masters.iter().any(|(_, ip)| ip == part))
+    };
+    if servers.iter().any(|line| is_master(line.words[2])) {
+        return BTreeMap::new();
+    }
+    // Backup servers get the masters that are left.
+    servers.sort_by_key(|server| server.words.contains(&"backup"));
+    let (last, check_port) = (servers.len() - 1, API_PORT.to_string());
+    let lines = servers
+        .iter()
+        .enumerate()
+        .map(|(index, Line { at, words })| {
+            // More masters than servers: the others get the settings of the last one.
+            let count = if index == last { masters.len() } else { 1 };
+            let line = |(nth, (name, ip)): (usize, &(&str, String))| {
+                let is_taken = servers.iter().any(|other| other.words[1] == *name);
+                let name = match nth {
+                    0 => words[1].to_owned(),
+                    _ => format!("{name}{}", if is_taken { "-again" } else { "" }),
+                };
+                let server = format!("{ip}:{API_PORT}");
+                let mut words = words.clone();
+                (words[1], words[2]) = (&name, &server);
+                // The address and the port for checks.
+                for (option, value) in [("addr", ip), ("port", &check_port)] {
+                    words
+                        .iter_mut()
+                        .skip_while(|word| **word != option)
+                        .nth(1)
+                        .into_iter()
+                        .for_each(|word| *word = value);
+                }
+                format!("    {}", words.join(" "))
+            };
+            let lines: Vec<String> = masters
+                .iter()
+                .skip(index)
+                .take(count)
+                .enumerate()
+                .map(line)
+                .collect();
+            (*at, lines.join("\n"))
+        });
+    lines.collect()
+}
+
+/// A line without its comment, as words.
+#[derive(Debug, Clone)]
+struct Line<'a> {
+    at: usize,
+    words: Vec<&'a str>,
+}
+
+/// A section such as `backend masters`.
+#[derive(Debug)]
+struct Section<'a> {
+    at: usize,
+    kind: &'a str,
+    name: &'a str,
+    lines: Vec<Line<'a>>,
+    /// The lines of the last `defaults` before it.
+    defaults: Rc<[Line<'a>]>,
+}
+
+fn begins_section(word: &str) -> bool {
+    const KINDS: &str = "listen frontend backend defaults global peers resolvers mailers userlist program http-errors ring cache \
+                         fcgi-app log-forward log-profile traces crt-store acme";
+    KINDS.split(' ').any(|kind| kind == word)
+}
+
+fn sections(text: &str) -> Vec<Section<'_>> {
+    let mut sections: Vec<Section<'_>> = Vec::new();
+    let mut defaults: Rc<[Line<'_>]> = Rc::default();
+    for (at, line) in text.lines().enumerate() {
+        let words = line
+            .split_whitespace()
+            .take_while(|word| !word.starts_with('#'));
+        let words: Vec<&str> = words.map(|word| word.trim_matches('"')).collect();
+        let Some(kind) = words.first() else { continue };
+        if begins_section(kind) {
+            let name = words.get(1).copied().unwrap_or_default();
+            if let Some(previous) = sections.last().filter(|section| section.kind == "defaults") {
+                defaults = previous.lines.as_slice().into();
+            }
+            sections.push(Section {
+                at,
+                kind,
+                name,
+                lines: Vec::new(),
+                defaults: Rc::clone(&defaults),
+            });
+        } else if let Some(section) = sections.last_mut() {
+            // HAProxy itself refuses a line outside of a section.
+            section.lines.push(Line { at, words });
+        }
+    }
+    sections
+}
+
+impl<'a> Section<'a> {
+    /// The lines that begin with these words.
+    fn all(&self, words: &[&str]) -> impl Iterator<Item = &Line<'a>> {
+        self.lines
+            .iter()
+            .filter(move |line| line.words.starts_with(words))
+    }
+
+    fn servers(&self) -> impl Iterator<Item = &Line<'a>> {
+        self.all(&["server"]).filter(|line| line.words.len() > 2)
+    }
+
+    /// The last line with a setting here, or else in the `defaults`.
+    fn setting(&self, words: &[&str]) -> Option<&Line<'a>> {
+        self.all(words).last().or_else(|| {
+            self.defaults
+                .iter()
+                .rfind(|line| line.words.starts_with(words))
+        })
+    }
+
+    /// The option that says how servers are checked. The last one counts.
+    fn check(&self) -> Option<&str> {
+        let options = ["httpchk", "ssl-hello-chk", "tcp-check"]
+            .map(|option| self.setting(&["option", option]));
+        options
+            .into_iter()
+            .flatten()
+            .max_by_key(|line| (line.at > self.at, line.at))
+            .map(|line| line.words[1])
+    }
+}
+
+fn bad(line: usize, problem: impl Into<String>, fix: impl Into<String>) -> BadHaproxy {
+    BadHaproxy::Config {
+        line,
+        problem: Problem::new(problem.into(), fix.into()),
+    }
+}
+
+/// Fails if there is such a line.
+fn refuse(line: Option<&Line<'_>>, problem: &str, fix: &str) -> Result<(), BadHaproxy> {
+    line.map_or(Ok(()), |line| Err(bad(line.at, problem, fix)))
+}
+
+/// The section with the API servers: those with their usual port, or the only servers.
+fn api_servers<'a, 'b>(sections: &'a [Section<'b>]) -> Result<&'a Section<'b>, BadHaproxy> {
+    let mut balanced = sections
+        .iter()
+        .filter(|section| section.servers().next().is_some());
+    let usual = |section: &&Section<'_>| {
+        section
+            .servers()
+            .any(|server| port(server.words[2]) == Some(API_PORT))
+    };
+    if let Some(found) = balanced.clone().find(usual) {
+        return Ok(found);
+    }
+    match (balanced.next(), balanced.next()) {
+        (Some(only), None) => Ok(only),
+        (first, _) => {
+            let problem =
+                format!("no `server` has port {API_PORT}, so Quorate cannot find the API servers");
+            let fix = format!("write a line such as `server master1 10.0.0.11:{API_PORT} check`");
+            Err(bad(first.map_or(0, |section| section.at), problem, fix))
+        }
+    }
+}
+
+/// The section that listens for the clients of these servers.
+fn frontend<'a, 'b>(
+    sections: &'a [Section<'b>],
+    api: &'a Section<'b>,
+) -> Result<&'a Section<'b>, BadHaproxy> {
+    if api.kind == "listen" {
+        return Ok(api);
+    }
+    // Clients use the address of the balancer, so a condition on a host name would never be true.
+    let always_used = |keyword: &str| {
+        sections.iter().find(|section| {
+            section
+                .lines
+                .iter()
+                .any(|line| line.words == [keyword, api.name])
+        })
+    };
+    always_used("default_backend").or_else(|| always_used("use_backend")).ok_or_else(|| {
+        let used = |section: &'a Section<'b>| section.all(&["use_backend", api.name]).next().map(|line| (section, line));
+        if let Some((section, line)) = sections.iter().find_map(used) {
+            let problem = "clients of the test cluster use its address, not the host names of yours, so this condition may never be true";
+            return bad(line.at, problem, format!("write `default_backend {}` in `frontend {}`", api.name, section.name));
+        }
+        let problem = format!("no frontend always uses the backend `{}` with the API servers", api.name);
+        bad(api.at, problem, format!("write `default_backend {}` in a frontend", api.name))
+    })
+}
+
+/// Fails if clients of the API cannot use this frontend. Returns its port.
+fn check_frontend(
+    frontend: &Section<'_>,
+    api: &Section<'_>,
+    topology: &Topology,
+) -> Result<u16, BadHaproxy> {
+    let network = topology.network;
+    let fix = format!("write `bind *:{}`", default_port(topology));
+    for section @ Section { kind, name, .. } in [frontend, api] {
+        if let Some(line) = section
+            .setting(&["mode"])
+            .filter(|line| line.words.get(1) == Some(&"http"))
+        {
+            let problem =
+                format!("`{kind} {name}` uses `mode http`, but clients of the API need TLS");
+            return Err(bad(
+                line.at,
+                problem,
+                format!("write `mode tcp` in `{kind} {name}`"),
+            ));
+        }
+    }
+    let problem = "clients of the test cluster have other addresses than yours, and this line would reject them";
+    refuse(
+        allow_list(frontend, network).or_else(|| allow_list(api, network)),
+        problem,
+        "remove this line",
+    )?;
+    let ports = frontend.all(&["bind"]).flat_map(|line| {
+        let addresses = line.words.get(1).copied().unwrap_or_default().split(',');
+        addresses.filter_map(port).map(move |port| (line, port))
+    });
+    // The others may belong to something else.
+    let Some((line, port)) = ports.min_by_key(|(_, port)| *port != API_PORT) else {
+        let problem = format!("`{}` listens on no port", frontend.name);
+        return Err(bad(frontend.at, problem, fix));
+    };
+    if port == API_PORT && topology.roles().balancer == Role::Master {
+        return Err(bad(
+            line.at,
+            format!("HAProxy runs on the masters, whose API servers use port {port}"),
+            fix,
+        ));
+    }
+    let problem = "HAProxy terminates TLS here, so the API server does not see the certificates of its clients";
+    refuse(
+        Some(line).filter(|line| line.words.contains(&"ssl")),
+        problem,
+        "remove `ssl` and its options",
+    )?;
+    Ok(port)
+}
+
+/// The line that rejects everybody who is not in a list of addresses, if there is one, and the list
+/// lacks this network.
+fn allow_list<'a, 'b>(section: &'a Section<'b>, network: Ipv4Net) -> Option<&'a Line<'b>> {
+    let acls = section
+        .all(&["acl"])
+        .filter(|line| line.words.get(2) == Some(&"src"));
+    let acls: BTreeSet<&str> = acls.map(|line| line.words[1]).collect();
+    let names_source = |word: &str| word == "src" || acls.contains(word.trim_start_matches('!'));
+    let by_source = |line: &Line<'_>| line.words.iter().any(|word| names_source(word));
+    let listed = section
+        .lines
+        .iter()
+        .filter(|line| line.words.contains(&"src"))
+        .flat_map(|line| &line.words);
+    if listed
+        .filter_map(|word| word.parse::<Ipv4Net>().ok())
+        .any(|listed| listed.contains(&network))
+    {
+        return None;
+    }
+    let accepts_some = section
+        .lines
+        .iter()
+        .any(|line| line.words.get(2) == Some(&"accept") && by_source(line));
+    section.lines.iter().find(|line| match line.words[..] {
+        ["tcp-request", _, "reject"] => accepts_some,
+        ["tcp-request", _, "reject", "unless", ..] => by_source(line),
+        ["tcp-request", _, "reject", "if", ref condition @ ..] => {
+            by_source(line) && condition.iter().any(|word| word.starts_with('!'))
+        }
+        _ => false,
+    })
+}
+
+/// Fails if the rendered file or one of its lines is too long.
+fn check_size(text: &str) -> Result<(), BadHaproxy> {
+    // Rendering adds a newline.
+    if text.len() as u64 > MAX_BYTES + 1 {
+        let problem = format!(
+            "the tags make this file larger than {}",
+            format_size(MAX_BYTES)
+        );
+        return Err(bad(0, problem, "repeat less text"));
+    }
+    if let Some(at) = text.lines().position(|line| line.len() > LONGEST_LINE) {
+        let problem = format!(
+            "this line is longer than {}",
+            format_size(LONGEST_LINE as u64)
+        );
+        return Err(bad(
+            at,
+            problem,
+            "shorten it, or split it into several lines",
+        ));
+    }
+    Ok(())
+}
+
+/// Fails at a line that Quorate or HAProxy 2.6 does not support.
+fn check_keywords(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
+    for Line { at, words } in sections.iter().flat_map(|section| &section.lines) {
+        if let Some((_, name)) = words.iter().find_map(|word| word.split_once("${")) {
+            let name = name.split('}').next().unwrap_or_default();
+            let problem =
+                format!("Quorate does not know the environment variable `{name}` of your balancer");
+            return Err(bad(*at, problem, "write its value"));
+        }
+        let (keyword, fix) = match words[..] {
+            ["server-template", ..] => {
+                let fix = "write one `server` line for each master";
+                return Err(bad(*at, "Quorate does not support `server-template`", fix));
+            }
+            [keyword @ ("nbproc" | "block"), ..] => (keyword, "remove this line"),
+            [keyword @ "contimeout", ..] => (keyword, "write `timeout connect`"),
+            [keyword @ "clitimeout", ..] => (keyword, "write `timeout client`"),
+            [keyword @ "srvtimeout", ..] => (keyword, "write `timeout server`"),
+            [keyword @ "redispatch", ..] => (keyword, "write `option redispatch`"),
+            ["option", "forceclose", ..] => ("option forceclose", "write `option httpclose`"),
+            _ => continue,
+        };
+        return Err(bad(
+            *at,
+            format!("HAProxy no longer supports `{keyword}`"),
+            fix,
+        ));
+    }
+    Ok(())
+}
+
+/// Fails if two servers of a section, or two sections, have the same name.
+fn check_names(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
+    let mut known = BTreeSet::new();
+    for section in sections {
+        // A frontend and a backend can share a name, and so can servers of different sections.
+        let proxies = ["frontend", "backend"]
+            .into_iter()
+            .filter(|kind| [kind, "listen"].contains(&section.kind));
+        let proxies = proxies.map(|kind| (None, kind, section.at, section.name));
+        let servers = section
+            .servers()
+            .map(|line| (Some(section.at), "server", line.at, line.words[1]));
+        for (scope, kind, at, name) in proxies.chain(servers) {
+            if !known.insert((scope, kind, name)) {
+                return Err(bad(
+                    at,
+                    format!("there are two {kind}s `{name}`"),
+                    "rename one of them",
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Fails if the masters would never count as alive, or nobody could use them.
+fn check_servers(sections: &[Section<'_>], api: &Section<'_>) -> Result<(), BadHaproxy> {
+    let servers = || api.servers().chain(api.setting(&["default-server"]));
+    let find = |option: &str| servers().find(|line| line.words.contains(&option));
+    let problem =
+        "HAProxy would wrap the TLS of its clients in its own, which API servers do not understand";
+    refuse(find("ssl"), problem, "write `check-ssl` instead of `ssl`")?;
+    let proxy = find("send-proxy").or_else(|| find("send-proxy-v2"));
+    refuse(
+        proxy,
+        "API servers do not understand the PROXY protocol",
+        "remove `send-proxy`",
+    )?;
+    let other_port = |line: &&Line<'_>| {
+        let own = line
+            .words
+            .get(2)
+            .and_then(|address| port(address))
+            .unwrap_or(API_PORT);
+        option(line, "port").is_some_and(|checked| checked.parse() != Ok(own))
+    };
+    let problem = "the masters of the test cluster do not listen on the port of this health check";
+    refuse(
+        servers().find(other_port),
+        problem,
+        "remove `port` and its number",
+    )?;
+    let is_unverified = |line: &Line<'_>| {
+        line.words.contains(&"verify") || line.words == ["ssl-server-verify", "none"]
+    };
+    let global = sections
+        .iter()
+        .filter(|section| section.kind == "global")
+        .flat_map(|section| &section.lines);
+    if !servers().chain(global).any(is_unverified) {
+        let problem = "HAProxy has no authority with which it could verify the API servers";
+        refuse(
+            find("check-ssl"),
+            problem,
+            "write `verify none` after `check-ssl`",
+        )?;
+    }
+    let has_secret = |line: &&Line<'_>| {
+        (line.words[0].ends_with("check") || line.words[0] == "option")
+            && line
+                .words
+                .iter()
+                .any(|word| word.starts_with("Authorization"))
+    };
+    let problem = "the test cluster does not know the token of this health check";
+    refuse(
+        api.lines.iter().find(has_secret),
+        problem,
+        "remove the header: `/readyz` needs none",
+    )?;
+    let connects = api
+        .setting(&["http-check", "connect"])
+        .is_some_and(|line| line.words.contains(&"ssl"));
+    if api.check() == Some("httpchk")
+        && find("check").is_some()
+        && find("check-ssl").is_none()
+        && !connects
+    {
+        let problem = "this health check uses no TLS, so API servers answer it with an error";
+        refuse(
+            api.setting(&["option", "httpchk"]),
+            problem,
+            "add `check-ssl verify none` to the `server` lines",
+        )?;
+    }
+    Ok(())
+}
+
+/// Fails if a duration cannot be read, or a file is not on the balancer of the test cluster.
+fn check_values(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
+    const FILES: [&str; 5] = ["crt", "crt-list", "ca-file", "ca-verify-file", "crl-file"];
+    for line in sections.iter().flat_map(|section| &section.lines) {
+        let timeout = line
+            .words
+            .get(2)
+            .filter(|_| line.words[0] == "timeout")
+            .copied();
+        let pauses = ["inter", "fastinter", "downinter"].map(|name| option(line, name));
+        if let Some(text) = pauses
+            .into_iter()
+            .chain([timeout])
+            .flatten()
+            .find(|text| duration(text).is_none())
+        {
+            return Err(bad(
+                line.at,
+                format!("`{text}` is no duration"),
+                "write a number and a unit, such as `10s`",
+            ));
+        }
+        let missing = |name: &&str| {
+            option(line, name)
+                .filter(|file| !file.starts_with(['@', '{']) && !file.contains("/etc/ssl/certs"))
+        };
+        if let Some(file) = FILES.iter().find_map(missing) {
+            let fix = match line.words[0] {
+                "server" | "default-server" => "write `verify none` instead",
+                _ => "remove this line, unless it belongs to the API",
+            };
+            let problem =
+                format!("the balancer of the test cluster does not have your file `{file}`");
+            return Err(bad(line.at, problem, fix));
+        }
+    }
+    Ok(())
+}
+
+/// The word after an option.
+fn option<'a>(line: &Line<'a>, name: &str) -> Option<&'a str> {
+    line.words
+        .iter()
+        .skip_while(|word| **word != name)
+        .nth(1)
+        .copied()
+}
+
+fn port(address: &str) -> Option<u16> {
+    address.rsplit_once(':')?.1.parse().ok()
+}
+
+/// An address inside of the cluster: another one becomes `own`, with the same port. Files, sockets
+/// and wildcards stay.
+fn moved(address: &str, own: Ipv4Addr, network: Ipv4Net) -> String {
+    let (host, port) = match address.rsplit_once(':') {
+        Some((host, port))
+            if !port.is_empty()
+                && port
+                    .bytes()
+                    .all(|byte| byte.is_ascii_digit() || byte == b'-') =>
+        {
+            (host, format!(":{port}"))
+        }
+        _ => (address, String::new()),
+    };
+    let ip = host
+        .rsplit('@')
+        .next()
+        .unwrap_or(host)
+        .trim_matches(['[', ']']);
+    let stays = match ip.parse::<std::net::IpAddr>() {
+        Ok(std::net::IpAddr::V4(ip)) => ip.is_unspecified() || network.contains(&ip),
+        Ok(std::net::IpAddr::V6(ip)) => ip.is_unspecified(),
+        // A host name has a dot or a port.
+        Err(_) => {
+            matches!(host, "" | "*" | "::" | "localhost" | "global")
+                || host.contains(['/', '@'])
+                || port.is_empty() && !host.contains('.')
+        }
+    };
+    if stays {
+        address.to_owned()
+    } else {
+        format!("{own}{port}")
+    }
+}
+
+/// What health checks try. `check_ssl`: whether the servers have this option.
+fn checked(api: &Section<'_>, check_ssl: bool) -> String {
+    // Such a line does not use the options of the server, unless it says so.
+    let connect = api
+        .setting(&["tcp-check", "connect"])
+        .filter(|_| api.check() == Some("tcp-check"));
+    let uses_tls = connect.map_or(check_ssl, |line| {
+        line.words.contains(&"ssl") || line.words.contains(&"default") && check_ssl
+    });
+    match api.check() {
+        Some("httpchk") => {
+            let asked = [
+                api.setting(&["option", "httpchk"]),
+                api.setting(&["http-check", "send"]),
+            ];
+            let mut words = asked.into_iter().flatten().flat_map(|line| &line.words);
+            words
+                .find(|word| word.starts_with('/'))
+                .unwrap_or(&"/")
+                .to_string()
+        }
+        Some("ssl-hello-chk") => "a TLS greeting".to_owned(),
+        _ if uses_tls => "a TLS handshake".to_owned(),
+        _ => "a TCP connection".to_owned(),
+    }
+}
+
+impl Behavior {
+    fn of(frontend: &Section<'_>, api: &Section<'_>) -> Self {
+        let word = |name: &[&str]| api.setting(name)?.words.get(name.len()).copied();
+        // Options of the first server that is no backup, or else those of all servers.
+        let first = api
+            .servers()
+            .min_by_key(|server| server.words.contains(&"backup"));
+        let servers: Vec<&Line<'_>> = first
+            .into_iter()
+            .chain(api.setting(&["default-server"]))
+            .collect();
+        let has = |option: &str| servers.iter().any(|line| line.words.contains(&option));
+        let option = |name: &str| servers.iter().find_map(|line| option(line, name));
+        let count = |number: Option<&str>, default| {
+            number.and_then(|it| it.parse().ok()).unwrap_or(default)
+        };
+        let pause = option("inter")
+            .and_then(duration)
+            .unwrap_or(Duration::from_secs(2));
+        let timeout = |name: &'static str| {
+            let section = if name == "client" { frontend } else { api };
+            Some((
+                name,
+                duration(section.setting(&["timeout", name])?.words.get(2)?)?,
+            ))
+        };
+        // Only with `timeout check`, the limit for connections counts for checks.
+        let limit = timeout("check")
+            .and_then(|_| timeout("connect"))
+            .map_or(pause, |(_, connect)| connect);
+        Self {
+            check: has("check").then(|| checked(api, has("check-ssl"))),
+            balance: match api.all(&["stick", "on"]).next() {
+                Some(line) => line.words.join(" "),
+                None => word(&["balance"]).unwrap_or("roundrobin").to_owned(),
+            },
+            retries: count(word(&["retries"]), 3),
+            redispatches: api.setting(&["option", "redispatch"]).is_some(),
+            patience: pause.min(limit),
+            pauses: [
+                pause,
+                option("fastinter").and_then(duration).unwrap_or(pause),
+            ],
+            fall: count(option("fall"), 3),
+            rise: count(option("rise"), 2),
+            timeouts: TIMEOUTS.into_iter().filter_map(timeout).collect(),
+        }
+    }
+
+    /// How long HAProxy goes on using a master that has lost its power: at least, and at most.
+    fn time_to_notice(&self) -> Option<[Duration; 2]> {
+        self.check.as_ref()?;
+        let [normal, failing] = self.pauses;
+        let least = self
+            .patience
+            .saturating_mul(self.fall)
+            .saturating_add(failing.saturating_mul(self.fall.saturating_sub(1)));
+        Some([least, least.saturating_add(normal)])
+    }
+}
+
+impl fmt::Display for Behavior {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            check,
+            balance,
+            retries,
+            redispatches,
+            pauses,
+            fall,
+            rise,
+            timeouts,
+            ..
+        } = self;
+        let redispatch = if *redispatches {
+            "redispatch"
+        } else {
+            "no redispatch"
+        };
+        write!(f, "balance {balance}, retries {retries}, {redispatch}")?;
+        for name in TIMEOUTS {
+            match timeouts.get(name) {
+                Some(timeout) => write!(f, ", timeout {name} {}", format_duration(*timeout))?,
+                None => write!(f, ", no timeout {name}")?,
+            }
+        }
+        let (Some(check), Some([least, most])) = (check, self.time_to_notice()) else {
+            return write!(
+                f,
+                ". It does not check servers, so a dead master gets new connections for ever"
+            );
+        };
+        let [pause, least, most] = [pauses[0], least, most].map(format_duration);
+        write!(
+            f,
+            ". It checks {check} every {pause} (fall {fall}, rise {rise})"
+        )?;
+        write!(
+            f,
+            ", so a dead master gets new connections for {least} to {most}"
+        )
+    }
+}
+
+/// A duration as HAProxy reads it: without a unit, it is in milliseconds.
+fn duration(text: &str) -> Option<Duration> {
+    let unit = if text.ends_with(|last: char| last.is_ascii_digit()) {
+        "ms"
+    } else {
+        ""
+    };
+    let span = SpanParser::new().parse_span(format!("{text}{unit}")).ok()?;
+    span.to_duration(SpanRelativeTo::days_are_24_hours())
+        .ok()?
+        .try_into()
+        .ok()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,174 @@
+//! `quorate doctor`: all findings about a host and its providers, as text or JSON. `quorate run`
+//! makes the same checks.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::MachineError;
+use super::finding::{Finding, Status};
+use super::host::Host;
+use super::network;
+use super::provider::Provider;
+use super::{providers, tools};
+use crate::artifact::DefaultKubernetes;
+use crate::model::Topology;
+
+/// The version of the JSON format.
+pub const FORMAT: u32 = 2;
+
+/// What was found on a host.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct Examination {
+    /// The version of this format.
+    pub format: u32,
+    /// The version of Quorate.
+    pub version: String,
+    /// The topology that the host was checked for.
+    pub topology: String,
+    /// The private network of its machines.
+    pub network: String,
+    /// What all providers need.
+    pub host: Vec<Finding>,
+    /// The providers.
+    pub providers: Vec<Examined>,
+    /// The provider that a run would use, if one can be used.
+    pub takes: Option<String>,
+    /// The Kubernetes that a run would use by default.
+    pub kubernetes: Option<DefaultKubernetes>,
+}
+
+/// What was found about a provider.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct Examined {
+    /// Its name.
+    pub name: String,
+    /// Whether it can be used.
+    pub usable: bool,
+    /// All findings.
+    pub findings: Vec<Finding>,
+}
+
+/// Checks a host for the machines of a topology, with the requested provider or with all.
+pub async fn examine(
+    host: &Host,
+    requested: Option<&str>,
+    topology: &Topology,
+) -> Result<Examination, MachineError> {
+    let providers = match requested {
+        Some(name) => vec![providers::by_name(name)?],
+        None => providers::all(),
+    };
+    let examined = providers
+        .iter()
+        .map(|provider| examined(provider.as_ref(), host, topology));
+    let examined = futures::future::join_all(examined).await;
+    let chosen = providers
+        .iter()
+        .zip(&examined)
+        .find(|(_, examined)| examined.usable)
+        .map(|(provider, _)| provider);
+    let mut findings = tools::findings(host);
+    if host.has("vagrant") && host.run("vagrant", &["--version"]).await.is_err() {
+        findings.retain(|finding| finding.part != "vagrant");
+        findings.push(Finding::new(
+            "vagrant",
+            Status::Unusable,
+            "`vagrant --version` fails",
+            "install Vagrant again",
+        ));
+    }
+    let mut topology = topology.clone();
+    if host.has("ip") {
+        let provider = chosen.unwrap_or(&providers[0]).as_ref();
+        drop(network::reserve(host, provider, &mut topology).await);
+        findings.push(network::finding(host, topology.network).await);
+    }
+    Ok(Examination {
+        format: FORMAT,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        topology: topology.name,
+        network: topology.network.to_string(),
+        takes: chosen
+            .filter(|_| !findings.iter().any(Finding::blocks))
+            .map(|provider| provider.name().to_owned()),
+        host: findings,
+        providers: examined,
+        kubernetes: None,
+    })
+}
+
+async fn examined(provider: &dyn Provider, host: &Host, topology: &Topology) -> Examined {
+    let mut findings = providers::findings(provider, host, topology).await;
+    let usable = !findings.iter().any(Finding::blocks);
+    if usable {
+        findings.extend(provider.limits(host).await);
+    }
+    Examined {
+        name: provider.name().to_owned(),
+        usable,
+        findings,
+    }
+}
+
+impl fmt::Display for Examination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "checked for topology {} on {}\n\nthis host",
+            self.topology, self.network
+        )?;
+        list(f, &self.host)?;
+        for provider in &self.providers {
+            writeln!(
+                f,
+                "\n{}{}",
+                provider.name,
+                if provider.usable {
+                    ""
+                } else {
+                    " (cannot be used)"
+                }
+            )?;
+            list(f, &provider.findings)?;
+        }
+        match &self.takes {
+            Some(provider) => writeln!(f, "\nruns on this host use {provider}")?,
+            None => {
+                writeln!(
+                    f,
+                    "\nno run can start: fix everything marked ✗ under \"this host\" and under one provider"
+                )?;
+            }
+        }
+        self.kubernetes
+            .iter()
+            .try_for_each(|kubernetes| writeln!(f, "{kubernetes}"))
+    }
+}
+
+fn list(f: &mut fmt::Formatter<'_>, findings: &[Finding]) -> fmt::Result {
+    let width = findings
+        .iter()
+        .map(|finding| finding.part.chars().count())
+        .max()
+        .unwrap_or_default();
+    for Finding {
+        part,
+        status,
+        found,
+        fix,
+    } in findings
+    {
+        let mark = match status {
+            Status::Ok => '✓',
+            Status::Limited => '!',
+            _ => '✗',
+        };
+        writeln!(f, "  {mark} {part:width$}  {found}")?;
+        fix.iter()
+            .try_for_each(|fix| writeln!(f, "    {:width$}  fix: {fix}", ""))?;
+    }
+    Ok(())
+}

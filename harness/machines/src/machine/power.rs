@@ -1,0 +1,79 @@
+//! What can be done to a machine from outside: switch it off, pause it, or pull its network cable.
+
+use async_trait::async_trait;
+use ipnet::Ipv4Net;
+use jiff::Timestamp;
+
+use super::MachineError;
+use super::capability::Capability;
+pub use crate::model::State;
+use crate::problem::Problem;
+
+/// Controls machines from outside. Quorate may not have created them.
+///
+/// In all methods, `id` is the id of a machine at its provider, and `network` is the private
+/// network of the machines.
+#[async_trait]
+pub trait Power: std::fmt::Debug + Send + Sync {
+    /// Why the machines lack a capability, or `None` if they have it.
+    async fn lacks(&self, _capability: Capability) -> Option<Problem> {
+        None
+    }
+
+    /// Reads the state of a machine. The proof must change when the machine is restarted.
+    async fn state(&self, id: &str) -> Result<Observed, MachineError>;
+
+    /// Switches a machine.
+    async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError>;
+
+    /// Plugs in or pulls the cable of a machine's private network.
+    async fn set_link(&self, id: &str, network: Ipv4Net, up: bool) -> Result<(), MachineError>;
+
+    /// Reads whether the cable of a machine's private network is plugged in.
+    async fn link(&self, id: &str, network: Ipv4Net) -> Result<Link, MachineError>;
+}
+
+/// What can be done to the power of a machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Switch {
+    On,
+    /// Cuts the power.
+    Off,
+    /// Freezes it.
+    Pause,
+    /// Lets it continue.
+    Resume,
+}
+
+/// The state of a machine, as the provider reported it.
+#[derive(Debug, Clone)]
+pub struct Observed {
+    pub state: State,
+    /// The provider's own words.
+    pub proof: String,
+    /// When the state began, by the host's clock, if the provider reports it.
+    pub since: Option<Timestamp>,
+    /// Whether it ended by SIGKILL, as when the host runs out of memory. Only Docker reports this.
+    pub killed: bool,
+}
+
+impl Observed {
+    /// A state about which nothing else is known.
+    pub fn new(state: State, proof: impl Into<String>) -> Self {
+        Self {
+            state,
+            proof: proof.into(),
+            since: None,
+            killed: false,
+        }
+    }
+}
+
+/// The cable of a machine's private network, as the provider reported it.
+#[derive(Debug, Clone)]
+pub struct Link {
+    /// Whether it is plugged in.
+    pub up: bool,
+    /// The provider's own words.
+    pub proof: String,
+}

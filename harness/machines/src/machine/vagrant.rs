@@ -1,0 +1,344 @@
+//! Creates, starts, stops and removes machines with the `vagrant` command and a Vagrantfile in the
+//! run's folder.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use minijinja::{Environment, UndefinedBehavior, context};
+use tokio_util::sync::CancellationToken;
+
+use super::MachineError;
+use super::providers;
+use super::site::{self, Site, VmBox};
+use crate::artifact::{BOX, cache};
+use crate::model::{Machine, MachineName, Topology};
+use crate::paths;
+use crate::process::{Command, ProcessError, slowness};
+
+const TEMPLATE: &str = include_str!("../../Vagrantfile.tmpl");
+
+/// How long `vagrant up` may take. Containers take ten seconds.
+const UP: Duration = Duration::from_secs(600);
+/// How long a machine may take to shut down.
+pub(super) const HALT: Duration = Duration::from_secs(150);
+/// How long `vagrant destroy` may take.
+const DESTROY: Duration = Duration::from_secs(120);
+/// How long the download of a box may take.
+const DOWNLOAD: Duration = Duration::from_secs(3600);
+
+/// Renders the Vagrantfile for a topology.
+pub fn render(
+    topology: &Topology,
+    site: &Site,
+    provider: &str,
+) -> Result<String, minijinja::Error> {
+    let machine = |machine: &Machine| {
+        context! {
+            name => machine.name.as_str(),
+            hostname => format!("{}.{}", machine.name, topology.domain()),
+            ip => machine.ip.to_string(),
+            memory => machine.memory,
+            cpus => machine.cpus,
+        }
+    };
+    let values = context! {
+        run => site.run.as_str(),
+        topology => topology.name.as_str(),
+        provider,
+        boot_timeout => 120 * slowness(),
+        halt_timeout => 60 * slowness(),
+        netmask => topology.network.netmask().to_string(),
+        prefix => site.prefix(),
+        private_key => site.private_key().display().to_string(),
+        box => site.vm_box.name.as_str(),
+        machines => topology.machines.values().map(machine).collect::<Vec<_>>(),
+    };
+    let mut environment = Environment::new();
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.add_filter("ruby", ruby);
+    // minijinja drops the newline at the end of a template.
+    environment
+        .render_str(TEMPLATE, values)
+        .map(|text| text + "\n")
+}
+
+/// A Ruby string literal without interpolation.
+fn ruby(value: &str) -> String {
+    format!("'{}'", value.replace('\\', "\\\\").replace('\'', "\\'"))
+}
+
+/// A folder with a Vagrantfile, in which Vagrant keeps its state.
+#[derive(Debug, Clone)]
+pub struct Vagrant {
+    folder: PathBuf,
+    provider: &'static str,
+    log: PathBuf,
+}
+
+impl Vagrant {
+    /// Vagrant for the Vagrantfile in `folder`. Its output goes to `log`.
+    pub fn new(folder: PathBuf, provider: &'static str, log: PathBuf) -> Self {
+        Self {
+            folder,
+            provider,
+            log,
+        }
+    }
+
+    /// The folder with the Vagrantfile.
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// Creates and starts a machine, or all of them in parallel.
+    pub async fn up(
+        &self,
+        machine: Option<&MachineName>,
+        cancel: &CancellationToken,
+    ) -> Result<(), ProcessError> {
+        let up = self
+            .command("up")
+            .args(["--provider", self.provider, "--no-provision"]);
+        up.args(machine.map(MachineName::as_str))
+            .deadline(UP * slowness())
+            .run_async(cancel)
+            .await
+            .map(drop)
+    }
+
+    /// Shuts a machine down cleanly.
+    pub async fn halt(
+        &self,
+        machine: &MachineName,
+        cancel: &CancellationToken,
+    ) -> Result<(), ProcessError> {
+        let halt = self.command("halt").arg(machine.as_str());
+        halt.deadline(HALT * slowness())
+            .run_async(cancel)
+            .await
+            .map(drop)
+    }
+
+    /// Removes all machines.
+    pub(crate) async fn destroy(&self) -> Result<(), ProcessError> {
+        let destroy = self
+            .command("destroy")
+            .args(["--force", "--parallel"])
+            .env("QUORATE_STOP_TIMEOUT", "0");
+        destroy.deadline(DESTROY).output().await.map(drop)
+    }
+
+    /// Checks the Vagrantfile. The provider does not have to work on this host.
+    pub async fn validate(&self, cancel: &CancellationToken) -> Result<(), ProcessError> {
+        self.command("validate")
+            .arg("--ignore-provider")
+            .run_async(cancel)
+            .await
+            .map(drop)
+    }
+
+    /// The provider's id of a machine, if the machine was created.
+    pub fn id(&self, machine: &str) -> Option<String> {
+        id(&self
+            .folder
+            .join(".vagrant/machines")
+            .join(machine)
+            .join(self.provider))
+    }
+
+    /// The OpenSSH configuration of a running machine.
+    pub(super) async fn ssh_config(&self, machine: &MachineName) -> Result<String, ProcessError> {
+        self.unlogged("ssh-config")
+            .arg(machine.as_str())
+            .output()
+            .await
+            .map(|output| output.stdout)
+    }
+
+    fn command(&self, verb: &str) -> Command {
+        self.unlogged(verb).log(&self.log)
+    }
+
+    /// A command without a log. Logging would mix Vagrant's warnings into its output.
+    fn unlogged(&self, verb: &str) -> Command {
+        // The user's settings could point Vagrant at the user's own machines.
+        command_in(&self.folder, verb)
+            .env("VAGRANT_DOTFILE_PATH", ".vagrant")
+            .env("VAGRANT_VAGRANTFILE", "Vagrantfile")
+    }
+}
+
+/// The OpenSSH configuration of one or all machines in the user's own Vagrantfile. They must be
+/// running.
+pub(crate) async fn ssh_config(
+    folder: &Path,
+    machine: Option<&str>,
+) -> Result<String, ProcessError> {
+    command_in(folder, "ssh-config")
+        .args(machine)
+        .output()
+        .await
+        .map(|output| output.stdout)
+}
+
+/// The machines that were created with the Vagrantfile of a user: their names, with their providers
+/// and ids.
+pub fn created(folder: &Path) -> BTreeMap<String, (String, String)> {
+    let mut machines = BTreeMap::new();
+    for (machine, path) in subfolders(machines_of(folder)) {
+        for (provider, path) in subfolders(path) {
+            machines.extend(id(&path).map(|id| (machine.clone(), (provider, id))));
+        }
+    }
+    machines
+}
+
+/// Whether `vagrant destroy` has removed a machine. It leaves an empty folder.
+pub fn is_destroyed(folder: &Path, machine: &str) -> bool {
+    let mut providers = subfolders(machines_of(folder).join(machine)).peekable();
+    providers.peek().is_some() && providers.all(|(_, path)| id(&path).is_none())
+}
+
+/// The folder in which Vagrant keeps the ids of the machines.
+fn machines_of(folder: &Path) -> PathBuf {
+    let state =
+        std::env::var_os("VAGRANT_DOTFILE_PATH").map_or_else(|| ".vagrant".into(), PathBuf::from);
+    folder.join(state).join("machines")
+}
+
+fn subfolders(folder: PathBuf) -> impl Iterator<Item = (String, PathBuf)> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| {
+        (
+            entry.file_name().to_string_lossy().into_owned(),
+            entry.path(),
+        )
+    })
+}
+
+fn id(folder: &Path) -> Option<String> {
+    let id = std::fs::read_to_string(folder.join("id")).ok()?;
+    (!id.is_empty() && id != "preparing").then_some(id)
+}
+
+fn command_in(folder: &Path, verb: &str) -> Command {
+    command(verb).dir(folder).env("VAGRANT_CWD", folder)
+}
+
+/// Adds a box unless Vagrant has it.
+pub async fn ensure_box(
+    vm_box: &VmBox,
+    provider: &str,
+    cancel: &CancellationToken,
+) -> Result<(), ProcessError> {
+    let VmBox { name, file } = vm_box;
+    // Vagrant fails if two processes add a box at once. Without the lock, the commands below decide
+    // what happens.
+    let _lock = cache::lock(&paths::cache().join("box.lock"), cancel, || {}).await;
+    // Ignore a Vagrantfile in the current folder.
+    let command = |verb| command(verb).env("VAGRANT_CWD", "/");
+    let listed = command("box").arg("list").run_async(cancel).await?;
+    if has_box(&listed.stdout, name, provider) {
+        return Ok(());
+    }
+    let add = command("box").args(["add", "--provider", provider]);
+    let add = match file {
+        Some(file) => add.args(["--name", name]).arg(file),
+        None => add.arg(name),
+    };
+    add.deadline(DOWNLOAD).run_async(cancel).await.map(drop)
+}
+
+/// Removes a box that Quorate built, and what the provider copied from it. Fails while there are
+/// machines that may use it.
+pub(crate) async fn remove_box(
+    name: &str,
+    provider: &str,
+    cancel: &CancellationToken,
+) -> Result<(), MachineError> {
+    let hypervisor = providers::by_name(provider)?;
+    let all = hypervisor.list(&site::prefix("")).await?;
+    if let Some(machine) = all.iter().find(|it| !it.contains(BOX)) {
+        let fix = "remove the machines with `quorate clean --kept`";
+        return Err(MachineError::new(format!("{machine} may use it"), fix));
+    }
+    hypervisor.remove(name).await?;
+    let command = || command("box").env("VAGRANT_CWD", "/");
+    if has_box(
+        &command().arg("list").run_async(cancel).await?.stdout,
+        name,
+        provider,
+    ) {
+        command()
+            .args(["remove", "--all", "--force", "--provider", provider, name])
+            .run_async(cancel)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Looks for a box in the output of `vagrant box list`, for example `debian/bookworm64 (libvirt,
+/// 12.20231009.1)`.
+fn has_box(listed: &str, name: &str, provider: &str) -> bool {
+    let of = |line: &str| {
+        line.strip_prefix(name)
+            .map(|rest| rest.trim_start().starts_with(&format!("({provider},")))
+    };
+    listed.lines().any(|line| of(line) == Some(true))
+}
+
+/// A Vagrant command. Processes that Vagrant leaves behind must not delay its end.
+fn command(verb: &str) -> Command {
+    Command::new("vagrant")
+        .kill_leftovers()
+        .arg(verb)
+        .env("VAGRANT_CHECKPOINT_DISABLE", "1")
+        .env("VAGRANT_NO_COLOR", "1")
+}
+
+/// Finds the error message of the tool that Vagrant ran, in the last lines of Vagrant's output.
+pub(crate) fn reason(tail: &[String]) -> Option<&str> {
+    tail.iter()
+        .find_map(|line| line.trim().strip_prefix("Stderr: "))
+        .map(|reason| reason.trim_end_matches('.'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reason_is_the_error_of_the_tool_that_vagrant_ran() {
+        let tail = [
+            "==> m: up",
+            "Command: [\"docker\"]",
+            "Stderr: docker: the name is in use.",
+            "Run 'docker --help'",
+        ];
+        let tail: Vec<String> = tail.iter().map(|line| (*line).to_owned()).collect();
+        assert_eq!(
+            (reason(&tail), reason(&tail[..2])),
+            (Some("docker: the name is in use"), None)
+        );
+    }
+
+    #[test]
+    fn a_box_belongs_to_one_provider() {
+        let listed =
+            "debian/bookworm64  (libvirt, 12.20231009.1)\nquorate/emulated (libvirt, 0, (amd64))\n";
+        assert!(
+            has_box(listed, "debian/bookworm64", "libvirt")
+                && has_box(listed, "quorate/emulated", "libvirt")
+        );
+        assert!(
+            !has_box(listed, "debian/bookworm64", "virtualbox")
+                && !has_box(listed, "debian/bookworm", "libvirt")
+        );
+        assert!(!has_box(
+            "There are no installed boxes!",
+            "debian/bookworm64",
+            "libvirt"
+        ));
+    }
+}

@@ -1,0 +1,464 @@
+//! Runs programs on the host, with a deadline, cancellation and captured output. Nothing else in
+//! Quorate starts programs.
+//!
+//! Each program has its own process group, so Ctrl-C in a terminal only reaches Quorate. If Quorate
+//! is killed, its programs die too.
+
+mod error;
+mod group;
+mod pipe;
+
+use std::ffi::{OsStr, OsString};
+use std::fmt;
+use std::fs::File;
+use std::io::{Seek, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustix::fs::{MemfdFlags, memfd_create};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+pub use error::ProcessError;
+use group::{Group, TerminateOnDrop};
+use pipe::Pipe;
+pub use quorate_model::slowness::slowness;
+
+/// How long a program may take to end after SIGTERM, and how long its leftovers may outlive it,
+/// before they are killed.
+const GRACE: Duration = Duration::from_secs(5);
+const MINUTE: Duration = Duration::from_secs(60);
+/// How many lines of output an error shows.
+const TAIL: usize = 12;
+
+type OnLine = Arc<dyn Fn(&str) + Send + Sync>;
+
+/// A program to run.
+#[derive(Clone, Default)]
+#[must_use]
+pub struct Command {
+    program: OsString,
+    args: Vec<OsString>,
+    env: Vec<(OsString, OsString)>,
+    dir: Option<PathBuf>,
+    stdin: Option<Input>,
+    deadline: Duration,
+    kills_leftovers: bool,
+    log: Option<PathBuf>,
+    on_line: Option<OnLine>,
+    label: Option<String>,
+    stdout: Option<PathBuf>,
+}
+
+/// The output of a program that succeeded.
+#[derive(Debug, Clone, Default)]
+pub struct Output {
+    /// Its standard output. With [`Command::log`] or [`Command::on_line`], this includes its
+    /// standard error.
+    pub stdout: String,
+    /// Its standard error.
+    pub stderr: String,
+}
+
+/// The standard input of a program.
+#[derive(Debug, Clone)]
+enum Input {
+    Bytes(Vec<u8>),
+    File(PathBuf),
+    /// It is the standard output too.
+    Socket(Arc<OwnedFd>),
+}
+
+impl Command {
+    /// A program on the PATH, or the path of a program. Its deadline is one minute.
+    pub fn new(program: impl AsRef<OsStr>) -> Self {
+        Self {
+            program: program.as_ref().to_owned(),
+            deadline: MINUTE,
+            ..Self::default()
+        }
+    }
+
+    /// A program that needs root. Other users run it with `sudo`, without a password.
+    pub(crate) fn as_root(program: impl AsRef<OsStr>) -> Self {
+        if rustix::process::geteuid().is_root() {
+            Self::new(program)
+        } else {
+            Self::new("sudo").arg("-n").arg(program)
+        }
+    }
+
+    /// Adds an argument.
+    pub fn arg(mut self, arg: impl AsRef<OsStr>) -> Self {
+        self.args.push(arg.as_ref().to_owned());
+        self
+    }
+
+    /// Adds arguments.
+    pub fn args<I: IntoIterator<Item = S>, S: AsRef<OsStr>>(mut self, args: I) -> Self {
+        self.args
+            .extend(args.into_iter().map(|arg| arg.as_ref().to_owned()));
+        self
+    }
+
+    /// Sets an environment variable. The program inherits all others.
+    pub fn env(mut self, name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
+        self.env
+            .push((name.as_ref().to_owned(), value.as_ref().to_owned()));
+        self
+    }
+
+    /// Sets the working directory.
+    pub fn dir(mut self, dir: impl Into<PathBuf>) -> Self {
+        self.dir = Some(dir.into());
+        self
+    }
+
+    /// Sets the standard input. The default is empty.
+    pub fn stdin(mut self, bytes: impl Into<Vec<u8>>) -> Self {
+        self.stdin = Some(Input::Bytes(bytes.into()));
+        self
+    }
+
+    /// Reads the standard input from a file.
+    pub(crate) fn stdin_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.stdin = Some(Input::File(path.into()));
+        self
+    }
+
+    /// Connects its standard input and output to a socket.
+    pub fn talk_over(mut self, socket: OwnedFd) -> Self {
+        self.stdin = Some(Input::Socket(Arc::new(socket)));
+        self
+    }
+
+    /// Sets the time limit.
+    pub fn deadline(mut self, deadline: Duration) -> Self {
+        self.deadline = deadline;
+        self
+    }
+
+    /// Kills background processes that still hold its output open a few seconds after it has ended.
+    /// By default, they count as part of the program. Daemons with their own session survive,
+    /// but are not waited for.
+    pub(crate) fn kill_leftovers(mut self) -> Self {
+        self.kills_leftovers = true;
+        self
+    }
+
+    /// Appends its output to a file, each line with a timestamp.
+    pub fn log(mut self, path: impl Into<PathBuf>) -> Self {
+        self.log = Some(path.into());
+        self
+    }
+
+    /// Calls a function for each line of output and standard error.
+    pub fn on_line(mut self, on_line: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        self.on_line = Some(Arc::new(on_line));
+        self
+    }
+
+    /// Writes its standard output to a file, byte for byte.
+    pub fn stdout_to(mut self, path: impl Into<PathBuf>) -> Self {
+        self.stdout = Some(path.into());
+        self
+    }
+
+    /// Sets its name in error messages. The default is the command line.
+    pub fn label(mut self, label: impl Into<String>) -> Self {
+        self.label = Some(label.into());
+        self
+    }
+
+    /// Its name in error messages.
+    pub fn display(&self) -> String {
+        if let Some(label) = &self.label {
+            return label.clone();
+        }
+        let words = std::iter::once(&self.program)
+            .chain(&self.args)
+            .map(|word| word.to_string_lossy().into_owned());
+        let words: Vec<String> = words.collect();
+        shlex::try_join(words.iter().map(String::as_str)).unwrap_or_else(|_| words.join(" "))
+    }
+
+    /// Replaces Quorate with the program. Returns only if that fails.
+    pub fn exec(&self) -> std::io::Error {
+        std::process::Command::new(&self.program)
+            .args(&self.args)
+            .exec()
+    }
+
+    /// Runs it until it ends or the future is dropped.
+    pub async fn output(self) -> Result<Output, ProcessError> {
+        self.run_async(&CancellationToken::new()).await
+    }
+
+    /// Runs it without blocking. The program ends if the future is dropped.
+    ///
+    /// The kernel kills the program when the thread that started it ends. A runtime's threads last
+    /// as long as its tasks, so this only affects programs that nobody waits for.
+    pub async fn run_async(self, cancel: &CancellationToken) -> Result<Output, ProcessError> {
+        tracing::debug!(command = %self.display(), "starting");
+        let running = self.start()?;
+        let cancel = cancel.child_token();
+        let _cancels_when_dropped = cancel.clone().drop_guard();
+        let _terminates_when_dropped = TerminateOnDrop(Arc::clone(&running.group));
+        // A task keeps reading and keeps the deadline while the caller is busy with something else.
+        // It also kills and reaps a program that the caller has abandoned.
+        tokio::spawn(self.clone().supervise(running, cancel))
+            .await
+            .map_err(|panic| self.output_error(std::io::Error::other(panic)))?
+    }
+
+    /// Runs it and blocks until it ends.
+    pub fn run(&self, cancel: &CancellationToken) -> Result<Output, ProcessError> {
+        let run = || {
+            tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .map_err(|source| self.start_error(source))?
+                .block_on(self.clone().run_async(cancel))
+        };
+        // The caller's thread may have a runtime already, and runtimes cannot be nested.
+        std::thread::scope(|scope| scope.spawn(run).join())
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    fn start(&self) -> Result<Running, ProcessError> {
+        if !self.is_there() {
+            return Err(self.start_error(std::io::ErrorKind::NotFound.into()));
+        }
+        let mut stdout = Pipe::default();
+        let mut stderr = Pipe::default();
+        let command = self
+            .prepare(&mut stdout, &mut stderr)
+            .map_err(|source| self.output_error(source))?;
+        let group = Group::spawn(command).map_err(|source| self.start_error(source))?;
+        Ok(Running {
+            group: Arc::new(group),
+            stdout,
+            stderr,
+        })
+    }
+
+    async fn supervise(
+        self,
+        mut running: Running,
+        cancel: CancellationToken,
+    ) -> Result<Output, ProcessError> {
+        let failed = |source| self.output_error(source);
+        let ended = self.follow(&mut running, &cancel).await;
+        if ended.is_err() {
+            running.group.kill();
+        }
+        let status = running.group.reap().await.map_err(failed)?;
+        let ended = ended.map_err(failed)?;
+        let output = Output {
+            stdout: running.stdout.into_text().map_err(failed)?,
+            stderr: running.stderr.into_text().map_err(failed)?,
+        };
+        let command = self.display();
+        let tail = tail(&output);
+        let log = self.log.clone();
+        match ended {
+            Ended::Itself if status.success() => Ok(output),
+            Ended::Itself => Err(ProcessError::Status {
+                command,
+                status,
+                tail,
+                log,
+            }),
+            Ended::Deadline => Err(ProcessError::Deadline {
+                command,
+                deadline: self.limit(),
+                tail,
+                log,
+            }),
+            Ended::Cancelled => Err(ProcessError::Cancelled { command }),
+        }
+    }
+
+    /// Waits for the end of the program, and stops it at the deadline or on cancellation.
+    async fn follow(
+        &self,
+        running: &mut Running,
+        cancel: &CancellationToken,
+    ) -> std::io::Result<Ended> {
+        let group = Arc::clone(&running.group);
+        let mut finished = pin!(running.finish(self.kills_leftovers));
+        let reason = tokio::select! {
+            biased;
+            in_time = timeout(self.limit(), &mut finished) => match in_time {
+                Ok(result) => return result.map(|()| Ended::Itself),
+                Err(_) => Ended::Deadline,
+            },
+            () = cancel.cancelled() => Ended::Cancelled,
+        };
+        group.terminate();
+        match timeout(GRACE, finished).await {
+            Ok(result) => result?,
+            Err(_) => group.kill(),
+        }
+        Ok(reason)
+    }
+
+    /// The deadline, which is later on a slow host.
+    fn limit(&self) -> Duration {
+        self.deadline.saturating_add(MINUTE * (slowness() - 1))
+    }
+
+    fn is_there(&self) -> bool {
+        let path = Path::new(&self.program);
+        if path.components().count() > 1 {
+            path.is_file()
+        } else {
+            is_on_path(&self.program.to_string_lossy())
+        }
+    }
+
+    fn prepare(
+        &self,
+        stdout: &mut Pipe,
+        stderr: &mut Pipe,
+    ) -> std::io::Result<tokio::process::Command> {
+        // setpriv makes the kernel kill the program when Quorate dies.
+        let mut command = tokio::process::Command::new("setpriv");
+        command
+            .args(["--pdeathsig", "KILL", "--"])
+            .arg(&self.program)
+            .args(&self.args);
+        command.envs(self.env.iter().map(|(name, value)| (name, value)));
+        if let Some(dir) = &self.dir {
+            command.current_dir(dir);
+        }
+        command.stdin(match &self.stdin {
+            Some(Input::Bytes(bytes)) => in_memory(bytes)?.into(),
+            Some(Input::File(path)) => File::open(path)?.into(),
+            Some(Input::Socket(socket)) => socket.try_clone()?.into(),
+            None => Stdio::null(),
+        });
+        if let Some(Input::Socket(socket)) = &self.stdin {
+            command.stdout(socket.try_clone()?).stderr(stderr.open()?);
+        } else if self.log.is_some() || self.on_line.is_some() {
+            stdout.log = self.log.as_deref().map(append).transpose()?;
+            stdout.on_line.clone_from(&self.on_line);
+            let writer = stdout.open()?;
+            command.stdout(writer.try_clone()?).stderr(writer);
+        } else {
+            command.stderr(stderr.open()?).stdout(match &self.stdout {
+                Some(path) => Stdio::from(File::create(path)?),
+                None => stdout.open()?.into(),
+            });
+        }
+        Ok(command)
+    }
+
+    fn output_error(&self, source: std::io::Error) -> ProcessError {
+        ProcessError::Output {
+            command: self.display(),
+            source,
+        }
+    }
+
+    fn start_error(&self, source: std::io::Error) -> ProcessError {
+        ProcessError::Start {
+            program: self.program.to_string_lossy().into_owned(),
+            source,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Ended {
+    Itself,
+    Deadline,
+    Cancelled,
+}
+
+/// A program that was started, and its output so far.
+struct Running {
+    group: Arc<Group>,
+    stdout: Pipe,
+    stderr: Pipe,
+}
+
+impl Running {
+    /// Reads the output until the program has exited and no process holds its output open.
+    async fn finish(&mut self, kills_leftovers: bool) -> std::io::Result<()> {
+        let complete = futures::future::try_join3(
+            self.stdout.read_to_end(),
+            self.stderr.read_to_end(),
+            self.group.exited(),
+        );
+        let leftovers_killed = async {
+            self.group.exited().await?;
+            sleep(GRACE).await;
+            self.group.kill();
+            Ok(())
+        };
+        tokio::select! {
+            result = complete => result.map(drop),
+            result = leftovers_killed, if kills_leftovers => result,
+        }
+    }
+}
+
+/// A file in memory. Unlike a pipe, it needs no writer while the program reads.
+fn in_memory(bytes: &[u8]) -> std::io::Result<File> {
+    let mut file = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
+    file.write_all(bytes)?;
+    file.rewind()?;
+    Ok(file)
+}
+
+fn append(path: &Path) -> std::io::Result<File> {
+    if let Some(folder) = path.parent() {
+        std::fs::create_dir_all(folder)?;
+    }
+    File::options().create(true).append(true).open(path)
+}
+
+/// The last lines of output. If Vagrant prints a failed tool's stderr and then its stdout, this
+/// ends with the stderr.
+fn tail(output: &Output) -> Vec<String> {
+    let lines: Vec<&str> = output
+        .stdout
+        .lines()
+        .chain(output.stderr.lines())
+        .filter(|line| !line.trim().is_empty())
+        .collect();
+    let error = lines
+        .iter()
+        .rposition(|line| line.starts_with("Stderr: "))
+        .unwrap_or(lines.len());
+    let end = lines[error..]
+        .iter()
+        .position(|line| line.starts_with("Stdout:"))
+        .map_or(lines.len(), |at| error + at);
+    lines[end.saturating_sub(TAIL)..end]
+        .iter()
+        .map(|line| (*line).to_owned())
+        .collect()
+}
+
+impl fmt::Debug for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.display())
+    }
+}
+
+/// Whether a program of this name is on the PATH.
+pub fn is_on_path(program: &str) -> bool {
+    std::env::var_os("PATH").is_some_and(|path| {
+        std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,46 @@
+//! Forms a cluster out of running machines. [`Provisioner::run`] is the list of steps. Each has a
+//! module with its scripts and templates, and can be repeated.
+
+mod balancer;
+mod calico;
+mod context;
+mod dns;
+mod etcd;
+mod etcd_disk;
+mod init;
+mod join;
+mod kubeadm;
+mod network;
+mod node;
+mod software;
+#[cfg(test)]
+mod testing;
+mod workload;
+
+use futures::future::{try_join, try_join3};
+
+use context::Result;
+pub use context::{Provisioner, Secrets};
+
+impl Provisioner {
+    /// Forms the cluster.
+    pub async fn run(&self) -> Result {
+        software::install(self).await?;
+        let (driver, ..) = try_join3(
+            node::prepare(self),
+            balancer::start(self),
+            etcd_disk::create(self),
+        )
+        .await?;
+        etcd::start(self, &driver).await?;
+        let ca_hash = init::init(self, &driver).await?;
+        try_join(network::connect(self), join::join(self, &ca_hash)).await?;
+        try_join3(
+            balancer::extend(self),
+            dns::start(self),
+            workload::apply(self),
+        )
+        .await?;
+        software::stage(self).await
+    }
+}

@@ -1,0 +1,180 @@
+//! The result of comparing runs with a baseline, as the event log stores it.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::model::named::named;
+
+/// New runs of a scenario compared with earlier ones.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Comparison {
+    /// Name of the scenario.
+    pub scenario: String,
+    /// The earlier runs.
+    pub before: Side,
+    /// The new runs.
+    pub after: Side,
+    /// The settings that differ between them, sorted by name.
+    pub differences: Vec<Difference>,
+    /// Highest accepted probability of a false alarm, for all figures together.
+    pub alpha: f64,
+    /// How many new runs are needed to tell a change from chance. Only set if there are fewer.
+    pub needed: Option<usize>,
+    /// The result for each figure.
+    pub findings: Vec<Finding>,
+}
+
+/// One side of a comparison.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Side {
+    /// The baseline file that the runs come from, if any.
+    pub file: Option<String>,
+    /// The ids of the runs.
+    pub runs: Vec<String>,
+}
+
+/// A setting that differs between the two sides.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Difference {
+    /// Name of the setting.
+    pub setting: String,
+    /// Its earlier value, if known.
+    pub before: Option<String>,
+    /// Its new value, if known.
+    pub after: Option<String>,
+}
+
+/// The result for one figure.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Finding {
+    /// Id of the figure.
+    pub figure: String,
+    /// Unit of all values except `p`.
+    pub unit: Unit,
+    /// The earlier values.
+    pub before: Option<Spread>,
+    /// The new values.
+    pub after: Option<Spread>,
+    /// How much the figure changed: the Hodges-Lehmann estimate.
+    pub change: Option<f64>,
+    /// How much worse it may get.
+    pub allowed: f64,
+    /// Probability that chance alone makes any figure differ this much.
+    pub p: Option<f64>,
+    /// The conclusion.
+    pub judgement: Judgement,
+}
+
+/// The distribution of some values.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Spread {
+    /// Number of values.
+    pub count: usize,
+    /// The lowest value.
+    pub min: f64,
+    /// The median.
+    pub median: f64,
+    /// The highest value.
+    pub max: f64,
+}
+
+named! {
+    /// The unit of a figure.
+    #[derive(JsonSchema)]
+    pub enum Unit {
+        /// Seconds.
+        Seconds = "s",
+        /// Milliseconds.
+        Milliseconds = "ms",
+        /// Percent. Changes are in percentage points.
+        Percent = "%",
+        /// A count.
+        Times = "times",
+    }
+}
+
+impl Spread {
+    /// The distribution of some values. None if there are none.
+    pub fn of(mut values: Vec<f64>) -> Option<Self> {
+        values.sort_by(f64::total_cmp);
+        let (count, upper) = (values.len(), values.len() / 2);
+        let median = f64::midpoint(*values.get(upper)?, values[(count - 1) / 2]);
+        Some(Self {
+            count,
+            min: values[0],
+            median,
+            max: values[count - 1],
+        })
+    }
+}
+
+/// What a comparison concludes about a figure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Judgement {
+    /// Worse by more than is allowed, and not by chance.
+    Regressed,
+    /// Worse, not by chance, but within the limit.
+    Tolerated,
+    /// Better, and not by chance.
+    Improved,
+    /// Worse by more than is allowed, but perhaps by chance.
+    Unclear,
+    /// Any difference may be chance.
+    Same,
+    /// One side has no values.
+    Absent,
+}
+
+impl Comparison {
+    /// Whether any figure regressed.
+    pub fn regressed(&self) -> bool {
+        self.findings
+            .iter()
+            .any(|finding| finding.judgement == Judgement::Regressed)
+    }
+}
+
+impl std::fmt::Display for Judgement {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Regressed => "REGRESSED",
+            Self::Tolerated => "allowed",
+            Self::Improved => "improved",
+            Self::Unclear => "unclear",
+            Self::Same => "same",
+            Self::Absent => "absent",
+        })
+    }
+}
+
+impl std::fmt::Display for Difference {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let value = |side: &Option<String>| side.clone().unwrap_or_else(|| "unknown".to_owned());
+        write!(
+            f,
+            "{}: {} → {}",
+            self.setting,
+            value(&self.before),
+            value(&self.after)
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_median_of_an_even_number_of_values() {
+        let spread = Spread::of(vec![3.0, 1.0, 2.0, 10.0]).unwrap();
+        assert!((spread.median - 2.5).abs() < 1e-9 && spread.count == 4);
+        assert!((spread.min - 1.0).abs() < 1e-9 && (spread.max - 10.0).abs() < 1e-9);
+        assert_eq!(Spread::of(Vec::new()), None);
+    }
+}

@@ -1,0 +1,666 @@
+//! The events of a run: everything that it does and observes.
+//!
+//! Checks, reports and numbers are all computed from them. [`crate::record`] writes events, and
+//! [`crate::history`] turns them into the state of the cluster over time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use crate::comparison::Comparison;
+use crate::model::Verb;
+use crate::model::named::named;
+use crate::model::{Doubt, Judgement};
+use crate::model::{Part, Service, State};
+
+/// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
+pub const FORMAT: u32 = 2;
+
+/// The reason that an interrupted run reports.
+pub const INTERRUPTED: &str = "the run was interrupted";
+
+/// Vagrant's output while it removed the machines, in the folder of the run that created them.
+pub const REMOVAL_LOG: &str = "logs/removal.log";
+
+/// The title of the last span of the scenario.
+pub const CHECK_INVARIANTS: &str = "check the invariants";
+
+/// The title of the span that removes the machines.
+pub const REMOVE_MACHINES: &str = "remove the machines";
+
+/// One line of `events.jsonl`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Event {
+    /// Seconds since the run started, on a clock that never jumps.
+    pub at: f64,
+    /// The host's clock at that moment.
+    pub wall: Timestamp,
+    #[serde(flatten)]
+    pub what: What,
+}
+
+impl Event {
+    /// When the reported change began, in seconds since the run started. Faults and state changes
+    /// are reported after they happened.
+    pub fn began(&self) -> f64 {
+        let (What::Fault { begun, .. }
+        | What::Machine {
+            since: Some(begun), ..
+        }
+        | What::Restart {
+            since: Some(begun), ..
+        }
+        | What::Crash(Crash { since: begun, .. })
+        | What::Warning { since: begun, .. }) = &self.what
+        else {
+            return self.at;
+        };
+        let since = self.wall.duration_since(*begun).as_secs_f64();
+        // Ignored if the host's clock jumped in between.
+        rounded(if (0.0..=self.at).contains(&since) {
+            self.at - since
+        } else {
+            self.at
+        })
+    }
+}
+
+/// Rounds a time to the precision of events, a tenth of a millisecond.
+pub fn rounded(seconds: f64) -> f64 {
+    (seconds * 1e4).round() / 1e4
+}
+
+named! {
+    /// How a run, a step or a span of work ended.
+    #[derive(Hash, Default, JsonSchema)]
+    pub enum Verdict {
+        /// All checks were true.
+        Passed = "passed",
+        /// The cluster misbehaved.
+        Failed = "failed",
+        /// Quorate or its host could not do its job, so nothing is known about the cluster.
+        Broken = "broken",
+        /// The user stopped the run.
+        #[default]
+        Interrupted = "interrupted",
+    }
+}
+
+impl Verdict {
+    /// The exit status of `quorate run` for this verdict.
+    pub fn exit_code(self) -> u8 {
+        match self {
+            Self::Passed => 0,
+            Self::Failed => 1,
+            Self::Broken => 2,
+            Self::Interrupted => 130,
+        }
+    }
+}
+
+/// The number of a span in its run.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(transparent)]
+pub struct SpanId(pub u32);
+
+/// A part of a run.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    /// Choosing a provider, and getting Kubernetes and the node image.
+    Prepare,
+    /// Building or reusing the cluster.
+    BringUp,
+    /// The steps of the scenario.
+    Scenario,
+    /// Collecting logs and removing the machines.
+    CleanUp,
+}
+
+/// The status of a node's Ready condition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum Ready {
+    True,
+    /// NotReady, reported by its kubelet.
+    False,
+    /// NotReady, because its kubelet is silent.
+    Unknown,
+    /// The node does not exist.
+    #[default]
+    #[serde(rename = "absent")]
+    Absent,
+}
+
+/// The state of the watch of all writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StreamState {
+    /// It delivers every write.
+    Delivers,
+    /// An acknowledged write is more than a second late.
+    Stalls,
+    /// Its connection was cut.
+    Cut,
+}
+
+/// The kind of a run's file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FileRole {
+    /// A configuration file.
+    Config,
+    /// The output of a program.
+    Log,
+    /// The journal of a machine.
+    Journal,
+    /// The logs of a machine's pods.
+    PodLogs,
+}
+
+/// The provider of the machines.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Provider {
+    /// Its name.
+    pub name: String,
+    /// Why it was chosen.
+    pub reason: String,
+}
+
+/// Software that the cluster was made of.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Artifact {
+    /// Its name.
+    pub name: String,
+    /// Its version.
+    pub version: String,
+    /// Where it came from.
+    pub source: String,
+    /// Lower-case hexadecimal SHA-256 sums by file name.
+    pub sha256: BTreeMap<String, String>,
+}
+
+/// A pod of a DaemonSet or a Deployment.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Pod {
+    /// The DaemonSet it belongs to, or `deployment/NAME`.
+    pub owner: String,
+    /// Its name, after its namespace and a slash unless that is `default`.
+    pub pod: String,
+    /// The node it is bound to.
+    pub node: Option<String>,
+    pub phase: String,
+    /// Whether its Ready condition is True.
+    pub ready: bool,
+    /// Whether it is being deleted.
+    pub terminating: bool,
+    pub address: Option<String>,
+    /// When its newest container started, by the node's clock.
+    pub started: Option<Timestamp>,
+}
+
+impl Pod {
+    /// Whether its containers will never run again, for example after an eviction. Kubernetes keeps
+    /// such pods for a long time.
+    pub fn has_ended(&self) -> bool {
+        ["Failed", "Succeeded"].contains(&self.phase.as_str())
+    }
+
+    /// Whether it counts as a replica of its workload.
+    pub fn is_live(&self) -> bool {
+        !self.terminating && !self.has_ended()
+    }
+}
+
+/// An etcd member, as it reports itself.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Etcd {
+    pub machine: String,
+    /// Whether it serves and has a leader.
+    pub healthy: bool,
+    /// Its member id, in hexadecimal.
+    pub member: Option<String>,
+    /// The member id of its leader, in hexadecimal.
+    pub leader: Option<String>,
+    /// How many members it knows.
+    pub members: Option<usize>,
+    /// Its term: the number of elections.
+    pub term: Option<u64>,
+    /// Its latest revision.
+    pub revision: Option<u64>,
+    /// The active alarms, for example `NOSPACE`.
+    #[serde(default)]
+    pub alarms: Vec<String>,
+    pub error: Option<String>,
+    /// What Quorate saw instead of an answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub silence: Option<Silence>,
+}
+
+/// What Quorate saw of a server that did not answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Silence {
+    /// Its machine refused the connection, so it does not run.
+    Down,
+    /// It accepted a connection from its own machine, but did not serve it.
+    Mute,
+    /// Quorate could not reach it. This says nothing about the server.
+    Unreached,
+}
+
+/// A comparison of all writes in the cluster with the acknowledged ones.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct WritesAudit {
+    /// The machine of the API server that was asked.
+    pub server: String,
+    /// The number of acknowledged writes.
+    pub acknowledged: usize,
+    /// The `seq` of the last of them.
+    pub last: u64,
+    /// How many of them are missing.
+    pub lost: usize,
+    /// How many of them have a different revision than the acknowledged one, or are out of order.
+    pub disordered: usize,
+    /// How many of them still exist, although they are newer than the snapshot of etcd that was
+    /// restored.
+    #[serde(default)]
+    pub leftover: usize,
+    /// Some of the lost, disordered and leftover ones.
+    pub examples: Vec<String>,
+}
+
+/// A comparison of the data of the etcd members, at the same revision.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct EtcdHash {
+    pub revision: u64,
+    /// The hashes by machine. Members that lag or are silent have none.
+    pub hashes: BTreeMap<String, u32>,
+    /// The machines whose members said that they have not reached the revision.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub behind: BTreeSet<String>,
+}
+
+/// What an API server answered when it was asked directly whether it is ready.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Readyz {
+    pub machine: String,
+    pub ready: bool,
+    pub status: Option<u16>,
+    pub error: Option<String>,
+}
+
+/// A test of the cluster for a check, because the observers do not see what it needs.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Test {
+    /// The check in words.
+    pub check: String,
+    /// When it began, in seconds since the run started.
+    pub began: f64,
+    #[serde(flatten)]
+    pub judgement: Judgement,
+    /// What it found. Its keys depend on the check.
+    #[serde(default, skip_serializing_if = "Json::is_null")]
+    pub found: Json,
+}
+
+/// A container or a kubelet that did not run, or kept crashing, when the run failed or broke.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Crash {
+    pub machine: String,
+    /// The name of the container, or `kubelet`.
+    #[serde(default)]
+    pub name: String,
+    /// Its pod, unless it is a part of the control plane.
+    pub pod: Option<String>,
+    /// When the container that ended was created, by the machine's clock.
+    pub started: Option<Timestamp>,
+    /// When it ended, by the machine's clock.
+    pub since: Timestamp,
+    /// How often it had been restarted before.
+    pub restarts: Option<u32>,
+    /// What ended, how it ended, and its last errors.
+    pub message: String,
+}
+
+impl fmt::Display for Crash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.machine, self.message)
+    }
+}
+
+/// What happened. Machines and nodes have the names of the topology.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(
+    tag = "kind",
+    rename_all = "kebab-case",
+    rename_all_fields = "kebab-case"
+)]
+pub enum What {
+    /// Always the first event.
+    RunStarted {
+        /// [`FORMAT`] of the writer.
+        format: u32,
+        run: String,
+        version: String,
+        scenario: String,
+        /// The path of the scenario file.
+        path: String,
+        /// The text of the scenario file.
+        text: String,
+        /// The seed of random choices.
+        #[serde(default)]
+        seed: u64,
+        /// The file of the user's own cluster, if the run uses one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        cluster: Option<String>,
+        /// The options of the command line that influence how the cluster is built.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        options: Vec<String>,
+    },
+    Provider(Provider),
+    /// A part of the cluster's software, for example `kubernetes` or `node-image`.
+    Artifact(Artifact),
+    /// The settings that can influence the run's numbers.
+    Settings {
+        /// Values by name.
+        settings: BTreeMap<String, String>,
+    },
+    /// A step of the scenario. All are recorded before the run starts.
+    StepPlanned {
+        /// Its index, from 0.
+        step: usize,
+        title: String,
+        /// Its line in the scenario file, from 1.
+        line: u32,
+        /// What it expects, if it has a check.
+        expects: Option<String>,
+    },
+    /// An invariant of the scenario. All are recorded before the run starts.
+    InvariantPlanned {
+        /// Its title. [`What::Violation`] repeats it.
+        invariant: String,
+        /// Its line in the scenario file, from 1.
+        line: u32,
+        /// Whether it says that no write to the API is lost.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        durability: bool,
+    },
+    /// A span of work starts.
+    SpanStarted {
+        span: SpanId,
+        /// The part of the run.
+        phase: Phase,
+        /// Its title, a short imperative.
+        title: String,
+        /// The machine, if it is about one.
+        machine: Option<String>,
+        /// The scenario's step, if it is one.
+        step: Option<usize>,
+    },
+    /// The progress of a span. Replaces earlier progress.
+    Progress {
+        span: SpanId,
+        /// What it is doing or waiting for.
+        message: String,
+        /// How much is done, in `unit`.
+        done: Option<u64>,
+        /// How much there is, in `unit`.
+        total: Option<u64>,
+        /// The unit of `done` and `total`, for example `bytes`.
+        unit: Option<String>,
+    },
+    /// A span of work ends.
+    SpanEnded {
+        span: SpanId,
+        /// How it ended.
+        verdict: Verdict,
+        /// Its duration in seconds.
+        took: f64,
+        /// Why it did not pass, or its result.
+        message: Option<String>,
+    },
+    /// A machine changed its state.
+    Machine {
+        machine: String,
+        state: State,
+        /// The provider's output that proves it.
+        proof: String,
+        /// When the state changed, by the host's clock, if the provider reports it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        since: Option<Timestamp>,
+    },
+    /// A step injected a fault into a machine or reverted one, and this was proven.
+    Fault {
+        /// The scenario's step; none if the fault was reverted at the end of the run.
+        step: Option<usize>,
+        machine: String,
+        /// The step's verb and its parameters.
+        #[serde(flatten)]
+        verb: Verb,
+        /// The faults that it reverted.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        reverted: Vec<Verb>,
+        /// The host's clock just before.
+        begun: Timestamp,
+        /// The output that proves it.
+        proof: String,
+    },
+    /// A procedure of the user's has ended. It may have changed these machines.
+    Procedure {
+        machines: Vec<String>,
+    },
+    /// The manifest of a static pod changed, or a unit was stopped or started. Only watched in
+    /// scenarios with procedures.
+    Restart {
+        machine: String,
+        service: Service,
+        /// When that happened, by the host's clock, if the machine knows it.
+        since: Option<Timestamp>,
+    },
+    /// Machines were chosen for a fault.
+    Choice {
+        /// The scenario's step.
+        step: usize,
+        /// How they were chosen.
+        part: Part,
+        /// The name of the choice.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
+        /// The chosen machines.
+        machines: Vec<String>,
+        /// Why these machines were chosen.
+        why: String,
+    },
+    /// A node's Ready condition changed.
+    Node {
+        node: String,
+        /// The status of its Ready condition.
+        ready: Ready,
+        /// The condition's reason.
+        reason: String,
+        /// Its roles, from its labels.
+        roles: Vec<String>,
+    },
+    /// A node's kubelet renewed its lease.
+    NodeLease {
+        node: String,
+        /// When, by the node's clock.
+        renewed: Timestamp,
+    },
+    /// The lease of a control plane component has a new holder.
+    ComponentLease {
+        /// The component, for example `kube-scheduler`.
+        component: String,
+        /// The holder's machine; none if nobody holds the lease.
+        machine: Option<String>,
+        /// The holder's identity.
+        holder: String,
+        /// How often the holder has changed.
+        transitions: i32,
+        /// When it was acquired, by the holder's clock.
+        acquired: Option<Timestamp>,
+    },
+    /// Whether a machine has the virtual address of the API.
+    VirtualAddress {
+        machine: String,
+        held: bool,
+    },
+    Pod(Pod),
+    /// A DaemonSet changed.
+    DaemonSet {
+        name: String,
+        /// Whether it exists.
+        exists: bool,
+        /// How many nodes should run a pod of it.
+        desired: i32,
+        /// How many pods are ready.
+        ready: i32,
+    },
+    /// A watch through the balancer broke, or is up to date.
+    Watch {
+        /// What is watched.
+        of: String,
+        connected: bool,
+        error: Option<String>,
+    },
+    /// One request to the API through the balancer, over a new connection.
+    ApiSample {
+        /// Whether it succeeded.
+        ok: bool,
+        status: Option<u16>,
+        /// Milliseconds until it succeeded or failed.
+        latency_ms: f64,
+        /// The machine of the server that answered, if its certificate says so.
+        server: Option<String>,
+        error: Option<String>,
+    },
+    /// One attempt to use an application, or the API in another way than [`What::ApiSample`].
+    AppSample {
+        /// What was used.
+        app: String,
+        /// Whether it worked.
+        ok: bool,
+        /// Milliseconds until it worked or failed.
+        latency_ms: f64,
+        error: Option<String>,
+    },
+    /// A client could not send a request. That says nothing about what it would have used.
+    Unsent {
+        /// What it would have used.
+        client: String,
+        doubt: Doubt,
+    },
+    /// Quorate did not run for a while, for example because its host was overloaded. What it
+    /// measured meanwhile does not count.
+    Stall {
+        /// When that began, in seconds since the run started.
+        from: f64,
+        /// When it ended.
+        to: f64,
+    },
+    Readyz(Readyz),
+    /// One write through the balancer.
+    Write {
+        /// Its number, from 1.
+        seq: u64,
+        /// The ConfigMap that it creates or changes in the `quorate-writes` namespace.
+        object: String,
+        /// Whether the API acknowledged it. It may have happened even if not.
+        acknowledged: bool,
+        /// Its revision in etcd.
+        revision: Option<u64>,
+        /// Milliseconds until it was acknowledged or failed.
+        latency_ms: f64,
+        error: Option<String>,
+    },
+    WritesAudit(WritesAudit),
+    /// The watch of all writes through the balancer changed its state, or missed or repeated a
+    /// write.
+    Stream {
+        state: StreamState,
+        /// Seconds since it had last delivered everything; 0 if it has.
+        gap: f64,
+        /// The latest delivered revision.
+        revision: u64,
+        /// The number of delivered changes.
+        delivered: u64,
+        /// The number of missed acknowledged writes.
+        missed: u64,
+        /// The number of repeated changes.
+        repeated: u64,
+        /// How often it could not resume, and everything had to be listed again.
+        relisted: u64,
+        error: Option<String>,
+    },
+    Test(Test),
+    EtcdHash(EtcdHash),
+    Etcd(Etcd),
+    /// The run writes a file into its folder.
+    File {
+        /// Its path in the run's folder.
+        path: String,
+        /// What it is.
+        role: FileRole,
+        machine: Option<String>,
+        /// The text of a configuration file, without secrets.
+        text: Option<String>,
+    },
+    /// `kubectl` can use the cluster with this file, until the machines are removed.
+    Kubeconfig {
+        path: String,
+    },
+    /// Something the user should know that does not change the verdict.
+    Notice {
+        message: String,
+    },
+    /// A machine or an etcd member changed, but no step of the scenario caused it.
+    Unexplained {
+        machine: String,
+        message: String,
+    },
+    Crash(Crash),
+    /// Kubernetes reported a problem: an event of the type `Warning`.
+    Warning {
+        /// The kind and the name of the object.
+        object: String,
+        /// The event's reason, for example `FailedScheduling`.
+        reason: String,
+        message: String,
+        /// When it was last reported, by the clock of the cluster.
+        since: Timestamp,
+        /// Whether the object is a pod that still had this problem, and had not started.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pending: bool,
+    },
+    /// An invariant was violated.
+    Violation {
+        invariant: String,
+        message: String,
+        /// When the violation began, in seconds since the run started, if that was earlier.
+        since: Option<f64>,
+    },
+    /// The last event of every run that was not killed. Only comparisons follow it.
+    RunEnded {
+        verdict: Verdict,
+        reason: String,
+        /// Whether the reason is a [`What::Violation`]. A step can fail for another reason
+        /// although there is one.
+        #[serde(default)]
+        violated: bool,
+    },
+    /// The run was compared with a baseline.
+    Compared {
+        comparison: Comparison,
+    },
+    /// An event of another version of Quorate.
+    #[serde(other)]
+    Other,
+}

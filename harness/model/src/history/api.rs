@@ -1,0 +1,390 @@
+//! The requests of clients, and the outages that they experienced.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::event::{Event, What, rounded};
+use crate::slowness::slowness;
+
+/// Clients send four requests a second. A shorter time without an answer is one failed or slow
+/// request, not an outage.
+pub const SHORTEST_OUTAGE: Duration = Duration::from_millis(500);
+
+/// If no request of a client is under way for more than this many seconds, the client has not been
+/// looking.
+fn longest_break() -> f64 {
+    2.0 * f64::from(slowness())
+}
+
+/// One request to the API through the balancer, a write, or an attempt to use an application. Times
+/// are in seconds since the run started.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// When it was sent.
+    pub sent: f64,
+    /// When it was answered or failed.
+    pub done: f64,
+    /// Milliseconds in between.
+    pub latency_ms: f64,
+    /// Whether it succeeded.
+    pub ok: bool,
+    /// The machine whose API server it reached, if it reached one.
+    pub server: Option<String>,
+    /// What went wrong.
+    pub error: Option<String>,
+}
+
+impl Request {
+    /// The request in an event, unless Quorate stalled while it failed.
+    pub(super) fn of(event: &Event, stalls: &[(f64, f64)]) -> Option<Self> {
+        let (ok, latency_ms, server, error) = match &event.what {
+            What::ApiSample {
+                ok,
+                latency_ms,
+                server,
+                error,
+                ..
+            } => (ok, latency_ms, server, error),
+            What::AppSample {
+                ok,
+                latency_ms,
+                error,
+                ..
+            }
+            | What::Write {
+                acknowledged: ok,
+                latency_ms,
+                error,
+                ..
+            } => (ok, latency_ms, &None, error),
+            _ => return None,
+        };
+        let (sent, done) = (rounded(event.at - latency_ms / 1e3), event.at);
+        let (server, error) = (server.clone(), error.clone());
+        let mut request = Self {
+            sent,
+            done,
+            latency_ms: *latency_ms,
+            ok: *ok,
+            server,
+            error,
+        };
+        stalls
+            .iter()
+            .all(|(from, to)| request.survives(*from, *to))
+            .then_some(request)
+    }
+
+    /// Whether it still counts if Quorate did not run in this time. An answer does, but not the
+    /// wait for it.
+    pub(super) fn survives(&mut self, from: f64, to: f64) -> bool {
+        if self.sent >= to || self.done <= from {
+            return true;
+        }
+        self.sent = self.done;
+        self.latency_ms = 0.0;
+        self.ok
+    }
+
+    /// When the first of these requests that got an answer was sent.
+    pub fn first_answered(requests: &[Self]) -> Option<f64> {
+        requests
+            .iter()
+            .find(|request| request.ok)
+            .map(|request| request.sent)
+    }
+
+    /// Why it failed.
+    pub fn why(&self) -> &str {
+        self.error.as_deref().unwrap_or("no reason given")
+    }
+}
+
+/// A time in which none of a client's requests was answered, whether they failed or hung.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Outage {
+    /// When the first request after the last answer was sent.
+    pub start: f64,
+    /// When the next answer came, or when the last request ended if there was none.
+    pub end: f64,
+    /// How many of the requests that were sent meanwhile failed.
+    pub failed: usize,
+    /// Whether no later request was answered.
+    pub open: bool,
+}
+
+impl Outage {
+    /// Its length.
+    pub fn seconds(&self) -> f64 {
+        rounded(self.end - self.start)
+    }
+
+    /// The outages between `from` and `to` that a client with these requests experienced, in order.
+    /// This is the only definition of an outage.
+    pub fn among(requests: &[Request], from: f64, to: f64) -> Vec<Self> {
+        let answers = answers(requests, from, to);
+        let mut outages: Vec<Self> = Vec::new();
+        let mut awaited = None;
+        for request in by_start(requests, from, to) {
+            let own = request.ok.then_some(request.done);
+            let answer = first_after(&answers, request.sent)
+                .into_iter()
+                .chain(own)
+                .reduce(f64::min);
+            let end = answer.map_or(request.done, |answer| answer.min(request.done));
+            let failed = usize::from(!request.ok);
+            match outages.last_mut() {
+                Some(outage)
+                    if answer == awaited && request.sent - outage.end <= longest_break() =>
+                {
+                    outage.end = outage.end.max(end);
+                    outage.failed += failed;
+                }
+                _ => outages.push(Self {
+                    start: request.sent,
+                    end,
+                    failed,
+                    open: answer.is_none(),
+                }),
+            }
+            awaited = answer;
+        }
+        outages.retain(|outage| outage.seconds() >= SHORTEST_OUTAGE.as_secs_f64());
+        outages
+    }
+}
+
+/// A time in which a client sent no requests, so that an outage would have gone unnoticed.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct BlindSpot {
+    pub start: f64,
+    pub end: f64,
+    /// The longest outage that it could be a part of: the seconds between the answers before and
+    /// after it.
+    pub could_hide: f64,
+}
+
+impl BlindSpot {
+    /// The blind spots of a client between `from` and its last request, in order. It needs no
+    /// requests in the `excused` times.
+    pub fn among(requests: &[Request], from: f64, excused: &[(f64, f64)]) -> Vec<Self> {
+        let mut answers = answers(requests, from, f64::INFINITY);
+        answers.extend(excused.iter().flat_map(|(start, end)| [start, end]));
+        answers.sort_by(f64::total_cmp);
+        let mut covered: Vec<_> = requests
+            .iter()
+            .map(|it| (it.sent, it.done))
+            .chain(excused.iter().copied())
+            .collect();
+        covered.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let mut spots = Vec::new();
+        let mut start = from;
+        for (end, covered_until) in covered {
+            if end - start > SHORTEST_OUTAGE.as_secs_f64() {
+                let earlier = &answers[..answers.partition_point(|answer| *answer <= start)];
+                let before = earlier.last().map_or(from, |answer| answer.max(from));
+                let after = first_after(&answers, start).unwrap_or(f64::INFINITY);
+                spots.push(Self {
+                    start,
+                    end,
+                    could_hide: after - before,
+                });
+            }
+            start = start.max(covered_until);
+        }
+        spots
+    }
+
+    /// Whether it is longer than the breaks that a client makes between its requests.
+    pub fn is_unusual(&self) -> bool {
+        self.end - self.start > longest_break()
+    }
+}
+
+/// When answers came between `from` and `to`, in order.
+fn answers(requests: &[Request], from: f64, to: f64) -> Vec<f64> {
+    ended_since(requests, from)
+        .iter()
+        .filter(|it| it.ok && it.done <= to)
+        .map(|request| request.done)
+        .collect()
+}
+
+/// The first of these times that is later than `at`.
+fn first_after(times: &[f64], at: f64) -> Option<f64> {
+    times
+        .get(times.partition_point(|time| *time <= at))
+        .copied()
+}
+
+/// The requests [`between`] two times, in the order in which they were sent. One that hangs ends
+/// long after later ones.
+fn by_start(requests: &[Request], from: f64, to: f64) -> Vec<&Request> {
+    let mut requests: Vec<&Request> = between(requests, from, to).collect();
+    requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));
+    requests
+}
+
+fn ended_since(requests: &[Request], from: f64) -> &[Request] {
+    &requests[requests.partition_point(|request| request.done < from)..]
+}
+
+/// The nearest-rank percentile of some values.
+pub fn percentile(mut values: Vec<f64>, share: f64) -> Option<f64> {
+    values.sort_by(f64::total_cmp);
+    let rank = (share * values.len() as f64).ceil().max(1.0) as usize;
+    values.get(rank - 1).copied()
+}
+
+/// The requests that were sent after `from` and had ended by `to`.
+pub fn between(
+    requests: &[Request],
+    from: f64,
+    to: f64,
+) -> impl DoubleEndedIterator<Item = &Request> + Clone {
+    ended_since(requests, from)
+        .iter()
+        .filter(move |request| request.sent >= from && request.done <= to)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Requests from (sent, done, answered), in the order in which they ended.
+    fn requests(all: &[(f64, f64, bool)]) -> Vec<Request> {
+        let request = |&(sent, done, ok): &(f64, f64, bool)| Request {
+            sent,
+            done,
+            latency_ms: (done - sent) * 1e3,
+            ok,
+            server: None,
+            error: None,
+        };
+        all.iter().map(request).collect()
+    }
+
+    #[test]
+    fn percentiles_are_nearest_rank() {
+        for (values, share, expected) in [
+            (&[][..], 0.5, None),
+            (&[7.0], 0.99, Some(7.0)),
+            (&[3.0, 1.0, 2.0], 0.5, Some(2.0)),
+            (&[3.0, 1.0, 2.0], 0.95, Some(3.0)),
+            (&[3.0, 1.0, 2.0], 1.0, Some(3.0)),
+        ] {
+            assert_eq!(
+                percentile(values.to_vec(), share),
+                expected,
+                "{values:?} {share}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_outage_is_a_time_in_which_no_request_is_answered() {
+        type Case<'a> = (&'a str, &'a [(f64, f64, bool)], &'a [(f64, f64, usize)]);
+        let cases: [Case<'_>; 10] = [
+            ("all well", &[(1.0, 1.1, true), (1.25, 1.3, true)], &[]),
+            (
+                "one failure",
+                &[(1.0, 1.1, true), (1.25, 1.26, false), (1.5, 1.6, true)],
+                &[],
+            ),
+            (
+                "two outages",
+                &[
+                    (1.0, 1.0, false),
+                    (2.0, 2.1, true),
+                    (3.0, 3.0, false),
+                    (4.0, 4.0, false),
+                    (6.0, 9.0, true),
+                ],
+                &[(1.0, 2.1, 1), (3.0, 9.0, 2)],
+            ),
+            (
+                "all requests hang, and none fails",
+                &[(1.0, 4.0, true), (2.0, 4.0, true), (3.0, 4.1, true)],
+                &[(1.0, 4.0, 0)],
+            ),
+            (
+                "it never answers again",
+                &[(1.0, 1.0, true), (2.0, 2.0, false), (2.5, 6.0, false)],
+                &[(2.0, 6.0, 2)],
+            ),
+            (
+                "outside of the time in question",
+                &[(0.2, 0.4, false), (1.0, 1.1, true), (9.0, 11.0, false)],
+                &[],
+            ),
+            (
+                "one master hangs while the others answer",
+                &[(1.25, 1.3, true), (1.5, 1.55, true), (1.0, 6.0, false)],
+                &[],
+            ),
+            (
+                "answers are slow, but keep coming",
+                &[(0.0, 1.1, true), (0.25, 1.35, true), (1.0, 2.0, true)],
+                &[],
+            ),
+            (
+                "an answer is slow and a later one is not",
+                &[(1.0, 1.0, false), (2.0, 2.2, true), (1.5, 8.0, true)],
+                &[(1.0, 2.2, 1)],
+            ),
+            (
+                "nobody asks between two failures",
+                &[(1.0, 2.0, false), (7.0, 7.1, false), (8.0, 8.1, true)],
+                &[(1.0, 2.0, 1), (7.0, 8.1, 1)],
+            ),
+        ];
+        for (name, all, expected) in cases {
+            let outages = Outage::among(&requests(all), 0.5, 10.0);
+            let outages: Vec<_> = outages
+                .iter()
+                .map(|outage| (outage.start, outage.end, outage.failed))
+                .collect();
+            assert_eq!(outages, expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_blind_spot_could_hide_an_outage_from_the_answer_before_it_to_the_answer_after_it() {
+        let all = requests(&[
+            (1.0, 1.0, true),
+            (1.5, 5.0, false),
+            (5.5, 6.0, false),
+            (9.0, 9.0, false),
+            (9.5, 10.0, true),
+        ]);
+        assert_eq!(
+            BlindSpot::among(&all, 0.5, &[]),
+            [BlindSpot {
+                start: 6.0,
+                end: 9.0,
+                could_hide: 9.0
+            }]
+        );
+        assert_eq!(
+            BlindSpot::among(&all, 2.0, &[]),
+            [BlindSpot {
+                start: 6.0,
+                end: 9.0,
+                could_hide: 8.0
+            }]
+        );
+        assert_eq!(BlindSpot::among(&all, 9.0, &[]), []);
+        let off = [(8.0, 20.0)];
+        assert_eq!(
+            BlindSpot::among(&all, 2.0, &off),
+            [BlindSpot {
+                start: 6.0,
+                end: 8.0,
+                could_hide: 6.0
+            }]
+        );
+    }
+}

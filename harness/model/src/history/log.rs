@@ -1,0 +1,114 @@
+//! Reads the events of a run back from disk, even if the run was killed while it wrote a line.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+
+use crate::event::{Event, FORMAT, What};
+
+/// The event log of a run. If the run was killed while it wrote a line, this line is missing.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Log {
+    /// The complete events, in order. Never empty, and the first is [`What::RunStarted`].
+    pub events: Vec<Event>,
+}
+
+/// Reads the log at `path`.
+pub fn read(path: &Path) -> Result<Log, String> {
+    parse(open(path)?, path)
+}
+
+/// Reads only the first event of the log at `path`, which identifies the run.
+pub fn first(path: &Path) -> Result<Event, String> {
+    let mut line = Vec::new();
+    open(path)?
+        .read_until(b'\n', &mut line)
+        .map_err(unreadable(path))?;
+    Ok(parse(line.as_slice(), path)?.events.remove(0))
+}
+
+fn open(path: &Path) -> Result<impl BufRead, String> {
+    File::open(path)
+        .map(BufReader::new)
+        .map_err(unreadable(path))
+}
+
+fn unreadable(path: &Path) -> impl Fn(std::io::Error) -> String {
+    |error| format!("cannot read {}: {error}", path.display())
+}
+
+pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
+    let mut events: Vec<Event> = Vec::new();
+    let mut line = Vec::new();
+    while log.read_until(b'\n', &mut line).map_err(unreadable(path))? > 0 {
+        match serde_json::from_slice(&line).and_then(plausible) {
+            Ok(event) => {
+                if events.is_empty() {
+                    check_start(&event, path)?;
+                }
+                events.push(event);
+            }
+            // A line without a line break may be incomplete.
+            Err(_) if !line.ends_with(b"\n") => break,
+            Err(error) => {
+                let (path, number) = (path.display(), events.len() + 1);
+                return Err(format!("{path}:{number}: not an event: {error}"));
+            }
+        }
+        line.clear();
+    }
+    if events.is_empty() {
+        let path = path.display();
+        return Err(format!(
+            "{path} has no complete event: the run ended before it wrote one"
+        ));
+    }
+    Ok(Log { events })
+}
+
+/// Rejects an event with an impossible time or step: reports could not show it, and calculations
+/// could overflow.
+fn plausible(event: Event) -> Result<Event, serde_json::Error> {
+    /// A hundred years, in seconds.
+    const LONGEST: f64 = 100.0 * 366.0 * 86400.0;
+    const STEPS: usize = 1 << 20;
+    let (time, step) = match &event.what {
+        What::StepPlanned { step, .. } | What::Choice { step, .. } => (None, Some(*step)),
+        What::SpanStarted { step, .. } | What::Fault { step, .. } => (None, *step),
+        What::Violation { since, .. } => (*since, None),
+        What::Stall { from, to } => (Some(from.abs().max(to.abs())), None),
+        What::SpanEnded { took: time, .. }
+        | What::ApiSample {
+            latency_ms: time, ..
+        }
+        | What::AppSample {
+            latency_ms: time, ..
+        }
+        | What::Write {
+            latency_ms: time, ..
+        }
+        | What::Stream { gap: time, .. } => (Some(*time), None),
+        _ => (None, None),
+    };
+    if event.at.abs().max(time.unwrap_or(0.0).abs()) > LONGEST
+        || step.is_some_and(|step| step > STEPS)
+    {
+        return Err(serde::de::Error::custom(
+            "the time or the step is out of range",
+        ));
+    }
+    Ok(event)
+}
+
+fn check_start(event: &Event, path: &Path) -> Result<(), String> {
+    let path = path.display();
+    match event.what {
+        What::RunStarted { format, .. } if format != FORMAT => Err(format!(
+            "{path} has format {format}, but this version reads only format {FORMAT}: use the version that wrote it"
+        )),
+        What::RunStarted { .. } => Ok(()),
+        _ => Err(format!(
+            "{path} does not begin with `run-started`: it is not a complete log of a run"
+        )),
+    }
+}

@@ -1,0 +1,571 @@
+//! The state of the cluster over time, computed from the events of a run.
+//!
+//! Live checks, invariants, reports and numbers all use this history, so they cannot disagree.
+
+mod api;
+mod faults;
+pub mod log;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::event::{
+    Etcd, EtcdHash, Event, Pod, Ready, Readyz, StreamState, Test, What, WritesAudit,
+};
+use crate::model::Doubt;
+use crate::model::Verb;
+use crate::model::{App, State};
+pub use api::{BlindSpot, Outage, Request, SHORTEST_OUTAGE, between, percentile};
+pub(crate) use faults::ActiveFault;
+pub use log::Log;
+
+/// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
+const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
+
+/// The current and past state of the cluster. Only [`History::apply`] changes it.
+#[derive(Debug, Default, Clone)]
+pub struct History {
+    /// The time of the latest event, in seconds since the run started.
+    pub now: f64,
+    /// The state of each machine, by name.
+    pub machines: BTreeMap<String, State>,
+    /// Nodes by name.
+    pub nodes: BTreeMap<String, Node>,
+    /// Existing pods by name.
+    pub pods: BTreeMap<String, Pod>,
+    /// The names of all DaemonSets.
+    pub daemon_sets: BTreeSet<String>,
+    /// Etcd members by the machine they are on.
+    pub etcd: BTreeMap<String, Seen<Etcd>>,
+    /// The machine of each etcd member, by its id.
+    pub members: BTreeMap<String, String>,
+    /// The latest known term of each etcd member, by its machine.
+    terms: BTreeMap<String, u64>,
+    /// Elections of etcd leaders, oldest first. The first one took place before the run began to
+    /// observe etcd.
+    pub elections: Vec<Election>,
+    /// The last comparison of the data of etcd's members.
+    pub hash: Option<Seen<EtcdHash>>,
+    /// The readiness that each API server reports, by machine.
+    pub servers: BTreeMap<String, Seen<Readyz>>,
+    /// All requests to the API through the balancer, in the order in which they ended.
+    pub requests: Vec<Request>,
+    /// All faults, in the order in which they were confirmed.
+    pub faults: Vec<ActiveFault>,
+    /// All writes through the balancer, in the order in which they ended.
+    pub writes: Vec<Request>,
+    /// The latest comparison of all writes in the cluster with the acknowledged ones.
+    pub audit: Option<Seen<WritesAudit>>,
+    /// The long watch of these writes.
+    pub stream: Stream,
+    /// The latest test for each check that needs one.
+    pub tests: BTreeMap<String, Seen<Test>>,
+    /// The last step that acted on each machine, by the machine's name.
+    pub disturbed: BTreeMap<String, Disturbance>,
+    /// The machine that holds the lease of each control plane component, by component.
+    pub leaders: BTreeMap<String, String>,
+    /// Earlier and current values of `leaders`, each with the host's time from which it was valid,
+    /// oldest first.
+    leaders_since: Vec<(Timestamp, BTreeMap<String, String>)>,
+    /// Whether each machine has the virtual address of the API.
+    pub addressed: BTreeMap<String, Seen<bool>>,
+    /// Each time that a machine got this address: when, in seconds since the run started, and the
+    /// machine.
+    pub moves: Vec<(f64, String)>,
+    /// The latest fault.
+    pub last_fault: Option<LastFault>,
+    /// The machines of the latest choice.
+    chosen: Vec<String>,
+    /// The machines of choices that have a name.
+    pub named_choices: BTreeMap<String, Vec<String>>,
+    /// The state of each watch, by the kind of object that it watches.
+    pub listed: BTreeMap<String, Listing>,
+    /// How many times a watch was disconnected.
+    pub watch_cuts: usize,
+    /// The requests to each application, in the order in which they ended.
+    pub apps: BTreeMap<String, Vec<Request>>,
+    /// Why each client could not send requests, oldest first.
+    pub unsent: BTreeMap<String, Vec<Seen<Doubt>>>,
+    /// The times in which Quorate did not run, as (start, end) in seconds since the run started.
+    stalls: Vec<(f64, f64)>,
+}
+
+/// The latest observation of something.
+#[derive(Debug, Clone)]
+pub struct Seen<T> {
+    /// When it was made, in seconds since the run started.
+    pub at: f64,
+    /// Since when all observations have been the same.
+    pub first: f64,
+    what: T,
+}
+
+impl<T: Clone + PartialEq> Seen<T> {
+    fn new(at: f64, what: &T) -> Self {
+        Self {
+            at,
+            first: at,
+            what: what.clone(),
+        }
+    }
+
+    /// Makes this the latest observation of its subject.
+    fn replace(mut self, subject: &str, latest: &mut BTreeMap<String, Self>) {
+        if let Some(before) = latest
+            .get(subject)
+            .filter(|before| before.what == self.what)
+        {
+            self.first = before.first;
+        }
+        latest.insert(subject.to_owned(), self);
+    }
+}
+
+impl<T> Deref for Seen<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.what
+    }
+}
+
+/// A node.
+#[derive(Debug, Default, Clone)]
+pub struct Node {
+    /// The status of its Ready condition.
+    pub ready: Ready,
+    /// The condition's reason.
+    pub reason: String,
+    /// Every change of the status, with its time in seconds since the run started, oldest first.
+    pub turns: Vec<(f64, Ready)>,
+    /// Every renewal of its lease by its kubelet, in seconds since the run started and by the
+    /// host's clock, oldest first.
+    pub renewals: Vec<(f64, Timestamp)>,
+}
+
+/// The result of an election.
+#[derive(Debug, Clone)]
+pub struct Election {
+    /// When a member first reported it, in seconds since the run started.
+    pub at: f64,
+    pub term: u64,
+    /// The id of the new leader, in hexadecimal.
+    pub leader: String,
+}
+
+/// The long watch of all writes.
+#[derive(Debug, Default, Clone)]
+pub struct Stream {
+    /// Whether it has ever been up to date.
+    pub begun: bool,
+    /// When it last reported its state, in seconds since the run started.
+    pub reported: f64,
+    /// When it last stopped delivering, in seconds since the run started. `None` while it is up to
+    /// date.
+    pub gap_since: Option<f64>,
+    /// Earlier gaps in delivery, as (start, end) in seconds since the run started.
+    pub gaps: Vec<(f64, f64)>,
+    /// When it was cut.
+    pub cuts: Vec<f64>,
+    /// How many acknowledged writes it did not deliver.
+    pub missed: u64,
+    /// How many changes it delivered twice.
+    pub repeated: u64,
+    /// How often it could not resume, and everything had to be listed again.
+    pub relisted: u64,
+    /// The latest error that disconnected it.
+    pub error: Option<String>,
+}
+
+/// The latest fault, which may have hit several machines.
+#[derive(Debug, Clone)]
+pub struct LastFault {
+    /// The step that injected it.
+    pub step: Option<usize>,
+    pub verb: Verb,
+    /// Who held the lease of each control plane component when it began.
+    pub leaders: BTreeMap<String, String>,
+}
+
+/// What a step last did to a machine.
+#[derive(Debug, Clone, Default)]
+pub struct Disturbance {
+    /// When the injection ended or the revert began, by the host's clock. Older observations of
+    /// the machine do not count.
+    pub wall: Timestamp,
+    /// When the machine last booted during the run, by the host's clock.
+    pub booted: Option<Timestamp>,
+}
+
+/// The state of a watch.
+#[derive(Debug, Clone, Default)]
+pub struct Listing {
+    /// When it last reported that it is up to date, in seconds since the run started.
+    pub at: Option<f64>,
+    /// Since when it has been disconnected, if it is.
+    pub cut: Option<f64>,
+    /// The latest error since then.
+    pub error: Option<Seen<String>>,
+}
+
+impl History {
+    /// The history of a run, from its events.
+    pub fn of<'a>(events: impl IntoIterator<Item = &'a Event>) -> Self {
+        let mut history = Self::default();
+        events.into_iter().for_each(|event| history.apply(event));
+        history
+    }
+
+    /// The machines of the latest choice, or of the choice with this name. Empty if there has been
+    /// no such choice.
+    pub fn chosen(&self, name: Option<&str>) -> &[String] {
+        match name {
+            None => &self.chosen,
+            Some(name) => self.named_choices.get(name).map_or(&[], Vec::as_slice),
+        }
+    }
+
+    /// The state of a machine, if it was seen to be off or paused.
+    pub fn halted(&self, machine: &str) -> Option<State> {
+        self.machines
+            .get(machine)
+            .copied()
+            .filter(|state| *state != State::Running)
+    }
+
+    /// The requests to an application, in the order in which they ended.
+    pub fn app(&self, app: &App) -> &[Request] {
+        self.apps.get(&app.to_string()).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether Quorate did not run for a part of this time.
+    pub fn has_stalled(&self, from: f64, to: f64) -> bool {
+        self.stalls
+            .iter()
+            .any(|(start, end)| from < *end && to > *start)
+    }
+
+    /// For how many seconds of this time Quorate did not run.
+    pub fn stalled(&self, from: f64, to: f64) -> f64 {
+        self.stalls
+            .iter()
+            .map(|(start, end)| (end.min(to) - start.max(from)).max(0.0))
+            .sum()
+    }
+
+    /// The faults that have halted or restarted the machine of a client in a pod.
+    pub fn power_faults(&self, client: &str) -> impl Iterator<Item = &ActiveFault> + use<'_> {
+        let machine = App::sender(client).map(str::to_owned);
+        let here = self
+            .faults
+            .iter()
+            .filter(move |fault| Some(&fault.machine) == machine.as_ref());
+        here.filter(|fault| fault.verb.halts() || matches!(fault.verb, Verb::Reboot | Verb::Crash))
+    }
+
+    /// The times between `from` and `to` in which the long watch delivered nothing, as (start,
+    /// end), in order.
+    pub fn watch_gaps(&self, from: f64, to: f64) -> Vec<(f64, f64)> {
+        let open = self
+            .stream
+            .gap_since
+            .filter(|_| self.stream.begun)
+            .map(|start| (start, to));
+        let mut all: Vec<_> = self.stream.gaps.iter().copied().chain(open).collect();
+        // A watch that hangs together with the API has no write to deliver, so it does not notice.
+        for outage in Outage::among(&self.requests, from, to) {
+            let written = between(
+                &self.writes,
+                outage.start,
+                outage.end - SHORTEST_OUTAGE.as_secs_f64(),
+            )
+            .any(|it| it.ok);
+            all.extend((!written).then_some((outage.start, outage.end)));
+        }
+        all.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let mut gaps: Vec<(f64, f64)> = Vec::new();
+        for (start, end) in all {
+            match gaps.last_mut() {
+                Some(last) if start <= last.1 => last.1 = last.1.max(end),
+                _ => gaps.push((start, end)),
+            }
+        }
+        // Only the part after a stall of Quorate counts.
+        let clipped = gaps.into_iter().map(|(start, end)| {
+            let resumed = self
+                .stalls
+                .iter()
+                .filter(|stall| stall.0 < end)
+                .map(|stall| stall.1)
+                .fold(from, f64::max);
+            (start.max(resumed), end.min(to))
+        });
+        clipped.filter(|(start, end)| start < end).collect()
+    }
+
+    /// The faults on a machine that are not over.
+    pub fn active_faults(&self, machine: &str) -> impl Iterator<Item = &ActiveFault> {
+        self.faults
+            .iter()
+            .filter(move |fault| fault.machine == machine && fault.over.is_none())
+    }
+
+    /// Adds an event.
+    pub fn apply(&mut self, event: &Event) {
+        self.now = self.now.max(event.at);
+        match &event.what {
+            What::Node {
+                node,
+                ready,
+                reason,
+                ..
+            } => self.node(event.at, node, *ready, reason),
+            What::NodeLease { node, renewed } => self.lease(event, node, *renewed),
+            What::Pod(pod) if pod.phase == "absent" => _ = self.pods.remove(&pod.pod),
+            What::Pod(pod) => _ = self.pods.insert(pod.pod.clone(), pod.clone()),
+            What::DaemonSet {
+                name, exists: true, ..
+            } => _ = self.daemon_sets.insert(name.clone()),
+            What::DaemonSet {
+                name,
+                exists: false,
+                ..
+            } => _ = self.daemon_sets.remove(name),
+            What::ComponentLease {
+                component, machine, ..
+            } => {
+                match machine {
+                    Some(machine) => self.leaders.insert(component.clone(), machine.clone()),
+                    None => self.leaders.remove(component),
+                };
+                if self
+                    .leaders_since
+                    .last()
+                    .is_none_or(|(_, leaders)| *leaders != self.leaders)
+                {
+                    self.leaders_since.push((event.wall, self.leaders.clone()));
+                }
+            }
+            What::VirtualAddress { machine, held } => {
+                self.addressed
+                    .insert(machine.clone(), Seen::new(event.at, held));
+                if *held && self.moves.last().is_none_or(|(_, last)| last != machine) {
+                    self.moves.push((event.at, machine.clone()));
+                }
+            }
+            What::Choice { machines, name, .. } => {
+                self.chosen.clone_from(machines);
+                self.named_choices
+                    .extend(name.iter().map(|name| (name.clone(), machines.clone())));
+            }
+            What::Watch {
+                of,
+                connected,
+                error,
+            } => {
+                let listing = self.listed.entry(of.clone()).or_default();
+                if *connected {
+                    *listing = Listing {
+                        at: Some(event.at),
+                        ..Listing::default()
+                    };
+                } else {
+                    // Every attempt to reconnect reports an error again.
+                    self.watch_cuts += usize::from(listing.cut.is_none());
+                    listing.cut.get_or_insert(event.at);
+                    listing.error = error.as_ref().map(|error| Seen::new(event.at, error));
+                }
+            }
+            What::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
+            What::AppSample { app, .. } => {
+                // A client that is frozen or shut down with its machine measures nothing.
+                let off = self
+                    .power_faults(app)
+                    .map(|fault| (fault.begun, fault.over.unwrap_or(f64::INFINITY)));
+                let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
+                self.apps
+                    .entry(app.clone())
+                    .or_default()
+                    .extend(Request::of(event, &pauses));
+            }
+            What::Unsent { client, doubt } => {
+                self.unsent
+                    .entry(client.clone())
+                    .or_default()
+                    .push(Seen::new(event.at, doubt));
+            }
+            What::Stall { from, to } => self.stall(*from, *to),
+            What::Etcd(etcd) => self.etcd(event.at, etcd),
+            What::EtcdHash(hash) => self.hash = Some(Seen::new(event.at, hash)),
+            What::Readyz(server) => {
+                Seen::new(event.at, server).replace(&server.machine, &mut self.servers)
+            }
+            What::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
+            What::WritesAudit(audit) => self.audit = Some(Seen::new(event.at, audit)),
+            What::Stream { .. } => self.stream(event.at, &event.what),
+            What::Test(test) if !self.has_stalled(test.began, event.at) => {
+                Seen::new(event.at, test).replace(&test.check, &mut self.tests);
+            }
+            What::Machine { machine, state, .. } => {
+                self.machines.insert(machine.clone(), *state);
+                faults::machine_is(&mut self.faults, machine, *state, event.began());
+            }
+            What::Procedure { machines } => {
+                for machine in machines {
+                    self.disturbed.entry(machine.clone()).or_default().wall = event.wall;
+                }
+            }
+            What::Fault { .. } => {
+                faults::apply(&mut self.faults, event);
+                self.disturb(event);
+            }
+            _ => {}
+        }
+    }
+
+    /// Forgets what clients measured while Quorate did not run.
+    pub fn stall(&mut self, from: f64, to: f64) {
+        // The monitor says so before the event arrives.
+        if self.stalls.contains(&(from, to)) {
+            return;
+        }
+        self.stalls.push((from, to));
+        for requests in [&mut self.requests, &mut self.writes]
+            .into_iter()
+            .chain(self.apps.values_mut())
+        {
+            requests.retain_mut(|request| request.survives(from, to));
+        }
+    }
+
+    fn node(&mut self, at: f64, name: &str, ready: Ready, reason: &str) {
+        let node = self.nodes.entry(name.to_owned()).or_default();
+        if node.turns.last().is_none_or(|(_, before)| *before != ready) {
+            node.turns.push((at, ready));
+        }
+        node.ready = ready;
+        reason.clone_into(&mut node.reason);
+    }
+
+    /// Converts the time of a renewal to the host's clock.
+    fn lease(&mut self, event: &Event, node: &str, renewed: Timestamp) {
+        let skew = |fault: &ActiveFault| {
+            if let Verb::SkewClock { by } = fault.verb {
+                Some(by)
+            } else {
+                None
+            }
+        };
+        let skew = self.active_faults(node).find_map(skew).unwrap_or_default();
+        let ago = event.wall.duration_since(renewed).saturating_add(skew);
+        // Whatever the node's clock says, the renewal is not younger than its report.
+        let ago = ago.max(SignedDuration::ZERO);
+        let renewed = event.wall.checked_sub(ago).unwrap_or(event.wall);
+        let renewals = &mut self.nodes.entry(node.to_owned()).or_default().renewals;
+        // API servers can report an old renewal again.
+        if renewals.last().is_none_or(|(_, last)| *last < renewed) {
+            renewals.push((event.at - ago.as_secs_f64(), renewed));
+        }
+    }
+
+    fn disturb(&mut self, event: &Event) {
+        let What::Fault {
+            step,
+            verb,
+            machine,
+            begun,
+            ..
+        } = &event.what
+        else {
+            return;
+        };
+        let before = self.disturbed.get(machine).and_then(|before| before.booted);
+        let booted = match verb {
+            Verb::Start | Verb::Crash => Some(*begun),
+            // Start times of pods are in whole seconds. A pod that started just before the reboot
+            // must not count as restarted.
+            Verb::Reboot => begun.checked_add(SHUTDOWN).ok(),
+            _ => before,
+        };
+        let wall = if verb.reverts() { *begun } else { event.wall };
+        self.disturbed
+            .insert(machine.clone(), Disturbance { wall, booted });
+        // A step that acts on several machines injects one fault.
+        let same = self
+            .last_fault
+            .as_ref()
+            .is_some_and(|last| last.step == *step);
+        if !verb.reverts() && !same {
+            let before = self.leaders_since.iter().rfind(|(since, _)| since <= begun);
+            let leaders = before
+                .map(|(_, leaders)| leaders.clone())
+                .unwrap_or_default();
+            self.last_fault = Some(LastFault {
+                step: *step,
+                verb: verb.clone(),
+                leaders,
+            });
+        }
+    }
+
+    fn etcd(&mut self, at: f64, etcd: &Etcd) {
+        self.members.extend(
+            etcd.member
+                .iter()
+                .map(|member| (member.clone(), etcd.machine.clone())),
+        );
+        if let (Some(term), Some(leader)) = (etcd.term, &etcd.leader) {
+            // A member's term decreases only if etcd was restored from a snapshot.
+            let restored = self
+                .terms
+                .insert(etcd.machine.clone(), term)
+                .is_some_and(|before| before > term);
+            if self
+                .elections
+                .last()
+                .is_none_or(|last| last.term < term || restored && last.term != term)
+            {
+                self.elections.push(Election {
+                    at,
+                    term,
+                    leader: leader.clone(),
+                });
+            }
+        }
+        self.etcd.insert(etcd.machine.clone(), Seen::new(at, etcd));
+    }
+
+    fn stream(&mut self, at: f64, what: &What) {
+        let What::Stream {
+            state,
+            gap,
+            missed,
+            repeated,
+            relisted,
+            error,
+            ..
+        } = what
+        else {
+            return;
+        };
+        let stream = &mut self.stream;
+        stream.reported = at;
+        (stream.missed, stream.repeated, stream.relisted) = (*missed, *repeated, *relisted);
+        stream
+            .cuts
+            .extend((*state == StreamState::Cut).then_some(at));
+        if error.is_some() {
+            stream.error.clone_from(error);
+        }
+        if *state == StreamState::Delivers {
+            if stream.begun && *gap > 0.0 {
+                stream.gaps.push((at - gap, at));
+            }
+            (stream.begun, stream.gap_since) = (true, None);
+        } else {
+            stream.gap_since.get_or_insert(at - gap);
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! The three answers to a check: it is true, it is false, or nobody could look. The third is never
+//! evidence for one of the others.
+
+use serde::{Deserialize, Serialize};
+
+/// The answer to a check.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "result", content = "reason", rename_all = "kebab-case")]
+pub enum Judgement {
+    /// Quorate has seen that it is true.
+    #[serde(alias = "holds")]
+    True,
+    /// Quorate has seen that it is false, for this reason.
+    #[serde(alias = "not-yet")]
+    False(String),
+    /// Nobody could look.
+    Unknown(Doubt),
+}
+
+/// Why nobody could look.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredDoubt")]
+pub struct Doubt {
+    pub obstacle: Obstacle,
+    pub reason: String,
+    /// When the last evidence arrived, in seconds since the run started, if that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<f64>,
+}
+
+/// What keeps Quorate from looking. It decides the verdict if the doubt lasts. Of several
+/// obstacles, the last in this list counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Obstacle {
+    /// The evidence has not arrived yet. The run is broken.
+    TooEarly,
+    /// The cluster does not show its state, for example because its API is down. The run has
+    /// failed.
+    Cluster,
+    /// Quorate or its host has a problem. The run is broken.
+    Quorate,
+}
+
+/// A doubt in an event log. Earlier versions wrote only the reason.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum StoredDoubt {
+    Whole {
+        obstacle: Obstacle,
+        reason: String,
+        since: Option<f64>,
+    },
+    Reason(String),
+}
+
+impl From<StoredDoubt> for Doubt {
+    fn from(stored: StoredDoubt) -> Self {
+        match stored {
+            StoredDoubt::Whole {
+                obstacle,
+                reason,
+                since,
+            } => Self {
+                obstacle,
+                reason,
+                since,
+            },
+            StoredDoubt::Reason(reason) => Self::new(Obstacle::TooEarly, reason),
+        }
+    }
+}
+
+impl Doubt {
+    pub fn new(obstacle: Obstacle, reason: impl Into<String>) -> Self {
+        Self {
+            obstacle,
+            reason: reason.into(),
+            since: None,
+        }
+    }
+
+    /// The same doubt, if the last evidence arrived at this time.
+    pub fn since(self, at: f64) -> Self {
+        Self {
+            since: Some(at),
+            ..self
+        }
+    }
+
+    /// Both doubts as one.
+    pub fn and(
+        self,
+        Self {
+            obstacle,
+            reason,
+            since,
+        }: Self,
+    ) -> Self {
+        Self {
+            obstacle: self.obstacle.max(obstacle),
+            reason: format!("{}; {reason}", self.reason),
+            since: self.since.zip(since).map(|(one, other)| one.min(other)),
+        }
+    }
+}
+
+impl From<Doubt> for Judgement {
+    fn from(doubt: Doubt) -> Self {
+        Self::Unknown(doubt)
+    }
+}
+
+impl Judgement {
+    /// Nobody could look.
+    pub fn unknown(obstacle: Obstacle, reason: impl Into<String>) -> Self {
+        Doubt::new(obstacle, reason).into()
+    }
+
+    /// False if there is a problem, and true otherwise. Only for things that Quorate has seen.
+    pub fn unless(problem: Option<String>) -> Self {
+        problem.map_or(Self::True, Self::False)
+    }
+
+    /// False if any part is false. Otherwise unknown if any part is unknown.
+    pub fn all(parts: impl IntoIterator<Item = Self>) -> Self {
+        parts
+            .into_iter()
+            .fold(Self::True, |all, part| match (all, part) {
+                (Self::False(one), Self::False(other)) => Self::False(format!("{one}; {other}")),
+                (Self::False(reason), _) | (_, Self::False(reason)) => Self::False(reason),
+                (Self::Unknown(one), Self::Unknown(other)) => Self::Unknown(one.and(other)),
+                (Self::True, part) | (part, Self::True) => part,
+            })
+    }
+
+    /// The opposite, which is false for this reason. The opposite of unknown is unknown.
+    pub fn negated(self, reason: impl FnOnce() -> String) -> Self {
+        match self {
+            Self::True => Self::False(reason()),
+            Self::False(_) => Self::True,
+            Self::Unknown(doubt) => Self::Unknown(doubt),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_false_part_decides_and_otherwise_an_unknown_one() {
+        let wrong = |reason: &str| Judgement::False(reason.to_owned());
+        let early = || Doubt::new(Obstacle::TooEarly, "early").since(7.0).into();
+        let hidden = || Doubt::new(Obstacle::Cluster, "hidden").since(3.0).into();
+        let own = || Judgement::unknown(Obstacle::Quorate, "own");
+        assert_eq!(Judgement::all([]), Judgement::True);
+        assert_eq!(
+            Judgement::all([wrong("a"), own(), Judgement::True, wrong("b")]),
+            wrong("a; b")
+        );
+        assert_eq!(Judgement::all([own(), wrong("a")]), wrong("a"));
+        let both = Doubt::new(Obstacle::Cluster, "early; hidden").since(3.0);
+        assert_eq!(
+            Judgement::all([early(), Judgement::True, hidden()]),
+            both.into()
+        );
+        assert_eq!(
+            Judgement::all([own(), hidden()]),
+            Judgement::unknown(Obstacle::Quorate, "own; hidden")
+        );
+    }
+
+    #[test]
+    fn the_answers_in_old_and_new_logs_can_be_read() {
+        let read = |text: &str| serde_json::from_str::<Judgement>(text).unwrap();
+        assert_eq!(read(r#"{"result":"holds"}"#), Judgement::True);
+        assert_eq!(
+            read(r#"{"result":"not-yet","reason":"no"}"#),
+            Judgement::False("no".to_owned())
+        );
+        assert_eq!(
+            read(r#"{"result":"unknown","reason":"wait"}"#),
+            Judgement::unknown(Obstacle::TooEarly, "wait")
+        );
+        let new = Judgement::unknown(Obstacle::Quorate, "no ssh");
+        assert_eq!(read(&serde_json::to_string(&new).unwrap()), new);
+    }
+}

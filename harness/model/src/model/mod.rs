@@ -1,0 +1,24 @@
+//! The data types of scenarios and topologies: machines, services, targets and faults.
+
+mod app;
+mod attachment;
+mod judgement;
+mod kubernetes;
+mod layout;
+pub mod named;
+mod network_plugin;
+mod service;
+mod target;
+mod topology;
+mod verb;
+
+pub use app::*;
+pub use attachment::*;
+pub use judgement::*;
+pub use kubernetes::*;
+pub use layout::*;
+pub use network_plugin::*;
+pub use service::*;
+pub use target::*;
+pub use topology::*;
+pub use verb::*;

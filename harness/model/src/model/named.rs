@@ -1,0 +1,31 @@
+//! Enums whose variants have a name in files.
+
+/// Defines such an enum. The name of each variant is written once, and used by serde, `as_str`,
+/// `Display` and `WORDS`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! named {
+    ($(#[$about:meta])* $visibility:vis enum $type:ident { $($(#[$variant_about:meta])* $variant:ident = $name:literal,)* }) => {
+        $(#[$about])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+        $visibility enum $type { $($(#[$variant_about])* #[serde(rename = $name)] $variant,)* }
+
+        impl $type {
+            /// All variants with their names.
+            #[allow(dead_code, reason = "only some of these enums are read from files")]
+            $visibility const WORDS: &[(&str, Self)] = &[$(($name, Self::$variant)),*];
+
+            /// Its name in files.
+            $visibility fn as_str(self) -> &'static str {
+                match self { $(Self::$variant => $name),* }
+            }
+        }
+
+        impl std::fmt::Display for $type {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.pad(self.as_str())
+            }
+        }
+    };
+}
+pub use named;

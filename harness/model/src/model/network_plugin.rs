@@ -1,0 +1,140 @@
+//! The network plugin of a topology: `bridge`, `calico`, `calico:3.32.1`, `calico:3.32.1@sha256:…`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use semver::Version;
+
+/// What connects pods.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NetworkPlugin {
+    /// A bridge on each machine and static routes between them.
+    Bridge,
+    Calico(CalicoRelease),
+}
+
+impl NetworkPlugin {
+    /// The release of Calico, if it is Calico.
+    pub fn into_calico(self) -> Option<CalicoRelease> {
+        if let Self::Calico(release) = self {
+            Some(release)
+        } else {
+            None
+        }
+    }
+}
+
+/// A release of Calico.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CalicoRelease {
+    /// Its version, for example `3.32.1`.
+    pub version: String,
+    /// The expected SHA-256 sum of its archive in lower-case hexadecimal. Not checked if missing.
+    pub sha256: Option<String>,
+}
+
+/// The default release of Calico.
+pub const CALICO: &str = "3.32.1";
+
+/// The error for an invalid network plugin.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "write `bridge`, `calico` or `calico:{CALICO}`; to test another plugin, use your own cluster (`quorate attach`)"
+)]
+pub struct NotAPlugin;
+
+impl FromStr for NetworkPlugin {
+    type Err = NotAPlugin;
+
+    fn from_str(text: &str) -> Result<Self, NotAPlugin> {
+        if text == "bridge" {
+            return Ok(Self::Bridge);
+        }
+        let rest = text.strip_prefix("calico").ok_or(NotAPlugin)?;
+        let (version, sha256) = match rest.split_once('@') {
+            Some((version, digest)) => (
+                version,
+                Some(digest.strip_prefix("sha256:").ok_or(NotAPlugin)?),
+            ),
+            None => (rest, None),
+        };
+        let version = if version.is_empty() {
+            CALICO
+        } else {
+            version.strip_prefix(':').ok_or(NotAPlugin)?
+        };
+        let version = version.strip_prefix('v').unwrap_or(version);
+        if !is_release(version) || !sha256.is_none_or(is_sha256) {
+            return Err(NotAPlugin);
+        }
+        Ok(Self::Calico(CalicoRelease {
+            version: version.to_owned(),
+            sha256: sha256.map(str::to_owned),
+        }))
+    }
+}
+
+impl fmt::Display for NetworkPlugin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self::Calico(CalicoRelease { version, sha256 }) = self else {
+            return f.write_str("bridge");
+        };
+        write!(f, "calico:{version}")?;
+        sha256.iter().try_for_each(|sum| write!(f, "@sha256:{sum}"))
+    }
+}
+
+fn is_release(version: &str) -> bool {
+    Version::parse(version).is_ok_and(|version| version.pre.is_empty() && version.build.is_empty())
+}
+
+fn is_sha256(sum: &str) -> bool {
+    sum.len() == 64
+        && sum
+            .bytes()
+            .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plugin_may_have_a_version_and_a_checksum() {
+        let sum = "0123456789abcdef".repeat(4);
+        for text in [
+            "bridge",
+            "calico:3.31.2",
+            &format!("calico:3.31.2@sha256:{sum}"),
+        ] {
+            assert_eq!(text.parse::<NetworkPlugin>().unwrap().to_string(), text);
+        }
+        assert_eq!(
+            "calico".parse::<NetworkPlugin>().unwrap().to_string(),
+            format!("calico:{CALICO}")
+        );
+        assert_eq!(
+            "calico:v3.30.0"
+                .parse::<NetworkPlugin>()
+                .unwrap()
+                .to_string(),
+            "calico:3.30.0"
+        );
+    }
+
+    #[test]
+    fn other_texts_are_rejected() {
+        for text in [
+            "",
+            "Calico",
+            "bridge:1.0.0",
+            "calico:",
+            "calico:3.32",
+            "calico:3.../",
+            "calico@sha256:AB",
+            "calicos",
+        ] {
+            assert!(text.parse::<NetworkPlugin>().is_err(), "{text}");
+        }
+    }
+}

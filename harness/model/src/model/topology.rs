@@ -1,0 +1,404 @@
+//! The topology of a cluster: its machines, Kubernetes, balancer and workload.
+
+use std::fmt;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use indexmap::IndexMap;
+use ipnet::Ipv4Net;
+use serde::{Deserialize, Serialize};
+
+use super::named::named;
+use super::{Attachment, KubernetesVersion, Layout, NetworkPlugin};
+use crate::source::Source;
+
+/// The network of a topology that names none. If it is in use, the machines move to another one.
+pub const DEFAULT_NETWORK: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(172, 27, 11, 0), 24);
+
+/// The usual port of API servers.
+pub const API_PORT: u16 = 6443;
+
+/// The size in bytes of the separate file system for etcd's data, which machines get if a step
+/// fills it. It has room for a database and several write-ahead logs of 64 MB.
+pub const ETCD_DISK: u64 = 512 << 20;
+
+/// The name of a machine and of its node: a lower-case DNS label.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct MachineName(pub String);
+
+impl MachineName {
+    /// The name as text.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Joins names with commas.
+    pub fn list(names: &[Self]) -> String {
+        names
+            .iter()
+            .map(Self::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+}
+
+impl fmt::Display for MachineName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+/// A cluster of machines.
+#[derive(Debug, Clone)]
+pub struct Topology {
+    pub name: String,
+    /// The private network that all machines share.
+    pub network: Ipv4Net,
+    /// The machines in the order of the file, with at least one master.
+    pub machines: IndexMap<MachineName, Machine>,
+    /// Where Kubernetes keeps its services and files.
+    pub layout: &'static Layout,
+    /// Who builds the cluster.
+    pub origin: Origin,
+}
+
+/// Who builds a cluster.
+#[derive(Debug, Clone)]
+pub enum Origin {
+    /// Quorate.
+    Built(Recipe),
+    /// Somebody else, before the run.
+    Attached(Attachment),
+}
+
+/// What Quorate installs on the machines of a cluster.
+#[derive(Debug, Clone)]
+pub struct Recipe {
+    /// Whether Quorate may move the machines to another network, because the user has not chosen
+    /// one.
+    pub any_network: bool,
+    /// The DNS domain of the machines' host names.
+    pub domain: String,
+    /// The Kubernetes that runs on it.
+    pub kubernetes: Kubernetes,
+    /// The settings of the balancer.
+    pub load_balancer: LoadBalancer,
+    /// The address that moves between several balancers.
+    pub virtual_address: Option<Ipv4Addr>,
+    /// What runs on the cluster.
+    pub workload: Workload,
+}
+
+impl Topology {
+    /// Moves all machines to another network of the same size, where they stay.
+    pub fn move_to(&mut self, network: Ipv4Net) {
+        self.network = network;
+        for machine in self.machines.values_mut() {
+            machine.ip = relocate(machine.ip, network);
+        }
+        if let Origin::Built(recipe) = &mut self.origin {
+            recipe.any_network = false;
+            recipe.virtual_address = recipe
+                .virtual_address
+                .map(|address| relocate(address, network));
+        }
+    }
+
+    /// The memory of all machines together, in bytes.
+    pub fn memory(&self) -> u64 {
+        self.machines.values().map(|machine| machine.memory).sum()
+    }
+
+    /// The machines of a role, in the order of the file.
+    pub fn of_role(&self, role: Role) -> impl Iterator<Item = &Machine> {
+        self.machines
+            .values()
+            .filter(move |machine| machine.role == role)
+    }
+
+    /// The masters, in the order of the file. The first initializes the cluster.
+    pub fn masters(&self) -> impl Iterator<Item = &Machine> {
+        self.of_role(Role::Master)
+    }
+
+    /// The machines with an etcd member, in the order of the file.
+    pub fn members(&self) -> impl Iterator<Item = &Machine> {
+        self.of_role(self.roles().etcd)
+    }
+
+    /// Which machines run etcd and the balancers.
+    pub fn roles(&self) -> Roles {
+        Roles::new(|role| self.of_role(role).next().is_some())
+    }
+
+    /// Whether etcd has its own machines.
+    pub fn external_etcd(&self) -> bool {
+        self.of_role(Role::Etcd).next().is_some()
+    }
+
+    /// The nodes of the cluster, in the order of the file.
+    pub fn nodes(&self) -> impl Iterator<Item = &Machine> {
+        self.machines
+            .values()
+            .filter(|machine| matches!(machine.role, Role::Master | Role::Worker))
+    }
+
+    /// The machines that can have the virtual address. In other people's clusters, masters may have
+    /// it although there are balancers.
+    pub fn address_candidates(&self) -> impl Iterator<Item = &Machine> {
+        let can_have = |role| {
+            role == self.roles().balancer || role == Role::Master && self.attachment().is_some()
+        };
+        self.machines
+            .values()
+            .filter(move |machine| can_have(machine.role))
+    }
+
+    /// Whether the workload has an object of this kind and name.
+    pub fn has_object(&self, kind: &str, name: &str) -> bool {
+        self.recipe()
+            .is_some_and(|recipe| recipe.workload.names(kind).contains(&name))
+    }
+
+    /// The machines that run the pods of a DaemonSet.
+    pub fn placed(&self, pods: Placement) -> impl Iterator<Item = &Machine> {
+        self.nodes()
+            .filter(move |machine| pods == Placement::OnePerNode || machine.role == Role::Master)
+    }
+
+    /// The DNS domain of the machines' host names, if Quorate builds the cluster.
+    pub fn domain(&self) -> &str {
+        self.recipe().map_or("", |recipe| recipe.domain.as_str())
+    }
+
+    /// What Quorate installs on the machines, if it builds the cluster.
+    pub fn recipe(&self) -> Option<&Recipe> {
+        if let Origin::Built(recipe) = &self.origin {
+            Some(recipe)
+        } else {
+            None
+        }
+    }
+
+    /// The port of the API servers.
+    pub fn api_port(&self) -> u16 {
+        self.attachment()
+            .map_or(API_PORT, |attachment| attachment.api_port)
+    }
+
+    /// The address that moves between machines, so that clients always reach the API.
+    pub fn virtual_address(&self) -> Option<Ipv4Addr> {
+        let Some(attachment) = self.attachment() else {
+            return self.recipe()?.virtual_address;
+        };
+        let address = address_in(attachment.api.as_ref()?)?;
+        self.machines
+            .values()
+            .all(|machine| machine.ip != address)
+            .then_some(address)
+    }
+
+    /// The machines in front of the API servers, which share the virtual address if there is one.
+    /// They may be the masters.
+    pub fn balancers(&self) -> impl Iterator<Item = &Machine> {
+        self.of_role(self.roles().balancer)
+    }
+
+    /// The master whose own address clients use for the API, instead of a balancer's.
+    pub fn sole_api(&self) -> Option<&Machine> {
+        let api = self.attachment()?.api.as_ref()?;
+        self.masters().find(|master| {
+            api.split(['/', ':'])
+                .any(|part| part.parse() == Ok(master.ip))
+        })
+    }
+
+    /// How to reach the cluster, if somebody else built it.
+    pub fn attachment(&self) -> Option<&Attachment> {
+        if let Origin::Attached(attachment) = &self.origin {
+            Some(attachment)
+        } else {
+            None
+        }
+    }
+}
+
+/// The host of a URL, if it is an IPv4 address.
+pub fn address_in(url: &str) -> Option<Ipv4Addr> {
+    url.parse::<http::Uri>().ok()?.host()?.parse().ok()
+}
+
+/// Moves an address to another network of the same size.
+pub fn relocate(ip: Ipv4Addr, net: Ipv4Net) -> Ipv4Addr {
+    Ipv4Addr::from_bits((ip.to_bits() & net.hostmask().to_bits()) | net.network().to_bits())
+}
+
+/// One machine of a topology.
+#[derive(Debug, Clone)]
+pub struct Machine {
+    pub name: MachineName,
+    pub role: Role,
+    /// Its address on the private network.
+    pub ip: Ipv4Addr,
+    /// Its memory in bytes.
+    pub memory: u64,
+    /// Its number of CPUs.
+    pub cpus: u32,
+}
+
+named! {
+    /// The role of a machine.
+    #[derive(Hash)]
+    pub enum Role {
+        /// HAProxy in front of the API servers.
+        Balancer = "balancer",
+        /// A control plane node, with an etcd member unless etcd has its own machines.
+        Master = "master",
+        /// Only an etcd member. Not a node of the cluster.
+        Etcd = "etcd",
+        /// A node without a control plane.
+        Worker = "worker",
+    }
+}
+
+impl Role {
+    pub const ALL: [Self; 4] = [Self::Balancer, Self::Master, Self::Etcd, Self::Worker];
+
+    /// What several machines with this role are called.
+    pub fn plural(self) -> &'static str {
+        match self {
+            Self::Balancer => "balancers",
+            Self::Master => "masters",
+            Self::Etcd => "etcd machines",
+            Self::Worker => "workers",
+        }
+    }
+}
+
+/// The roles of the machines that run etcd and the balancers. Without machines of their own, both
+/// run on the masters.
+#[derive(Debug, Clone, Copy)]
+pub struct Roles {
+    pub etcd: Role,
+    pub balancer: Role,
+}
+
+impl Roles {
+    /// `exists` says whether the cluster has a machine with a role.
+    pub fn new(exists: impl Fn(Role) -> bool) -> Self {
+        let or_master = |role| if exists(role) { role } else { Role::Master };
+        Self {
+            etcd: or_master(Role::Etcd),
+            balancer: or_master(Role::Balancer),
+        }
+    }
+}
+
+named! {
+    /// The state of a machine.
+    pub enum State {
+        /// It runs.
+        Running = "running",
+        /// It is off.
+        Stopped = "stopped",
+        /// It is frozen.
+        Paused = "paused",
+        /// It does not exist.
+        Absent = "absent",
+    }
+}
+
+named! {
+    /// The machines that run the pods of a DaemonSet.
+    pub enum Placement {
+        /// One on every master.
+        OnePerMaster = "one-per-master",
+        /// One on every node.
+        OnePerNode = "one-per-node",
+    }
+}
+
+/// The Kubernetes of a topology.
+#[derive(Debug, Clone)]
+pub struct Kubernetes {
+    /// If absent, the run chooses the default version.
+    pub version: Option<KubernetesVersion>,
+    /// The version that the cluster starts with if steps upgrade it to `version`. If absent, it is
+    /// the minor release before that.
+    pub upgraded_from: Option<KubernetesVersion>,
+    /// The network of the pods.
+    pub pod_subnet: Ipv4Net,
+    pub network_plugin: NetworkPlugin,
+}
+
+/// The settings of the balancer.
+#[derive(Debug, Clone)]
+pub struct LoadBalancer {
+    /// HAProxy's settings, by the names of the template's variables.
+    pub settings: minijinja::Value,
+    /// A custom template for HAProxy's configuration.
+    pub template: Option<Arc<Source>>,
+    /// The program of kube-vip on this host, if that takes the place of HAProxy and keepalived.
+    pub kube_vip: Option<PathBuf>,
+}
+
+/// What runs on the cluster.
+#[derive(Debug, Clone)]
+pub enum Workload {
+    /// The default workload: the DaemonSet and Service `sh-cgi`.
+    ShCgi,
+    /// A custom manifest.
+    Manifest {
+        path: PathBuf,
+        text: String,
+        /// The kinds and names of the objects that checks can name.
+        objects: Vec<(String, String)>,
+    },
+}
+
+impl fmt::Display for Workload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ShCgi => f.write_str("DaemonSet sh-cgi"),
+            Self::Manifest { path, .. } => write!(f, "{}", path.display()),
+        }
+    }
+}
+
+impl Workload {
+    /// The names of the objects of a kind that checks can name.
+    pub fn names(&self, kind: &str) -> Vec<&str> {
+        match self {
+            Self::ShCgi => ["sh-cgi"]
+                .into_iter()
+                .filter(|_| matches!(kind, "DaemonSet" | "Service"))
+                .collect(),
+            Self::Manifest { objects, .. } => objects
+                .iter()
+                .filter(|(other, _)| other == kind)
+                .map(|(_, name)| name.as_str())
+                .collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn relocation_keeps_the_host_part() {
+        for (ip, net, moved) in [
+            ("172.27.11.10", "10.0.5.0/24", "10.0.5.10"),
+            ("172.27.11.200", "10.1.0.0/16", "10.1.11.200"),
+            ("172.27.11.13", "10.0.0.8/29", "10.0.0.13"),
+        ] {
+            assert_eq!(
+                relocate(ip.parse().unwrap(), net.parse().unwrap()).to_string(),
+                moved
+            );
+        }
+    }
+}

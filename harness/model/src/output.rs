@@ -1,0 +1,114 @@
+//! Standard output and standard error, without escape sequences other than colors.
+//!
+//! Reports quote machines, programs and files that nobody checked. Escape sequences in them could
+//! clear the screen or write to the clipboard. All output goes through this module, so the code
+//! that formats text does not have to care.
+
+use std::fmt;
+use std::io::{Result, Write};
+
+/// Removes control characters and escape sequences from everything that is written, except colors.
+pub struct Safe<W>(pub W);
+
+/// Standard output, with colors if the terminal supports them.
+#[expect(clippy::disallowed_methods, reason = "wrapped in `Safe`")]
+pub fn stdout() -> Safe<anstream::Stdout> {
+    Safe(anstream::stdout())
+}
+
+/// Standard error, with colors if the terminal supports them.
+#[expect(clippy::disallowed_methods, reason = "wrapped in `Safe`")]
+pub fn stderr() -> Safe<anstream::Stderr> {
+    Safe(anstream::stderr())
+}
+
+/// An error message without the number that the standard library adds: `No such file or directory
+/// (os error 2)`.
+pub fn without_number(error: &str) -> String {
+    let parts = error
+        .split_once(" (os error ")
+        .and_then(|(text, rest)| Some([text, rest.split_once(')')?.1]));
+    parts.map_or(error.to_owned(), |parts| parts.concat())
+}
+
+impl<W: Write> Write for Safe<W> {
+    fn write(&mut self, bytes: &[u8]) -> Result<usize> {
+        self.0
+            .write_all(safe(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        Ok(bytes.len())
+    }
+
+    /// Writes the text in one piece, because a color that is split would not be recognized.
+    fn write_fmt(&mut self, text: fmt::Arguments<'_>) -> Result<()> {
+        self.write_all(text.to_string().as_bytes())
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.0.flush()
+    }
+}
+
+/// Replaces control characters and escape sequences with question marks, except colors.
+pub fn safe(text: &str) -> String {
+    let mut parts = text.split('\u{1b}');
+    let mut safe: String = parts
+        .next()
+        .unwrap_or_default()
+        .chars()
+        .map(visible)
+        .collect();
+    for part in parts {
+        safe.push(if is_color(part) { '\u{1b}' } else { '?' });
+        safe.extend(part.chars().map(visible));
+    }
+    safe
+}
+
+/// Whether the text after an escape character starts with a color, such as `[1;31m`.
+fn is_color(text: &str) -> bool {
+    let codes = text
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once('m'))
+        .map(|(codes, _)| codes);
+    codes.is_some_and(|codes| {
+        codes
+            .bytes()
+            .all(|byte| byte.is_ascii_digit() || byte == b';')
+    })
+}
+
+/// Replaces a character that controls the terminal or changes the direction of text.
+pub(crate) fn visible(c: char) -> char {
+    match c {
+        '\n' | '\t' => c,
+        '\r' => ' ',
+        '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => '?',
+        c if c.is_control() => '?',
+        c => c,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_colors_reach_the_terminal() {
+        for (text, shown) in [
+            ("a\tb\nü", "a\tb\nü"),
+            (
+                "\u{1b}[1m\u{1b}[38;2;1;2;3mred\u{1b}[0m",
+                "\u{1b}[1m\u{1b}[38;2;1;2;3mred\u{1b}[0m",
+            ),
+            ("\u{1b}]0;title\u{7}", "?]0;title?"),
+            ("\u{1b}]52;c;cm0gLXJm\u{1b}\\", "?]52;c;cm0gLXJm?\\"),
+            ("\u{1b}[2J\u{1b}[Hm", "?[2J?[Hm"),
+            ("\u{9b}2J\u{8}\u{202e}", "?2J??"),
+            ("PASSED\rFAILED\u{1b}", "PASSED FAILED?"),
+        ] {
+            let mut written = Vec::new();
+            write!(Safe(&mut written), "{text}").unwrap();
+            assert_eq!(String::from_utf8(written).unwrap(), shown);
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! The text of a file and places in it.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Read};
+use std::iter;
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+use miette::{MietteError, MietteSpanContents, SourceCode, SourceSpan, SpanContents};
+
+use crate::text::format_size;
+
+/// The largest file that is read.
+pub const MAX_BYTES: u64 = 1 << 20;
+
+/// The text of a file, without a byte order mark.
+#[derive(Debug)]
+pub struct Source {
+    pub path: PathBuf,
+    pub text: String,
+    /// The byte offset of each line.
+    line_starts: Vec<usize>,
+}
+
+impl Source {
+    pub fn new(path: &Path, text: &str) -> Arc<Self> {
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_owned();
+        let line_starts = iter::once(0)
+            .chain(text.match_indices('\n').map(|(at, _)| at + 1))
+            .collect();
+        Arc::new(Self {
+            path: path.to_owned(),
+            text,
+            line_starts,
+        })
+    }
+
+    /// Reads a file that something in `folder` refers to.
+    pub fn open(path: &Path, folder: &Path) -> io::Result<Arc<Self>> {
+        let problem = if !may_read(path, folder) {
+            "this is outside the repository or folder, or a link that leads there; copy it into the folder"
+        } else if path.is_dir() {
+            "this is a folder"
+        } else if !path.is_file() {
+            "there is no file with this path"
+        } else {
+            let mut bytes = Vec::new();
+            File::open(path)?
+                .take(MAX_BYTES + 1)
+                .read_to_end(&mut bytes)?;
+            if bytes.len() as u64 > MAX_BYTES {
+                return Err(io::Error::other(format!(
+                    "larger than {}",
+                    format_size(MAX_BYTES)
+                )));
+            }
+            let text =
+                String::from_utf8(bytes).map_err(|_| io::Error::other("not encoded in UTF-8"))?;
+            return Ok(Self::new(path, &text));
+        };
+        Err(io::Error::other(problem))
+    }
+
+    /// The folder of the file. Paths in the file are relative to it.
+    pub fn folder(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new(""))
+    }
+
+    /// A line, counted from 0.
+    pub fn line(self: &Arc<Self>, number: usize) -> Place {
+        let start = self.line_start(number);
+        let line = self.text[start..].lines().next().unwrap_or_default();
+        Place::new(
+            self,
+            start + line.len() - line.trim_start().len(),
+            start + line.trim_end().len(),
+        )
+    }
+
+    /// The byte offset of a line, counted from 0. After the last line, this is the end of the text.
+    fn line_start(&self, number: usize) -> usize {
+        self.line_starts
+            .get(number)
+            .copied()
+            .unwrap_or(self.text.len())
+    }
+
+    /// The number of the line with this byte offset, counted from 0.
+    fn line_at(&self, offset: usize) -> usize {
+        self.line_starts.partition_point(|start| *start <= offset) - 1
+    }
+}
+
+/// Counts columns in characters; miette's own sources count them in bytes.
+impl SourceCode for Source {
+    fn read_span<'a>(
+        &'a self,
+        span: &SourceSpan,
+        lines_before: usize,
+        lines_after: usize,
+    ) -> Result<Box<dyn SpanContents<'a> + 'a>, MietteError> {
+        // Miette would search the whole text for each message.
+        let start = self.line_start(self.line_at(span.offset()).saturating_sub(lines_before));
+        let span = SourceSpan::from((span.offset() - start, span.len()));
+        let found = self.text[start..].read_span(&span, lines_before, lines_after)?;
+        let span = SourceSpan::from((start + found.span().offset(), found.span().len()));
+        let before =
+            &self.text.as_bytes()[self.line_start(self.line_at(span.offset()))..span.offset()];
+        let column = String::from_utf8_lossy(before).chars().count();
+        let line = self.line_at(start) + found.line();
+        let name = self.path.display().to_string();
+        Ok(Box::new(MietteSpanContents::new_named(
+            name,
+            found.data(),
+            span,
+            line,
+            column,
+            found.line_count(),
+        )))
+    }
+}
+
+/// Whether a file in `folder` may refer to the file at `path`: if both are in the same Git
+/// repository, or, outside of one, if it is in that folder or below.
+///
+/// Scenarios may come from strangers, and messages quote the files that they name. So links are
+/// followed first, and `.git`, where CI systems keep credentials, is excluded. A missing file may
+/// be read, which gives the better message.
+fn may_read(path: &Path, folder: &Path) -> bool {
+    let Ok(folder) = std::path::absolute(Path::new(".").join(folder)) else {
+        return false;
+    };
+    let folder = folder
+        .components()
+        .fold(PathBuf::new(), |mut folder, part| {
+            if part == Component::ParentDir {
+                _ = folder.pop();
+            } else {
+                folder.push(part);
+            }
+            folder
+        });
+    let root = folder
+        .ancestors()
+        .find(|folder| folder.join(".git").exists())
+        .unwrap_or(&folder);
+    let Ok(path) = path.canonicalize() else {
+        return true;
+    };
+    let within = |root: PathBuf| {
+        path.strip_prefix(root)
+            .is_ok_and(|path| path.iter().all(|part| part != ".git"))
+    };
+    root.canonicalize().is_ok_and(within)
+}
+
+/// A part of a file.
+#[derive(Clone)]
+pub struct Place {
+    pub source: Arc<Source>,
+    pub start: usize,
+    pub end: usize,
+}
+
+impl Place {
+    /// The text between two byte offsets, which are rounded down to the start of a character.
+    pub fn new(source: &Arc<Source>, start: usize, end: usize) -> Self {
+        let floor = |at: usize| {
+            (0..=at.min(source.text.len()))
+                .rfind(|at| source.text.is_char_boundary(*at))
+                .unwrap_or(0)
+        };
+        let start = floor(start);
+        Self {
+            source: Arc::clone(source),
+            start,
+            end: floor(end).max(start),
+        }
+    }
+
+    /// The text of this part.
+    pub fn text(&self) -> &str {
+        &self.source.text[self.start..self.end]
+    }
+
+    /// The line, from 1.
+    pub fn line(&self) -> usize {
+        1 + self.source.line_at(self.start)
+    }
+
+    /// The same as in events.
+    pub fn line_number(&self) -> u32 {
+        u32::try_from(self.line()).unwrap_or(u32::MAX)
+    }
+
+    /// The column in characters, from 1.
+    pub fn column(&self) -> usize {
+        1 + self.source.text[self.line_start()..self.start]
+            .chars()
+            .count()
+    }
+
+    /// The length of the line in bytes.
+    pub fn line_len(&self) -> usize {
+        let rest = &self.source.text[self.line_start()..];
+        rest.find('\n').unwrap_or(rest.len())
+    }
+
+    /// The length in bytes of its lines, the one before them and the one after them.
+    pub fn excerpt_len(&self) -> usize {
+        let first = self.source.line_at(self.start).saturating_sub(1);
+        let last = self.source.line_at(self.end) + 1;
+        self.source.line_start(last + 1) - self.source.line_start(first)
+    }
+
+    fn line_start(&self) -> usize {
+        self.source.line_start(self.source.line_at(self.start))
+    }
+}
+
+impl fmt::Debug for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.line(), self.column())
+    }
+}
+
+/// `FILE:LINE:COLUMN`, as in compiler messages.
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{self:?}", self.source.path.display())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_place_counts_lines_and_characters_from_one() {
+        let source = Source::new(Path::new("x.yaml"), "\u{feff}ä: b\r\nc: d\r\n");
+        let place = Place::new(&source, 4, 5);
+        assert_eq!((place.text(), place.line(), place.column()), ("b", 1, 4));
+        let place = Place::new(&source, 7, 8);
+        assert_eq!((place.text(), place.line(), place.column()), ("c", 2, 1));
+    }
+}

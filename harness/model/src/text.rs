@@ -1,0 +1,55 @@
+//! Sizes, durations and the words of users, as messages show them.
+
+use std::time::Duration;
+
+use jiff::fmt::friendly::{Spacing, SpanPrinter};
+
+use crate::unit::{self, Units};
+
+/// The units of sizes, in bytes.
+pub const SIZES: &Units = &[
+    ("TiB", 1 << 40),
+    ("GiB", 1 << 30),
+    ("MiB", 1 << 20),
+    ("KiB", 1 << 10),
+];
+
+/// Writes a size in the largest unit that divides it.
+pub fn format_size(bytes: u64) -> String {
+    unit::format(bytes, SIZES)
+}
+
+/// Writes a duration as in scenario files, rounded down to milliseconds.
+pub fn format_duration(duration: Duration) -> String {
+    let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    SpanPrinter::new()
+        .spacing(Spacing::None)
+        .unsigned_duration_to_string(&Duration::from_millis(millis))
+}
+
+/// Text of a user in a message: in backticks, without control characters, and not too long.
+pub fn quoted(text: &str) -> String {
+    const LONGEST: usize = 60;
+    let shown: String = text
+        .chars()
+        .take(LONGEST)
+        .flat_map(char::escape_debug)
+        .collect();
+    let dots = if text.chars().nth(LONGEST).is_some() {
+        "…"
+    } else {
+        ""
+    };
+    format!("`{shown}{dots}`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_text_is_short_and_escaped() {
+        assert_eq!(quoted("a\u{1b}b"), "`a\\u{1b}b`");
+        assert!(quoted(&"x".repeat(1000)).chars().count() < 70);
+    }
+}

@@ -1,0 +1,1 @@
+//! Quorate: does failover of your highly available Kubernetes still work?

@@ -1,0 +1,340 @@
+//! Baseline files: the figures of several runs of a scenario. People review them and may edit the
+//! limits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use indexmap::IndexMap;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_saphyr::FlowSeq;
+
+use super::{Difference, Unit, figure};
+use crate::event::Verdict;
+use crate::problem::Problem;
+use crate::report::Summary;
+
+/// Version of the format. Increase it if older readers would misread the file.
+pub const FORMAT: u32 = 1;
+
+const HEAD: &str = "# Numbers of earlier runs, for `quorate compare` and `quorate run --baseline`.\n\
+                    # You may edit `allow` and `worse`: `quorate baseline` keeps them.\n";
+
+/// A baseline.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Baseline {
+    /// Version of the file format.
+    pub quorate_baseline: u32,
+    /// Name of the scenario.
+    pub scenario: String,
+    /// The settings and versions that all runs have in common.
+    pub made_of: BTreeMap<String, String>,
+    /// The ids of the runs, in the order of the samples.
+    pub runs: Vec<String>,
+    /// The figures by id.
+    pub figures: IndexMap<String, Entry>,
+}
+
+/// One figure of a baseline.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Entry {
+    /// Unit of the samples.
+    pub unit: Unit,
+    /// The direction in which it gets worse.
+    pub worse: Worse,
+    /// How much worse it may get.
+    pub allow: Allow,
+    /// The value in each run; `null` if a run has none.
+    #[schemars(with = "Vec<Option<f64>>")]
+    pub samples: FlowSeq<Vec<Option<f64>>>,
+}
+
+/// The direction in which a figure gets worse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Worse {
+    /// Higher is worse.
+    Higher,
+    /// Lower is worse.
+    Lower,
+    /// Any change is worse.
+    Either,
+}
+
+/// How much worse a figure may get: the larger of both values.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Allow {
+    /// Percentage of the median of the baseline.
+    pub percent: f64,
+    /// Absolute value, in the unit of the figure.
+    pub at_least: f64,
+}
+
+impl Allow {
+    /// How much worse a figure with this median may get.
+    pub fn of(self, median: f64) -> f64 {
+        (median.abs() * self.percent / 100.0).max(self.at_least)
+    }
+}
+
+impl Baseline {
+    /// The baseline of those runs that passed. Others ended early, so their numbers cannot be
+    /// compared. All must have the same scenario and settings.
+    pub fn of(runs: &[Summary]) -> Result<Self, String> {
+        Self::combined(
+            runs.iter()
+                .filter(|run| run.verdict == Verdict::Passed)
+                .map(Self::of_run),
+        )
+    }
+
+    fn of_run(summary: &Summary) -> Self {
+        let mut made_of = summary.settings.clone();
+        made_of.insert("quorate".to_owned(), summary.run.version.clone());
+        made_of.extend(
+            summary
+                .provider
+                .iter()
+                .map(|it| ("provider".to_owned(), it.name.clone())),
+        );
+        made_of.extend(
+            summary
+                .artifacts
+                .iter()
+                .map(|it| (it.name.clone(), it.version.clone())),
+        );
+        let (scenario, runs) = (summary.run.scenario.clone(), vec![summary.run.id.clone()]);
+        Self {
+            quorate_baseline: FORMAT,
+            scenario,
+            made_of,
+            runs,
+            figures: figure::of(summary),
+        }
+    }
+
+    fn combined(mut runs: impl Iterator<Item = Self>) -> Result<Self, String> {
+        let mut all = runs.next().ok_or_else(|| {
+            Problem::new(
+                "none of these runs passed, and only runs that passed can be compared",
+                "`quorate runs` shows which passed",
+            )
+        })?;
+        for run in runs {
+            if let Some(difference) = all.differences(&run).first() {
+                let (one, other) = (&all.runs[0], &run.runs[0]);
+                let fix = "choose runs of the same scenario with the same settings";
+                return Err(Problem::new(
+                    format!("cannot combine runs {one} and {other}: {difference}"),
+                    fix,
+                )
+                .into());
+            }
+            all.add(&run);
+        }
+        Ok(all)
+    }
+
+    /// Adds the runs of another baseline. The limits of this one take precedence.
+    pub(super) fn add(&mut self, other: &Self) {
+        let runs = self.runs.len();
+        self.runs.extend_from_slice(&other.runs);
+        for (id, entry) in &other.figures {
+            let new = || Entry {
+                samples: FlowSeq(vec![None; runs]),
+                ..entry.clone()
+            };
+            let samples = &mut self.figures.entry(id.clone()).or_insert_with(new).samples.0;
+            samples.extend_from_slice(&entry.samples.0);
+        }
+        self.figures
+            .values_mut()
+            .for_each(|entry| entry.samples.0.resize(self.runs.len(), None));
+    }
+
+    /// What differs between the runs of both: the scenario, and settings sorted by name.
+    pub(super) fn differences(&self, other: &Self) -> Vec<Difference> {
+        let scenarios = ("scenario", Some(&self.scenario), Some(&other.scenario));
+        let names: BTreeSet<&String> = self.made_of.keys().chain(other.made_of.keys()).collect();
+        let settings = names.into_iter().map(|name| {
+            (
+                name.as_str(),
+                self.made_of.get(name),
+                other.made_of.get(name),
+            )
+        });
+        let different = std::iter::once(scenarios)
+            .chain(settings)
+            .filter(|(_, before, after)| before != after);
+        different
+            .map(|(name, before, after)| Difference {
+                setting: name.to_owned(),
+                before: before.cloned(),
+                after: after.cloned(),
+            })
+            .collect()
+    }
+
+    /// Copies the limits of another baseline.
+    #[must_use]
+    pub fn with_bounds_of(mut self, other: &Self) -> Self {
+        for (id, entry) in &mut self.figures {
+            if let Some(bounds) = other.figures.get(id) {
+                (entry.worse, entry.allow) = (bounds.worse, bounds.allow);
+            }
+        }
+        self
+    }
+
+    /// Reads a file.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+        text.and_then(|text| Self::parse(&text))
+            .map_err(|problem| unusable(path, &problem))
+    }
+
+    /// Writes a file, and replaces it if it exists.
+    pub fn write(&self, path: &Path) -> Result<(), String> {
+        let text = self.text().map_err(|problem| unusable(path, &problem))?;
+        let folder = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+        folder
+            .and_then(|()| std::fs::write(path, text))
+            .map_err(|error| unusable(path, &error.to_string()))
+    }
+
+    fn text(&self) -> Result<String, String> {
+        let yaml = serde_saphyr::to_string(self).map_err(|error| error.to_string())?;
+        Ok(format!("{HEAD}{yaml}"))
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let baseline: Self =
+            serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string())?;
+        if baseline.quorate_baseline != FORMAT {
+            return Err(format!(
+                "format {} is not supported, only {FORMAT}",
+                baseline.quorate_baseline
+            ));
+        }
+        let runs = baseline.runs.len();
+        match baseline
+            .figures
+            .iter()
+            .find(|(_, entry)| entry.samples.0.len() != runs)
+        {
+            Some((id, entry)) => Err(format!(
+                "{id} has {} samples for {runs} runs",
+                entry.samples.0.len()
+            )),
+            None => Ok(baseline),
+        }
+    }
+}
+
+fn unusable(path: &Path, problem: &str) -> String {
+    let fix = "check the file, or create a baseline with `quorate baseline FILE RUN…`";
+    Problem::new(
+        format!("cannot use the baseline {}: {problem}", path.display()),
+        fix,
+    )
+    .into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compare::testing;
+
+    fn baseline() -> Baseline {
+        testing::baseline(&[72.0, 71.25, 74.1], 1)
+    }
+
+    #[test]
+    fn a_baseline_survives_a_round_trip() {
+        let mut baseline = baseline();
+        baseline.figures[0].samples.0[1] = None;
+        let text = baseline.text().unwrap();
+        assert_eq!(Baseline::parse(&text).unwrap(), baseline);
+        insta::assert_snapshot!(text);
+    }
+
+    #[test]
+    fn edited_limits_are_kept() {
+        let mut old = baseline();
+        old.figures[0].allow = Allow {
+            percent: 99.0,
+            at_least: 9.0,
+        };
+        old.figures[0].worse = Worse::Lower;
+        let new = testing::baseline(&[1.0, 2.0], 2).with_bounds_of(&old);
+        assert_eq!(
+            (new.figures[0].allow, new.figures[0].worse),
+            (old.figures[0].allow, Worse::Lower)
+        );
+        assert_eq!(new.figures[0].samples.0, [Some(1.0), Some(2.0)]);
+    }
+
+    #[test]
+    fn runs_with_different_settings_cannot_be_combined() {
+        let (one, mut other) = (testing::baseline(&[1.0], 1), testing::baseline(&[2.0], 2));
+        let combined =
+            |other: &Baseline| Baseline::combined([one.clone(), other.clone()].into_iter());
+        assert_eq!(
+            combined(&other).unwrap().figures[0].samples.0,
+            [Some(1.0), Some(2.0)]
+        );
+        other
+            .made_of
+            .insert("load-balancer.fall".to_owned(), "10".to_owned());
+        let error = combined(&other).unwrap_err();
+        assert!(error.contains("load-balancer.fall: 3 → 10\n"), "{error}");
+        other.scenario = "other".to_owned();
+        assert!(
+            combined(&other)
+                .unwrap_err()
+                .contains("scenario: kill → other")
+        );
+        assert!(
+            Baseline::of(&[])
+                .unwrap_err()
+                .contains("none of these runs passed")
+        );
+    }
+
+    #[test]
+    fn the_larger_limit_applies() {
+        let allow = Allow {
+            percent: 25.0,
+            at_least: 1.0,
+        };
+        for (median, allowed) in [(0.0, 1.0), (2.0, 1.0), (40.0, 10.0), (-40.0, 10.0)] {
+            assert!((allow.of(median) - allowed).abs() < 1e-9);
+        }
+    }
+
+    #[test]
+    fn a_malformed_baseline_is_an_error() {
+        let text = baseline().text().unwrap();
+        for (from, to, problem) in [
+            (
+                "quorate-baseline: 1",
+                "quorate-baseline: 2",
+                "format 2 is not supported",
+            ),
+            (
+                "scenario: kill",
+                "scenario: kill\nspaceship: 1",
+                "spaceship",
+            ),
+            ("71.25,", "", "bring-up has 2 samples for 3 runs"),
+            ("unit: s", "unit: parsec", "parsec"),
+        ] {
+            assert!(text.contains(from), "{text}");
+            let error = Baseline::parse(&text.replacen(from, to, 1)).unwrap_err();
+            assert!(error.contains(problem), "{error} lacks {problem}");
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Compares two sets of runs figure by figure, and decides which changes are regressions.
+
+use super::baseline::{Baseline, Entry, Worse};
+use super::permutation::{lowest_p_value, p_values};
+use super::{Comparison, Finding, Judgement, Side, Spread};
+use crate::problem::Problem;
+
+/// Highest accepted probability that a comparison reports a change where there is none.
+pub(crate) const ALPHA: f64 = 0.02;
+/// The number of new runs at which [`needed`] gives up.
+const MAX_RUNS: usize = 1000;
+/// The most runs that Quorate starts for a comparison without being asked to.
+const MAX_DEFAULT_RUNS: usize = 5;
+
+/// Compares the new runs `after` with the earlier runs `before`, which come from `file`.
+pub fn compare(
+    before: &Baseline,
+    file: Option<String>,
+    after: &Baseline,
+) -> Result<Comparison, String> {
+    check_scenarios(&before.scenario, &after.scenario)?;
+    let (earlier, new) = (before.runs.len(), after.runs.len());
+    let mut all = before.clone();
+    all.add(after);
+    let p_values = p_values(&all.figures, earlier + new, new);
+    let findings = all
+        .figures
+        .iter()
+        .zip(p_values)
+        .map(|((id, entry), p)| finding(id, entry, earlier, p));
+    Ok(Comparison {
+        scenario: before.scenario.clone(),
+        before: Side {
+            file,
+            runs: before.runs.clone(),
+        },
+        after: Side {
+            file: None,
+            runs: after.runs.clone(),
+        },
+        differences: before.differences(after),
+        alpha: ALPHA,
+        needed: needed(earlier).filter(|needed| new < *needed),
+        findings: findings.collect(),
+    })
+}
+
+/// Only runs of one scenario can be compared.
+pub fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
+    let fix = "choose runs of one scenario; `quorate runs` lists them";
+    match before == after {
+        true => Ok(()),
+        false => Err(Problem::new(
+            format!("cannot compare scenario {after} with scenario {before}"),
+            fix,
+        )
+        .into()),
+    }
+}
+
+/// How often to run a scenario, so that a comparison with this baseline can find a regression.
+pub fn runs_for(baseline: &Baseline) -> Result<usize, Problem> {
+    let earlier = baseline.runs.len();
+    needed(earlier).filter(|needed| *needed <= MAX_DEFAULT_RUNS).ok_or_else(|| {
+        Problem::new(
+            format!("the baseline has too few runs to detect a regression: {earlier}"),
+            "create it from at least five runs (`quorate run -n 5 SCENARIO`), or choose the number of new runs with `-n`",
+        )
+    })
+}
+
+/// How many new runs are needed to distinguish a change from chance.
+fn needed(earlier: usize) -> Option<usize> {
+    (1..MAX_RUNS).find(|new| lowest_p_value(earlier, *new) <= ALPHA)
+}
+
+/// Judges a figure. Its first samples are of the `earlier` runs.
+fn finding(id: &str, entry: &Entry, earlier: usize, p: f64) -> Finding {
+    let (before, after) = entry.samples.0.split_at(earlier);
+    let [before, after] =
+        [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<f64>>());
+    let change = change(&before, &after);
+    let (before, after) = (Spread::of(before), Spread::of(after));
+    let allowed = entry.allow.of(before.map_or(0.0, |before| before.median));
+    Finding {
+        figure: id.to_owned(),
+        unit: entry.unit,
+        before,
+        after,
+        change,
+        allowed,
+        p: change.map(|_| p),
+        judgement: change.map_or(Judgement::Absent, |change| {
+            judge(entry.worse, change, allowed, p <= ALPHA)
+        }),
+    }
+}
+
+/// How much higher `after` is than `before`: the Hodges-Lehmann estimate, which is the median of
+/// all differences between a new and an old value. None if either is empty.
+fn change(before: &[f64], after: &[f64]) -> Option<f64> {
+    let differences = after
+        .iter()
+        .flat_map(|after| before.iter().map(move |before| after - before));
+    Spread::of(differences.collect()).map(|differences| differences.median)
+}
+
+fn judge(worse: Worse, change: f64, allowed: f64, significant: bool) -> Judgement {
+    let worse = match worse {
+        Worse::Higher => change,
+        Worse::Lower => -change,
+        Worse::Either => change.abs(),
+    };
+    match (significant, worse > allowed) {
+        (true, true) => Judgement::Regressed,
+        (true, false) if worse > 0.0 => Judgement::Tolerated,
+        (true, false) if worse < 0.0 => Judgement::Improved,
+        (false, true) => Judgement::Unclear,
+        (_, false) => Judgement::Same,
+    }
+}
+
+#[cfg(test)]
+mod tests;

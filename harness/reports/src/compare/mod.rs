@@ -1,0 +1,19 @@
+//! Compares runs with earlier runs of the same scenario, and tells a regression from noise.
+//!
+//! A run has `figure`s: its numbers, each with a unit and the direction in which it gets worse. A
+//! [`baseline`] stores the figures of several runs. [`judge`] compares two baselines;
+//! `docs/explanation/statistics.md` explains the method. The result is a [`Comparison`], which the
+//! event log of the new runs stores.
+
+pub mod baseline;
+mod figure;
+pub mod judge;
+mod permutation;
+pub mod series;
+
+#[cfg(test)]
+mod testing;
+
+pub use quorate_model::comparison::{
+    Comparison, Difference, Finding, Judgement, Side, Spread, Unit,
+};

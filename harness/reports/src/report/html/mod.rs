@@ -1,0 +1,132 @@
+//! `report.html`: a run as a single page without external resources.
+//!
+//! The page works without its script, which adds zooming, the latency chart and details of single
+//! requests. The event log contains output of other programs, so all text is escaped, and a content
+//! security policy blocks all other scripts.
+
+mod files;
+#[cfg(test)]
+mod tests;
+mod timeline;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use jiff::Timestamp;
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::Serde;
+use minijinja::{Environment, UndefinedBehavior, Value, context};
+use serde::Serialize;
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use super::describe::story;
+use super::failure::{explanation, next_steps};
+use super::regression;
+use super::rows::{about, numbers, restarts};
+use super::table::aligned;
+use super::words::{moment, time, wall};
+use crate::event::What;
+use crate::history::{History, Log};
+use crate::report::Summary;
+
+/// Longer lists of events omit changes that Quorate only observed.
+const MAX_LINES: usize = 1500;
+const TEMPLATE: &str = include_str!("report.html");
+const STYLE: &str = include_str!("report.css");
+const SCRIPT: &str = include_str!("report.js");
+
+/// The page of a run.
+pub fn html(log: &Log) -> Result<String, minijinja::Error> {
+    let (summary, history) = (Summary::of(&log.events), History::of(&log.events));
+    let (started, end) = (summary.run.started, summary.run.seconds.max(f64::EPSILON));
+    let requests = history.requests.iter();
+    let requests = requests.map(|it| {
+        (
+            it.sent,
+            it.latency_ms,
+            it.error.as_deref().unwrap_or_default(),
+        )
+    });
+    let data = json!({ "start": started.as_millisecond(), "end": end, "requests": requests.collect::<Vec<_>>() });
+    let scenario = match log.events.first().map(|event| &event.what) {
+        Some(What::RunStarted { text, .. }) => text.as_str(),
+        _ => "",
+    };
+    let steps = summary
+        .steps
+        .iter()
+        .filter_map(|step| Some((step.start?, step.start? + step.seconds?)));
+    let mut story = story(&log.events, &summary);
+    let complete = story.len() <= MAX_LINES;
+    story.retain(|line| complete || !line.class.is_empty());
+    let faults = timeline::faults(&history, end);
+    environment(started, end)?.get_template("report.html")?.render(context! {
+        summary => value(&summary),
+        explanation => value(&explanation(&summary)),
+        // The page may be read somewhere else, so it names no folders.
+        next_steps => value(&next_steps(&summary, None)),
+        about => value(&about(&summary)),
+        numbers => value(&numbers(&summary)),
+        restarts => aligned(restarts(&summary)).join("\n"),
+        comparisons => summary.comparisons.iter().map(|it| regression::lines(it).join("\n")).collect::<Vec<_>>(),
+        end,
+        // The axis, until the script draws it.
+        ticks => (0..10).map(|tick| end * f64::from(tick) / 10.0).collect::<Vec<_>>(),
+        // From the first step to the last, in seconds.
+        steps => value(&steps.reduce(|(from, _), (_, to)| (from, to))),
+        overview => value(&timeline::overview(&summary, &faults)),
+        faults => value(&faults),
+        outages => value(&summary.api.iter().flat_map(|api| timeline::outages(api, "outage", "")).collect::<Vec<_>>()),
+        lanes => value(&timeline::lanes(&log.events, &history, &summary.spans, end)),
+        scenario => value(&scenario.lines().collect::<Vec<_>>()),
+        story => value(&story),
+        complete,
+        event_log => "events.jsonl",
+        files => value(&files::files(&log.events, summary.failure.as_ref())),
+        style => Value::from_safe_string(STYLE.to_owned()),
+        script => Value::from_safe_string(SCRIPT.to_owned()),
+        // Without `<`, it cannot end the script element.
+        data => Value::from_safe_string(data.to_string().replace('<', "\\u003c")),
+        policy => policy(),
+    })
+}
+
+/// The template, with filters for times.
+fn environment(started: Timestamp, end: f64) -> Result<Environment<'static>, minijinja::Error> {
+    let mut environment = Environment::new();
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.set_syntax(
+        SyntaxConfig::builder()
+            .trim_blocks(true)
+            .lstrip_blocks(true)
+            .build()?,
+    );
+    environment.add_filter("percent", move |seconds: f64| {
+        format!("{:.4}", 100.0 * seconds / end)
+    });
+    environment.add_filter("exact", move |at: f64| {
+        format!("{at:.3} s ({} UTC)", wall(started, at, "%H:%M:%S%.3f"))
+    });
+    environment.add_filter("wall", move |at: f64| wall(started, at, "%H:%M:%S"));
+    // Makes a browser scroll to this second of a log, or at least to this minute.
+    environment.add_filter("fragment", move |at: f64| {
+        let text = |format| wall(started, at, format).replace('-', "%2D");
+        format!(":~:text={}&text={}", text("%FT%T"), text("%FT%R"))
+    });
+    environment.add_filter("moment", moment);
+    environment.add_filter("time", time);
+    environment.add_template("report.html", TEMPLATE)?;
+    Ok(environment)
+}
+
+fn value(of: &impl Serialize) -> Value {
+    Value::from(Serde(of))
+}
+
+/// The content security policy.
+fn policy() -> String {
+    let script = STANDARD.encode(Sha256::digest(SCRIPT));
+    format!(
+        "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-{script}'; base-uri 'none'; form-action 'none'"
+    )
+}

@@ -1,0 +1,112 @@
+//! Runs as JUnit XML: a test suite for each run, a test case for each step.
+
+use std::io::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
+
+use super::span::{Outcome, Step};
+use super::text::verdict;
+use super::words::label;
+use super::{Summary, regression};
+use crate::event::Verdict;
+
+/// Writes runs. Each comes with its folder.
+pub fn write(runs: &[(&Summary, &Path)], to: impl Write) -> Result<(), SerializeError> {
+    let mut report = Report::new("quorate");
+    report.add_test_suites(
+        runs.iter()
+            .map(|(summary, evidence)| suite(summary, evidence)),
+    );
+    report.serialize(to)
+}
+
+fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
+    let run = &summary.run;
+    let mut suite = TestSuite::new(run.scenario.clone());
+    suite.set_time(Duration::from_secs_f64(run.seconds.max(0.0)));
+    let folder = evidence.display().to_string();
+    suite.add_properties([
+        ("run", run.id.as_str()),
+        ("verdict", summary.verdict.as_str()),
+        ("evidence", &folder),
+    ]);
+    let mut add = |name: &str, status, seconds: Option<f64>| {
+        let mut case = TestCase::new(name, status);
+        case.set_classname(run.scenario.clone());
+        case.time = seconds.map(|seconds| Duration::from_secs_f64(seconds.max(0.0)));
+        suite.add_test_case(case);
+    };
+    // Some CI systems only show this text, so it contains everything. Colors are removed.
+    let text = verdict(summary, Some(evidence), None).join("\n");
+    let failure = || {
+        let kind = if summary.verdict == Verdict::Failed {
+            NonSuccessKind::Failure
+        } else {
+            NonSuccessKind::Error
+        };
+        let message = summary
+            .failure
+            .as_ref()
+            .map_or(summary.reason.as_str(), |failure| failure.instead.as_str());
+        let mut status = TestCaseStatus::non_success(kind);
+        status
+            .set_message(message)
+            .set_type(summary.verdict.to_string())
+            .set_description(text.as_str());
+        status
+    };
+    for step in &summary.steps {
+        let status = match step.outcome {
+            Outcome::Passed => TestCaseStatus::success(),
+            Outcome::NotReached => TestCaseStatus::skipped(),
+            _ => failure(),
+        };
+        add(
+            &label(Some(step.step), None, &step.title),
+            status,
+            step.seconds,
+        );
+    }
+    // A run can fail outside of its steps, for example during the bring-up.
+    let is_fine = |step: &Step| matches!(step.outcome, Outcome::Passed | Outcome::NotReached);
+    if summary.verdict != Verdict::Passed && summary.steps.iter().all(is_fine) {
+        add("the run", failure(), None);
+    }
+    for comparison in &summary.comparisons {
+        let mut status = TestCaseStatus::success();
+        if comparison.regressed() {
+            status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+            status.set_message(regression::verdict(comparison).join("; "));
+            status.set_description(regression::lines(comparison).join("\n"));
+        }
+        add("no regression against the baseline", status, None);
+    }
+    suite
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::testing;
+
+    #[test]
+    fn the_junit_of_every_verdict_stays_as_it_is() {
+        let logs = [
+            testing::passed(),
+            testing::failed(),
+            testing::broken(),
+            testing::interrupted(),
+            testing::regressed(),
+        ];
+        let summaries: Vec<Summary> = logs.iter().map(|events| Summary::of(events)).collect();
+        let runs: Vec<(&Summary, &Path)> = summaries
+            .iter()
+            .map(|summary| (summary, Path::new("runs/x")))
+            .collect();
+        let mut text = Vec::new();
+        write(&runs, &mut text).unwrap();
+        insta::assert_snapshot!(String::from_utf8(text).unwrap());
+    }
+}

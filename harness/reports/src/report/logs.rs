@@ -1,0 +1,215 @@
+//! The logs of a machine and its pods around one moment of a run, merged with the events of the
+//! run.
+//!
+//! Times come from the clocks of the machines. If a clock is wrong, its lines are shifted against
+//! the events.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read};
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use flate2::read::GzDecoder;
+use jiff::Timestamp;
+
+use super::describe::story;
+use crate::history::Log;
+use crate::problem::Problem;
+use crate::report::Summary;
+
+/// A line of a log.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Line {
+    /// When it was written, in seconds since the start of the run.
+    pub at: f64,
+    /// The unit or pod that wrote it, or `quorate`.
+    pub source: String,
+    pub text: String,
+}
+
+/// The moment to show.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Around {
+    /// A step of the scenario, from 1: from its start to its end.
+    Step(usize),
+    /// Seconds since the start of the run.
+    At(f64),
+}
+
+impl std::str::FromStr for Around {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let seconds = text
+            .strip_suffix('s')
+            .map(|seconds| seconds.trim().parse::<f64>());
+        match (text.parse::<usize>(), seconds) {
+            (Ok(step), _) if step > 0 => Ok(Self::Step(step)),
+            (_, Some(Ok(at))) if at.is_finite() => Ok(Self::At(at)),
+            _ => Err(
+                "expected a step such as `4`, or a time since the start of the run such as `81.2s`"
+                    .to_owned(),
+            ),
+        }
+    }
+}
+
+/// The time to show, in seconds since the start of the run.
+pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<f64>, String> {
+    let (from, to) = match around {
+        Around::At(at) => (at, at),
+        Around::Step(step) => {
+            let summary = Summary::of(&log.events);
+            let ran = summary
+                .steps
+                .get(step - 1)
+                .and_then(|step| step.start.zip(step.seconds));
+            let all = summary.steps.len();
+            let (start, seconds) = ran
+                .ok_or_else(|| format!("step {step} did not run; the scenario has {all} steps"))?;
+            (start, start + seconds)
+        }
+    };
+    Ok(from - margin..=to + margin)
+}
+
+/// Reads the logs of a machine from the folder of a run.
+pub fn read(
+    log: &Log,
+    folder: &Path,
+    machine: &str,
+    window: &RangeInclusive<f64>,
+) -> Result<Vec<Line>, String> {
+    let machines = folder.join("machines");
+    let files = machines.join(machine);
+    if machine.is_empty() || !files.is_dir() {
+        return Err(no_logs(&machines, machine).into());
+    }
+    let events = story(&log.events, &Summary::of(&log.events))
+        .into_iter()
+        .filter(|line| window.contains(&line.at));
+    let mut lines: Vec<Line> = events
+        .map(|it| Line {
+            at: it.at,
+            source: "quorate".to_owned(),
+            text: it.text,
+        })
+        .collect();
+    let start = log
+        .events
+        .first()
+        .map_or(Timestamp::UNIX_EPOCH, |event| event.wall);
+    let mut add = |wall: Timestamp, source: &str, text: &str| {
+        let at = wall.duration_since(start).as_secs_f64();
+        if window.contains(&at) {
+            lines.push(Line {
+                at,
+                source: source.to_owned(),
+                text: text.to_owned(),
+            });
+        }
+    };
+    for path in ["journal.txt", "pod-logs.tar.gz"]
+        .map(|name| files.join(name))
+        .iter()
+        .filter(|path| path.is_file())
+    {
+        let read = File::open(path).and_then(|file| match path.extension() {
+            Some(end) if end == "gz" => pods(file, &mut add),
+            _ => stream(file, None, &mut add),
+        });
+        read.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    }
+    lines.sort_by(|one, other| one.at.total_cmp(&other.at));
+    Ok(lines)
+}
+
+/// The error for a machine that has no folder in `machines`.
+fn no_logs(machines: &Path, machine: &str) -> Problem {
+    let entries = std::fs::read_dir(machines).into_iter().flatten().flatten();
+    let mut known: Vec<String> = entries
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        .collect();
+    if known.is_empty() {
+        let what = "this run has no logs: it ended before its machines ran, or they were deleted";
+        return Problem::new(what, "choose another run with `--run`");
+    }
+    known.sort();
+    let fix = format!("choose a machine with logs: {}", known.join(", "));
+    Problem::new(format!("there are no logs of `{machine}`"), fix)
+}
+
+/// Reads the logs of all pods in an archive.
+fn pods(archive: File, add: &mut impl FnMut(Timestamp, &str, &str)) -> std::io::Result<()> {
+    // Somebody else's evidence must not fill the memory. Logs are at most 30 times smaller in an
+    // archive.
+    let most = archive.metadata()?.len().saturating_mul(100).max(1 << 20);
+    for entry in tar::Archive::new(GzDecoder::new(archive).take(most)).entries()? {
+        let entry = entry?;
+        let pod = pod(&entry.path()?.to_string_lossy());
+        if let Some(pod) = pod {
+            stream(entry, Some(&pod), add)?;
+        }
+    }
+    Ok(())
+}
+
+/// Reads the log of a pod, or a journal.
+fn stream(
+    file: impl Read,
+    pod: Option<&str>,
+    add: &mut impl FnMut(Timestamp, &str, &str),
+) -> std::io::Result<()> {
+    // Only the first line of a message has a time.
+    let mut last: Option<(Timestamp, String)> = None;
+    for line in BufReader::new(file).split(b'\n') {
+        let line = line?;
+        let line = String::from_utf8_lossy(&line);
+        let parsed = if let Some(pod) = pod {
+            pod_line(&line, pod)
+        } else {
+            journal_line(&line)
+        };
+        if let Some((wall, source, text)) = parsed {
+            add(wall, source, text);
+            last = Some((wall, source.to_owned()));
+        } else if let Some((wall, source)) = last.as_ref().filter(|_| line.starts_with(' ')) {
+            add(*wall, source, line.trim());
+        } else {
+            last = None;
+        }
+    }
+    Ok(())
+}
+
+/// The pod whose log has this path: `…/pods/NAMESPACE_POD_UID/CONTAINER/RESTARTS.log`.
+fn pod(path: &str) -> Option<String> {
+    let (_, rest) = path.split_once("pods/")?;
+    let [pod, _container, file] = rest.split('/').collect::<Vec<_>>().try_into().ok()?;
+    let name = pod.split('_').nth(1)?;
+    match file.strip_suffix(".log")? {
+        "0" => Some(name.to_owned()),
+        restarts => Some(format!("{name}#{restarts}")),
+    }
+}
+
+/// Parses a line of the container runtime: `TIME stdout F text`.
+fn pod_line<'a>(line: &'a str, pod: &'a str) -> Option<(Timestamp, &'a str, &'a str)> {
+    let mut parts = line.splitn(4, ' ');
+    Some((
+        parts.next()?.parse().ok()?,
+        pod,
+        parts.nth(2).unwrap_or_default(),
+    ))
+}
+
+/// Parses a line of `journalctl --output short-iso-precise`: `TIME HOST UNIT[PID]: text`.
+fn journal_line(line: &str) -> Option<(Timestamp, &str, &str)> {
+    let mut parts = line.splitn(3, ' ');
+    let wall = parts.next()?.parse().ok()?;
+    let (source, text) = parts.nth(1)?.split_once(": ")?;
+    Some((wall, source.split('[').next().unwrap_or(source), text))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,147 @@
+//! Tests with logs as machines leave them.
+
+use std::io::Write;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+use super::*;
+use crate::event::Ready;
+use crate::fault::Verb;
+use crate::report::testing::{self, LogBuilder};
+
+const JOURNAL: &str = "\
+-- Journal begins at Mon 2026-11-23 06:01:30 UTC. --
+2026-11-23T06:02:40.000000+0000 master2.example.com kubelet[310]: too early
+2026-11-23T06:02:44.250000+0000 master2.example.com kubelet[310]: E1123 lease
+    is lost: twice
+2026-11-23T06:02:45.500000+0000 master2.example.com systemd[1]: Stopping.
+2026-11-23T07:02:45.500000+0000 master2.example.com systemd[1]: too late
+";
+const POD: &str = "\
+2026-11-23T06:02:44.123456789Z stderr F request timed out
+2026-11-23T06:02:45Z stdout F
+2026-11-23T06:09:45Z stdout F too late
+";
+
+fn gz(text: &[u8]) -> Vec<u8> {
+    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
+    packed.write_all(text).unwrap();
+    packed.finish().unwrap()
+}
+
+fn tar(files: &[(&str, &str)]) -> Vec<u8> {
+    let mut archive = tar::Builder::new(Vec::new());
+    for (path, text) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(text.len() as u64);
+        header.set_mode(0o644);
+        archive
+            .append_data(&mut header, path, text.as_bytes())
+            .unwrap();
+    }
+    archive.into_inner().unwrap()
+}
+
+/// A run that starts at 06:01:34 and kills master2 at 70.1 s, with files of that machine.
+fn evidence(files: &[(&str, Vec<u8>)]) -> (tempfile::TempDir, Log) {
+    let temp = tempfile::tempdir().unwrap();
+    let folder = temp.path().join("machines/master2");
+    std::fs::create_dir_all(&folder).unwrap();
+    for (name, content) in files {
+        std::fs::write(folder.join(name), content).unwrap();
+    }
+    let mut log = LogBuilder::new("kill-master2");
+    log.fault_since(70.1, 70.4, Verb::Kill, "master2");
+    log.node(116.0, "master2", Ready::Unknown);
+    (
+        temp,
+        Log {
+            events: log.finish(),
+        },
+    )
+}
+
+fn text(found: &[Line]) -> String {
+    found
+        .iter()
+        .map(|line| format!("{:.3} {}: {}\n", line.at, line.source, line.text))
+        .collect()
+}
+
+#[test]
+fn journal_pods_and_events_are_merged_by_time() {
+    let pods = tar(&[
+        (
+            "var/log/pods/kube-system_kube-apiserver-master2_87b5/kube-apiserver/1.log",
+            POD,
+        ),
+        ("etc/haproxy/haproxy.cfg", "2026-11-23T06:02:44Z no log"),
+    ]);
+    let (temp, log) = evidence(&[
+        ("journal.txt", JOURNAL.into()),
+        ("pod-logs.tar.gz", gz(&pods)),
+    ]);
+    let found = read(
+        &log,
+        temp.path(),
+        "master2",
+        &window(&log, Around::At(70.5), 1.0).unwrap(),
+    )
+    .unwrap();
+    insta::assert_snapshot!(text(&found));
+}
+
+#[test]
+fn a_step_lasts_from_its_start_to_its_end() {
+    let log = Log {
+        events: testing::interrupted(),
+    };
+    let of = |step| window(&log, Around::Step(step), 5.0);
+    let step = &Summary::of(&log.events).steps[2];
+    let (from, to) = of(3).unwrap().into_inner();
+    assert!((from - (step.start.unwrap() - 5.0)).abs() < 1e-9);
+    assert!((to - (step.start.unwrap() + step.seconds.unwrap() + 5.0)).abs() < 1e-9);
+    assert_eq!(
+        of(4).unwrap_err(),
+        "step 4 did not run; the scenario has 4 steps"
+    );
+    assert_eq!(
+        of(7).unwrap_err(),
+        "step 7 did not run; the scenario has 4 steps"
+    );
+}
+
+#[test]
+fn a_moment_is_a_step_or_a_time() {
+    for (text, expected) in [
+        ("4", Some(Around::Step(4))),
+        ("81.2s", Some(Around::At(81.2))),
+        ("0", None),
+        ("x", None),
+        ("1.5", None),
+        ("", None),
+    ] {
+        assert_eq!(text.parse::<Around>().ok(), expected, "{text}");
+    }
+}
+
+#[test]
+fn errors_name_the_machine_or_the_file() {
+    let (temp, log) = evidence(&[("pod-logs.tar.gz", b"no gzip".to_vec())]);
+    let error = |machine| read(&log, temp.path(), machine, &(0.0..=1.0)).unwrap_err();
+    assert_eq!(
+        error("master9"),
+        "there are no logs of `master9`\n  fix: choose a machine with logs: master2"
+    );
+    assert!(
+        read(&log, &temp.path().join("x"), "m", &(0.0..=1.0))
+            .unwrap_err()
+            .starts_with("this run has no logs")
+    );
+    assert!(
+        error("master2").contains("machines/master2/pod-logs.tar.gz: "),
+        "{}",
+        error("master2")
+    );
+}

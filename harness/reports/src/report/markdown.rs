@@ -1,0 +1,83 @@
+//! A run as Markdown, for the summary page of a CI job.
+
+use std::path::Path;
+
+use super::failure::{explanation, next_steps};
+use super::table::block;
+use super::text::details;
+use crate::event::Verdict;
+use crate::history::Log;
+use crate::report::Summary;
+
+/// The report of a run. `evidence` is its folder.
+pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
+    let summary = Summary::of(&log.events);
+    let sign = match summary.verdict {
+        Verdict::Passed => "✅",
+        Verdict::Failed => "❌",
+        Verdict::Broken => "⚠️",
+        Verdict::Interrupted => "⏹️",
+    };
+    let mut text = format!(
+        "## {sign} {}: {}\n\n",
+        escape(&summary.run.scenario),
+        summary.verdict
+    );
+    let explained = explanation(&summary)
+        .into_iter()
+        .map(|(label, text)| (label, escape(&text)));
+    let next = next_steps(&summary, evidence).into_iter();
+    let next = next.map(|(label, text)| (label, format!("`{}`", text.replace('`', "'"))));
+    text.extend(
+        explained
+            .chain(next)
+            .map(|(label, text)| format!("- **{label}:** {text}\n")),
+    );
+    let details = block(&details(&log.events, &summary));
+    format!(
+        "{text}\n<details><summary>Events, steps and numbers</summary>\n\n{details}\n</details>\n\n"
+    )
+}
+
+/// Escapes text, so that it stays on one line and contains no markup.
+fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        match character {
+            '\n' | '\r' => escaped.push(' '),
+            '<' => escaped.push_str("&lt;"),
+            '&' => escaped.push_str("&amp;"),
+            '|' | '*' | '_' | '`' | '[' | ']' | '\\' => escaped.extend(['\\', character]),
+            _ => escaped.push(character),
+        }
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::testing;
+
+    #[test]
+    fn markdown_of_every_verdict() {
+        for (name, events) in [
+            ("markdown-passed", testing::passed()),
+            ("markdown-failed", testing::failed()),
+            ("markdown-broken", testing::broken()),
+            ("markdown-interrupted", testing::interrupted()),
+            ("markdown-regressed", testing::regressed()),
+        ] {
+            insta::assert_snapshot!(name, markdown(&Log { events }, Some(Path::new("runs/x"))));
+        }
+    }
+
+    #[test]
+    fn text_from_events_does_not_become_markup() {
+        assert_eq!(escape("a|b\n<b>*x*"), "a\\|b &lt;b>\\*x\\*");
+        assert_eq!(
+            block(&["a".to_owned(), "```".to_owned()]),
+            "```text\na\n'''\n```\n"
+        );
+    }
+}

@@ -1,0 +1,36 @@
+//! Reports: everything that people and CI systems read about a run, computed from its event log.
+//!
+//! `summarize` turns the events into a [`Summary`]. The other modules write it as text, Markdown,
+//! HTML, JSON or JUnit XML.
+
+mod cause;
+mod clients;
+mod describe;
+mod durability;
+mod failure;
+pub mod html;
+pub mod json;
+pub mod junit;
+pub mod logs;
+pub mod markdown;
+pub mod numbers;
+pub(crate) mod observed;
+mod paint;
+pub mod regression;
+pub(crate) mod requests;
+pub(crate) mod restarts;
+mod rows;
+pub(crate) mod span;
+mod summarize;
+pub mod summary;
+pub mod table;
+pub mod terminal;
+pub mod text;
+mod words;
+
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+
+pub use summary::Summary;

@@ -1,0 +1,340 @@
+//! Computes the summary of a run from its events.
+
+use super::durability;
+use super::numbers::numbers;
+use super::observed::observed;
+use super::requests::{App, Requests};
+use super::restarts::restarts;
+use super::span::{Outcome, Span, Step, faults};
+use super::summary::{Always, Failure, Run, Summary, Violation};
+use crate::event::{CHECK_INVARIANTS, Event, Phase, What, rounded};
+use crate::history::{History, Request};
+
+impl Summary {
+    /// Summarizes the events of a run, which may be incomplete.
+    pub fn of(events: &[Event]) -> Self {
+        let mut summary = Self::default();
+        events.iter().for_each(|event| summary.add(event));
+        let (history, end) = (History::of(events), summary.run.seconds);
+        if !summary.run.ended {
+            summary.reason =
+                format!("the log ends after {end:.1} s: the run was killed or is still running");
+        }
+        for span in summary.spans.iter_mut().filter(|span| span.end.is_none()) {
+            span.seconds = rounded(end - span.start);
+        }
+        for step in &mut summary.steps {
+            // Its later spans are parts of the first.
+            let Some(span) = summary
+                .spans
+                .iter()
+                .find(|span| span.step == Some(step.step))
+            else {
+                continue;
+            };
+            (step.outcome, step.message) = (span.outcome, span.message.clone());
+            (step.start, step.seconds) = (Some(span.start), Some(span.seconds));
+            step.api = Requests::among(&history.requests, span.start, span.start + span.seconds);
+            step.restarts = restarts(events, &history, span.start, span.end.unwrap_or(end));
+        }
+        let start = |phase| {
+            summary
+                .spans
+                .iter()
+                .filter(move |span| span.phase == phase)
+                .map(|span| span.start)
+        };
+        let from = start(Phase::Scenario).fold(end, f64::min);
+        // Requests that the end of the scenario cuts off are recorded after its last step, and
+        // count.
+        let stopped = start(Phase::CleanUp)
+            .filter(|start| *start >= from)
+            .fold(end, f64::min);
+        // If the invariants were judged, the numbers are those of the verdict.
+        let judged = summary
+            .spans
+            .iter()
+            .find(|span| span.title == CHECK_INVARIANTS)
+            .and_then(|span| span.end);
+        let to = judged.unwrap_or(stopped);
+        summary.api = Requests::among(&history.requests, from, to);
+        let apps = history.apps.iter();
+        // An application counts from its first answer, because the scenario may bring it up.
+        let since = |all| Request::first_answered(all).map_or(from, |sent| sent.max(from));
+        let apps = apps
+            .filter_map(|(name, all)| Some((name.clone(), Requests::among(all, since(all), to)?)));
+        summary.apps = apps
+            .map(|(name, requests)| App { name, requests })
+            .collect();
+        summary.observed = observed(&history, from, to);
+        summary.watch_cuts = history.watch_cuts;
+        summary.faults = faults(events, &history);
+        summary.numbers = numbers(&summary, &history);
+        summary.caveats = caveats(&summary);
+        summary.caveats.extend(durability::note(events, &summary));
+        summary.failure = Failure::of(events, &summary);
+        summary
+    }
+
+    /// Adds what single events say.
+    fn add(&mut self, event: &Event) {
+        let at = event.at;
+        // Comparisons are appended later.
+        if !matches!(event.what, What::Compared { .. }) {
+            self.run.seconds = at;
+        }
+        match event.what.clone() {
+            What::RunStarted {
+                run,
+                version,
+                scenario,
+                path,
+                seed,
+                cluster,
+                options,
+                ..
+            } => {
+                let (id, started) = (run, event.wall);
+                self.run = Run {
+                    id,
+                    scenario,
+                    path,
+                    seed,
+                    cluster,
+                    options,
+                    version,
+                    started,
+                    ..Run::default()
+                };
+            }
+            What::Provider(provider) => self.provider = Some(provider),
+            What::Artifact(artifact) => self.artifacts.push(artifact),
+            What::Settings { settings } => self.settings = settings,
+            What::Compared { comparison } => self.comparisons.push(comparison),
+            What::InvariantPlanned {
+                invariant, line, ..
+            } => {
+                self.always.push(Always {
+                    invariant,
+                    line,
+                    violation: None,
+                });
+            }
+            What::Violation {
+                invariant,
+                message,
+                since,
+            } => {
+                if let Some(always) = self
+                    .always
+                    .iter_mut()
+                    .find(|always| always.invariant == invariant)
+                {
+                    let begun = since.map_or(at, rounded);
+                    always
+                        .violation
+                        .get_or_insert(Violation { begun, at, message });
+                }
+            }
+            What::StepPlanned {
+                step,
+                title,
+                line,
+                expects,
+            } => {
+                self.steps.push(Step {
+                    step,
+                    title,
+                    line,
+                    expects,
+                    ..Step::default()
+                });
+            }
+            What::SpanStarted {
+                span: id,
+                phase,
+                title,
+                machine,
+                step,
+            } => {
+                self.spans.push(Span {
+                    id,
+                    phase,
+                    title,
+                    machine,
+                    step,
+                    start: at,
+                    end: None,
+                    seconds: 0.0,
+                    outcome: Outcome::Unfinished,
+                    message: None,
+                });
+            }
+            What::SpanEnded {
+                span: id,
+                verdict,
+                took,
+                message,
+            } => {
+                if let Some(span) = self.spans.iter_mut().rfind(|span| span.id == id) {
+                    (span.end, span.seconds) = (Some(at), rounded(took));
+                    (span.outcome, span.message) = (verdict.into(), message);
+                }
+            }
+            What::RunEnded {
+                verdict, reason, ..
+            } => {
+                (self.verdict, self.reason, self.run.ended) = (verdict, reason, true);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// What a reader should know besides the verdict and its reason.
+fn caveats(summary: &Summary) -> Vec<String> {
+    let cleanup = summary
+        .spans
+        .iter()
+        .filter(|span| span.phase == Phase::CleanUp);
+    let failed = cleanup.filter(|span| matches!(span.outcome, Outcome::Failed | Outcome::Broken));
+    let messages = failed.map(|span| (span, span.message.as_deref().unwrap_or("no reason given")));
+    let messages = messages.filter(|(_, message)| *message != summary.reason);
+    messages
+        .map(|(span, message)| format!("could not {}: {message}", span.title))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::Verdict;
+    use crate::report::numbers::Name;
+    use crate::report::testing::{self, LogBuilder};
+
+    #[test]
+    fn a_passed_run_has_all_its_numbers() {
+        let summary = Summary::of(&testing::passed());
+        assert_eq!(summary.verdict, Verdict::Passed);
+        assert!(
+            summary
+                .steps
+                .iter()
+                .all(|step| step.outcome == Outcome::Passed)
+        );
+        for name in [
+            Name::CommandToFirstFault,
+            Name::FaultToNotReady,
+            Name::HealToReady,
+            Name::LastCheckToExit,
+        ] {
+            assert_eq!(
+                summary
+                    .numbers
+                    .iter()
+                    .filter(|number| number.name == name)
+                    .count(),
+                1,
+                "{name:?}"
+            );
+        }
+        let api = summary.api.unwrap();
+        assert_eq!((api.failed, api.samples), (36, 542));
+    }
+
+    #[test]
+    fn every_run_has_a_verdict_and_a_reason() {
+        let unended: Vec<_> = testing::failed()
+            .into_iter()
+            .filter(|event| event.at < 40.0)
+            .collect();
+        for (events, verdict, reason) in [
+            (
+                testing::failed(),
+                Verdict::Failed,
+                "step 5 (line 11, expect etcd healthy",
+            ),
+            (testing::broken(), Verdict::Broken, "master1 is stopped"),
+            (testing::interrupted(), Verdict::Interrupted, "interrupted"),
+            (
+                unended,
+                Verdict::Interrupted,
+                "the run was killed or is still running",
+            ),
+            (Vec::new(), Verdict::Interrupted, "the log ends after 0.0 s"),
+        ] {
+            let summary = Summary::of(&events);
+            assert_eq!(summary.verdict, verdict);
+            assert!(summary.reason.contains(reason), "{}", summary.reason);
+        }
+    }
+
+    #[test]
+    fn steps_that_were_not_reached_or_not_finished_say_so() {
+        let outcomes = |events: &[Event]| -> Vec<Outcome> {
+            Summary::of(events)
+                .steps
+                .iter()
+                .map(|step| step.outcome)
+                .collect()
+        };
+        use Outcome::{Interrupted, NotReached, Passed, Unfinished};
+        assert_eq!(
+            outcomes(&testing::interrupted()),
+            [Passed, Passed, Interrupted, NotReached]
+        );
+        let cut: Vec<_> = testing::failed()
+            .into_iter()
+            .filter(|event| event.at < 110.0)
+            .collect();
+        assert_eq!(outcomes(&cut), [Passed, Passed, Passed, Passed, Unfinished]);
+    }
+
+    #[test]
+    fn a_failed_cleanup_is_reported_besides_the_reason() {
+        let caveats = |reason: &str| {
+            let mut log = LogBuilder::new("cleanup");
+            log.clean_up_broken(21.0, "m1 is gone");
+            log.end(25.0, Verdict::Broken, reason);
+            Summary::of(&log.finish()).caveats
+        };
+        assert_eq!(
+            caveats("another reason"),
+            ["could not revert active faults: m1 is gone"]
+        );
+        assert_eq!(caveats("m1 is gone"), Vec::<String>::new());
+    }
+
+    #[test]
+    fn an_invariant_has_its_own_first_violation() {
+        let mut log = LogBuilder::new("always");
+        for (invariant, line) in [("writes: none-lost", 3), ("api: outage-below 15s", 4)] {
+            log.add(
+                0.0,
+                What::InvariantPlanned {
+                    invariant: invariant.to_owned(),
+                    line,
+                    durability: false,
+                },
+            );
+        }
+        for at in [9.0, 12.0] {
+            let (invariant, message) =
+                ("api: outage-below 15s".to_owned(), format!("seen at {at}"));
+            log.add(
+                at,
+                What::Violation {
+                    invariant,
+                    message,
+                    since: None,
+                },
+            );
+        }
+        let all = Summary::of(&log.finish()).always;
+        let violated: Vec<_> = all
+            .iter()
+            .map(|it| (it.line, it.violation.as_ref().map(|it| it.at)))
+            .collect();
+        assert_eq!(violated, [(3, None), (4, Some(9.0))]);
+    }
+}

@@ -1,0 +1,146 @@
+//! The summary of a run: the data that all reports show. `summarize` computes it from the events.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::numbers::Number;
+use super::observed::Observed;
+use super::requests::{App, Requests};
+use super::span::{Fault, Span, Step};
+use super::words::first_line;
+use crate::compare::Comparison;
+use crate::event::{Artifact, Provider, Verdict};
+
+/// A run in numbers and messages. All times are seconds since the start of the run.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Summary {
+    /// The run.
+    pub run: Run,
+    /// The verdict. A run whose log has no end was interrupted.
+    pub verdict: Verdict,
+    /// The reason for the verdict.
+    pub reason: String,
+    /// Why it did not pass, if it did not.
+    pub failure: Option<Failure>,
+    /// What else a reader should know.
+    pub caveats: Vec<String>,
+    /// The provider of the machines.
+    pub provider: Option<Provider>,
+    /// The software that the cluster was made of.
+    pub artifacts: Vec<Artifact>,
+    /// Settings that could influence the numbers, by name.
+    pub settings: BTreeMap<String, String>,
+    /// The invariants of the scenario, in order.
+    pub always: Vec<Always>,
+    /// The steps of the scenario, in order.
+    pub steps: Vec<Step>,
+    /// All tasks, in the order in which they started.
+    pub spans: Vec<Span>,
+    /// The faults that were injected and reverted, in the order in which they began.
+    pub faults: Vec<Fault>,
+    /// Requests to the API through the balancer during the steps.
+    pub api: Option<Requests>,
+    /// The applications that the scenario watches, and the API as other clients use it.
+    #[serde(default)]
+    pub apps: Vec<App>,
+    /// Writes to the API, their watch, and elections during the steps.
+    pub observed: Observed,
+    /// How often watches through the balancer were cut, in the whole run.
+    pub watch_cuts: usize,
+    /// Durations that are worth comparing between runs.
+    pub numbers: Vec<Number>,
+    /// Comparisons with baselines.
+    pub comparisons: Vec<Comparison>,
+}
+
+/// Why a run did not pass. Times are seconds since the start of the run.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Failure {
+    /// When it was noticed.
+    pub at: f64,
+    /// The step that was under way, from 0.
+    pub step: Option<usize>,
+    /// What was expected.
+    pub expected: String,
+    /// What happened instead.
+    pub instead: String,
+    /// The likely cause, if the events support one.
+    pub cause: Option<String>,
+    /// Other containers that kept crashing, with their last errors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub crashes: Vec<String>,
+    /// The latest problems that Kubernetes reported about the objects that the check names, and
+    /// about pods that had not started.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+    /// The machine whose logs are worth reading first.
+    pub machine: Option<String>,
+    /// The time from which they are worth reading.
+    pub logs_from: f64,
+}
+
+/// A run.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Run {
+    /// Its id.
+    pub id: String,
+    /// The name of the scenario.
+    pub scenario: String,
+    /// The path of the scenario file.
+    pub path: String,
+    /// The seed of its random choices.
+    pub seed: u64,
+    /// The file of the user's own cluster, if the run used one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
+    /// The options of the command line that influenced how the cluster was built.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub options: Vec<String>,
+    /// The version of Quorate.
+    pub version: String,
+    /// When it started, by the clock of the host.
+    pub started: Timestamp,
+    /// Seconds until its last event.
+    pub seconds: f64,
+    /// Whether the log is complete. If not, the run was killed or is still running.
+    pub ended: bool,
+}
+
+/// An invariant of the scenario.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Always {
+    /// What must hold.
+    pub invariant: String,
+    /// Its line in the scenario file, from 1.
+    pub line: u32,
+    /// Its first violation.
+    pub violation: Option<Violation>,
+}
+
+/// A violation of an invariant.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Violation {
+    /// When it began.
+    pub begun: f64,
+    /// When it was noticed.
+    pub at: f64,
+    /// What happened.
+    pub message: String,
+}
+
+impl Summary {
+    /// Why the run did not pass, in one line. Empty if it passed.
+    pub fn why(&self) -> &str {
+        self.failure
+            .as_ref()
+            .map_or("", |failure| first_line(&failure.instead))
+    }
+}

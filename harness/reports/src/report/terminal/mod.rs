@@ -1,0 +1,120 @@
+//! Shows the progress of a run.
+//!
+//! A [`Terminal`] never returns errors and survives its own panics, because a broken terminal must
+//! not change a verdict.
+
+mod progress;
+#[cfg(test)]
+mod tests;
+
+use std::io::Write;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+
+use super::Summary;
+use super::text::verdict;
+use crate::event::{Event, What};
+use crate::output;
+use progress::Progress;
+
+/// How much to show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// Only the verdict.
+    Quiet,
+    /// Steps, faults and problems.
+    Normal,
+    /// All work, and every change in the cluster.
+    Verbose,
+    /// The events as lines of JSON on standard output.
+    Json,
+}
+
+/// Shows the events of a run.
+pub struct Terminal {
+    mode: Mode,
+    /// The columns of standard error, if it is a terminal.
+    width: Option<usize>,
+    out: Box<dyn Write + Send>,
+    progress: Option<Progress>,
+    events: Vec<Event>,
+    /// Whether an earlier event could not be shown.
+    dead: bool,
+}
+
+impl Terminal {
+    /// Writes to standard error, or with [`Mode::Json`] to standard output.
+    pub fn new(mode: Mode) -> Self {
+        let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
+        let size = console::Term::stderr().size_checked().filter(|_| !dumb);
+        let out: Box<dyn Write + Send> = if mode == Mode::Json {
+            Box::new(std::io::stdout())
+        } else {
+            Box::new(output::stderr())
+        };
+        Self::on(mode, size.map(|(_, columns)| columns.into()), out)
+    }
+
+    /// Writes to `out`. The line with the running work still goes to standard error.
+    fn on(mode: Mode, width: Option<usize>, out: Box<dyn Write + Send>) -> Self {
+        let progress = matches!(mode, Mode::Normal | Mode::Verbose)
+            .then(|| Progress::new(mode == Mode::Verbose, width.is_some()));
+        Self {
+            mode,
+            width,
+            out,
+            progress,
+            events: Vec::new(),
+            dead: false,
+        }
+    }
+
+    /// Shows an event.
+    pub fn event(&mut self, event: &Event) {
+        self.guarded(|terminal| {
+            if terminal.mode == Mode::Json {
+                writeln!(terminal.out, "{}", serde_json::to_string(event)?)?;
+                return terminal.out.flush();
+            }
+            terminal.events.push(event.clone());
+            terminal
+                .progress
+                .as_mut()
+                .map_or(Ok(()), |progress| progress.event(event, &mut terminal.out))
+        });
+    }
+
+    /// Shows what is running. `now` is in seconds since the start of the run.
+    pub fn tick(&mut self, now: f64) {
+        self.guarded(|terminal| {
+            terminal
+                .progress
+                .as_mut()
+                .map_or(Ok(()), |progress| progress.tick(now, &mut terminal.out))
+        });
+    }
+
+    /// Shows the verdict. Call this when the report in the run's folder has been written, so that
+    /// it can be mentioned.
+    pub fn conclude(&mut self, folder: &Path) {
+        self.guarded(|terminal| {
+            if !matches!(
+                terminal.events.last().map(|event| &event.what),
+                Some(What::RunEnded { .. })
+            ) {
+                return Ok(());
+            }
+            terminal.progress = None;
+            let lines = verdict(&Summary::of(&terminal.events), Some(folder), terminal.width);
+            writeln!(terminal.out, "\n{}", lines.join("\n"))?;
+            terminal.out.flush()
+        });
+    }
+
+    fn guarded(&mut self, show: impl FnOnce(&mut Self) -> std::io::Result<()>) {
+        if !self.dead {
+            let shown = catch_unwind(AssertUnwindSafe(|| show(self)));
+            self.dead = !matches!(shown, Ok(Ok(())));
+        }
+    }
+}

@@ -1,0 +1,485 @@
+//! Event logs for tests: recorded runs, and a builder for small logs about one detail.
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+
+use flate2::read::GzDecoder;
+use jiff::{SignedDuration, Timestamp};
+
+use crate::compare::{Comparison, Difference, Finding, Judgement, Side, Spread, Unit};
+use crate::event::{
+    Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, What, rounded,
+};
+use crate::fault;
+use crate::fault::Verb;
+use crate::history::log;
+use crate::model::State;
+
+/// Builds an event log. Events can be added in any order.
+pub(crate) struct LogBuilder {
+    events: Vec<Event>,
+    spans: u32,
+}
+
+/// A piece of work from its start to its end.
+pub(crate) struct Work<'a> {
+    pub(crate) phase: Phase,
+    pub(crate) title: &'a str,
+    pub(crate) from: f64,
+    pub(crate) to: f64,
+    pub(crate) machine: Option<&'a str>,
+    pub(crate) step: Option<usize>,
+    pub(crate) verdict: Verdict,
+    pub(crate) message: Option<&'a str>,
+}
+
+/// Work that succeeds.
+pub(crate) fn work(phase: Phase, title: &str, from: f64, to: f64) -> Work<'_> {
+    Work {
+        phase,
+        title,
+        from,
+        to,
+        machine: None,
+        step: None,
+        verdict: Verdict::Passed,
+        message: None,
+    }
+}
+
+/// The host's clock at a time of the run.
+pub(crate) fn wall(at: f64) -> Timestamp {
+    let start: Timestamp = "2026-11-23T06:01:34Z".parse().expect("a time");
+    start + SignedDuration::from_millis((at * 1e3).round() as i64)
+}
+
+impl LogBuilder {
+    pub(crate) fn new(scenario: &str) -> Self {
+        let mut log = Self {
+            events: Vec::new(),
+            spans: 0,
+        };
+        log.add(
+            0.0,
+            What::RunStarted {
+                format: FORMAT,
+                run: "20261123-0601-k3x9".to_owned(),
+                version: "0.1.0".to_owned(),
+                scenario: scenario.to_owned(),
+                path: format!("scenarios/{scenario}.yaml"),
+                text: format!("name: {scenario}\n"),
+                seed: 7,
+                cluster: None,
+                options: Vec::new(),
+            },
+        );
+        log
+    }
+
+    pub(crate) fn add(&mut self, at: f64, what: What) {
+        self.events.push(Event {
+            at: rounded(at),
+            wall: wall(at),
+            what,
+        });
+    }
+
+    pub(crate) fn work(
+        &mut self,
+        Work {
+            phase,
+            title,
+            from,
+            to,
+            machine,
+            step,
+            verdict,
+            message,
+        }: &Work<'_>,
+    ) {
+        self.spans += 1;
+        let span = SpanId(self.spans);
+        let phase = *phase;
+        let step = *step;
+        let verdict = *verdict;
+        let title = (*title).to_owned();
+        let machine = machine.map(str::to_owned);
+        let message = message.map(str::to_owned);
+        self.add(
+            *from,
+            What::SpanStarted {
+                span,
+                phase,
+                title,
+                machine,
+                step,
+            },
+        );
+        self.add(
+            *to,
+            What::SpanEnded {
+                span,
+                verdict,
+                took: to - from,
+                message,
+            },
+        );
+    }
+
+    pub(crate) fn sample(&mut self, at: f64, ok: bool, latency_ms: f64) {
+        let error = (!ok).then(|| "connection reset by peer".to_owned());
+        self.add(
+            at,
+            What::ApiSample {
+                ok,
+                status: ok.then_some(200),
+                latency_ms,
+                server: None,
+                error,
+            },
+        );
+    }
+
+    pub(crate) fn write(&mut self, at: f64, acknowledged: bool) {
+        let seq = 1;
+        let object = "w-1".to_owned();
+        self.add(
+            at,
+            What::Write {
+                seq,
+                object,
+                acknowledged,
+                revision: None,
+                latency_ms: 4.0,
+                error: None,
+            },
+        );
+    }
+
+    pub(crate) fn stream(&mut self, at: f64, state: StreamState, gap: f64) {
+        let error = (state == StreamState::Cut).then(|| "its server ended it".to_owned());
+        let revision = 7;
+        let delivered = 7;
+        self.add(
+            at,
+            What::Stream {
+                state,
+                gap,
+                revision,
+                delivered,
+                missed: 0,
+                repeated: 0,
+                relisted: 0,
+                error,
+            },
+        );
+    }
+
+    pub(crate) fn file(
+        &mut self,
+        at: f64,
+        path: &str,
+        role: FileRole,
+        machine: Option<&str>,
+        text: Option<&str>,
+    ) {
+        let path = path.to_owned();
+        self.add(
+            at,
+            What::File {
+                path,
+                role,
+                machine: machine.map(str::to_owned),
+                text: text.map(str::to_owned),
+            },
+        );
+    }
+
+    pub(crate) fn node(&mut self, at: f64, node: &str, ready: Ready) {
+        let reason = if ready == Ready::True {
+            "KubeletReady"
+        } else {
+            "NodeStatusUnknown"
+        }
+        .to_owned();
+        let roles = vec!["control-plane".to_owned()];
+        self.add(
+            at,
+            What::Node {
+                node: node.to_owned(),
+                ready,
+                reason,
+                roles,
+            },
+        );
+    }
+
+    /// A watch is cut by an error, or reconnects.
+    pub(crate) fn watch(&mut self, at: f64, of: &str, error: Option<&str>) {
+        let of = of.to_owned();
+        let connected = error.is_none();
+        let error = error.map(str::to_owned);
+        self.add(
+            at,
+            What::Watch {
+                of,
+                connected,
+                error,
+            },
+        );
+    }
+
+    pub(crate) fn lease(&mut self, at: f64, node: &str, renewed: f64) {
+        self.add(
+            at,
+            What::NodeLease {
+                node: node.to_owned(),
+                renewed: wall(renewed),
+            },
+        );
+    }
+
+    /// An etcd member follows a leader. `b` is elected after `a`, and so on.
+    pub(crate) fn etcd(&mut self, at: f64, machine: &str, member: &str, leader: &str) {
+        let term = leader.bytes().next().map(u64::from);
+        let machine = machine.to_owned();
+        let member = Some(member.to_owned());
+        let leader = Some(leader.to_owned());
+        self.add(
+            at,
+            What::Etcd(Etcd {
+                machine,
+                healthy: true,
+                member,
+                leader,
+                term,
+                ..Etcd::default()
+            }),
+        );
+    }
+
+    /// A step injects or reverts a fault.
+    pub(crate) fn fault(&mut self, at: f64, verb: Verb, machine: &str) {
+        self.fault_since(at, at, verb, machine);
+    }
+
+    /// The same, but the fault began before it was confirmed.
+    pub(crate) fn fault_since(&mut self, begun: f64, at: f64, verb: Verb, machine: &str) {
+        let machine = machine.to_owned();
+        let proof = "seen".to_owned();
+        self.add(
+            at,
+            What::Fault {
+                step: None,
+                verb,
+                machine,
+                reverted: Vec::new(),
+                begun: wall(begun),
+                proof,
+            },
+        );
+    }
+
+    pub(crate) fn machine(&mut self, at: f64, machine: &str, state: State) {
+        self.add(
+            at,
+            What::Machine {
+                machine: machine.to_owned(),
+                state,
+                proof: "seen".to_owned(),
+                since: None,
+            },
+        );
+    }
+
+    pub(crate) fn warning(&mut self, at: f64, object: &str, reason: &str, message: &str) {
+        let [object, reason, message] = [object, reason, message].map(str::to_owned);
+        self.add(
+            at,
+            What::Warning {
+                object,
+                reason,
+                message,
+                since: wall(at),
+                pending: false,
+            },
+        );
+    }
+
+    pub(crate) fn end(&mut self, at: f64, verdict: Verdict, reason: &str) {
+        self.add(
+            at,
+            What::RunEnded {
+                verdict,
+                reason: reason.to_owned(),
+                violated: false,
+            },
+        );
+    }
+
+    /// The events in order of time. Reverts list the faults that they ended.
+    pub(crate) fn finish(mut self) -> Vec<Event> {
+        self.events
+            .sort_by(|one, other| one.at.total_cmp(&other.at));
+        let mut active: Vec<(String, Verb)> = Vec::new();
+        for event in &mut self.events {
+            let What::Fault {
+                machine,
+                verb,
+                reverted,
+                ..
+            } = &mut event.what
+            else {
+                continue;
+            };
+            let ended = active.extract_if(.., |(on, fault)| {
+                on == machine && fault::reverts(verb, fault)
+            });
+            reverted.extend(ended.map(|(_, fault)| fault));
+            active.extend(fault::inverse(verb).map(|_| (machine.clone(), verb.clone())));
+        }
+        self.events
+    }
+
+    pub(crate) fn step(
+        &mut self,
+        step: usize,
+        title: &str,
+        times: (f64, f64),
+        verdict: Verdict,
+        message: &str,
+    ) {
+        let expects = title.strip_prefix("expect ").map(str::to_owned);
+        self.add(
+            0.0,
+            What::StepPlanned {
+                step,
+                title: title.to_owned(),
+                line: 1,
+                expects,
+            },
+        );
+        let message = (verdict != Verdict::Passed).then_some(message);
+        let work = work(Phase::Scenario, title, times.0, times.1);
+        self.work(&Work {
+            step: Some(step),
+            verdict,
+            message,
+            ..work
+        });
+    }
+
+    /// A cleanup of three seconds, whose first part fails.
+    pub(crate) fn clean_up_broken(&mut self, from: f64, message: &str) {
+        let revert = work(Phase::CleanUp, "revert active faults", from, from + 1.0);
+        self.work(&Work {
+            verdict: Verdict::Broken,
+            message: Some(message),
+            ..revert
+        });
+        self.work(&work(
+            Phase::CleanUp,
+            "remove the machines",
+            from + 1.1,
+            from + 3.0,
+        ));
+    }
+}
+
+/// The events of a recorded run.
+pub(crate) fn recorded(name: &str) -> Vec<Event> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/recorded");
+    let path = folder.join(format!("{name}.jsonl.gz"));
+    let file = File::open(&path).expect("a recorded run");
+    log::parse(BufReader::new(GzDecoder::new(file)), &path)
+        .expect("a recorded run")
+        .events
+}
+
+/// `kill-master2` on a new cluster, after building Kubernetes.
+pub(crate) fn passed() -> Vec<Event> {
+    recorded("passed")
+}
+
+/// One of three etcd members is stopped, but the scenario expects three healthy ones.
+pub(crate) fn failed() -> Vec<Event> {
+    recorded("failed")
+}
+
+/// All API servers are stopped for longer than an invariant allows.
+pub(crate) fn violated() -> Vec<Event> {
+    recorded("violated")
+}
+
+/// Somebody else kills a master.
+pub(crate) fn broken() -> Vec<Event> {
+    recorded("broken")
+}
+
+/// Ctrl-C while master3 was isolated.
+pub(crate) fn interrupted() -> Vec<Event> {
+    recorded("interrupted")
+}
+
+/// Events as a file.
+pub(crate) fn jsonl(events: &[Event]) -> Vec<u8> {
+    events
+        .iter()
+        .flat_map(|event| {
+            let mut line = serde_json::to_vec(event).expect("an event");
+            line.push(b'\n');
+            line
+        })
+        .collect()
+}
+
+/// The passed run, with a regression against a baseline.
+pub(crate) fn regressed() -> Vec<Event> {
+    let mut events = passed();
+    let side = |runs: &[&str]| Side {
+        file: None,
+        runs: runs.iter().map(|run| (*run).to_owned()).collect(),
+    };
+    let spread = |count, median: f64| {
+        Some(Spread {
+            count,
+            min: median - 1.0,
+            median,
+            max: median + 1.0,
+        })
+    };
+    let finding = Finding {
+        figure: "bring-up".to_owned(),
+        unit: Unit::Seconds,
+        before: spread(5, 40.0),
+        after: spread(3, 60.0),
+        change: Some(20.0),
+        allowed: 10.0,
+        p: Some(0.0179),
+        judgement: Judgement::Regressed,
+    };
+    let comparison = Comparison {
+        scenario: "kill-master2".to_owned(),
+        before: Side {
+            file: Some("baselines/kill-master2.yaml".to_owned()),
+            ..side(&["a", "b", "c", "d", "e"])
+        },
+        after: side(&["20261123-0601-k3x9", "x", "y"]),
+        differences: vec![Difference {
+            setting: "load-balancer.fall".to_owned(),
+            before: Some("3".to_owned()),
+            after: Some("10".to_owned()),
+        }],
+        alpha: 0.02,
+        needed: None,
+        findings: vec![finding],
+    };
+    let at = events.last().map_or(0.0, |event| event.at) + 300.0;
+    events.push(Event {
+        at,
+        wall: wall(at),
+        what: What::Compared { comparison },
+    });
+    events
+}

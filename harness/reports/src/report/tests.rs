@@ -1,0 +1,144 @@
+//! Logs that are cut off, invalid or full of odd numbers must not break a report.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::event::Verdict;
+use crate::history::log::{Log, parse};
+use crate::report::{Summary, html, json, junit, markdown, testing, text};
+
+fn parsed(text: &[u8]) -> Result<Log, String> {
+    parse(text, Path::new("events.jsonl"))
+}
+
+#[test]
+fn a_log_is_read_back_as_it_was_written() {
+    let events = testing::passed();
+    assert!(parsed(&testing::jsonl(&events)) == Ok(Log { events }));
+}
+
+#[test]
+fn a_line_that_is_incomplete_is_left_out() {
+    let events = testing::failed();
+    let whole = testing::jsonl(&events);
+    let last = whole[..whole.len() - 1]
+        .iter()
+        .rposition(|byte| *byte == b'\n')
+        .unwrap()
+        + 1;
+    for end in last + 1..whole.len() - 1 {
+        let log = parsed(&whole[..end]).unwrap();
+        assert!(log.events == events[..events.len() - 1]);
+        assert_eq!(Summary::of(&log.events).verdict, Verdict::Interrupted);
+    }
+}
+
+#[test]
+fn a_complete_last_line_needs_no_line_break() {
+    let events = testing::passed();
+    let text = testing::jsonl(&events);
+    assert!(parsed(&text[..text.len() - 1]) == Ok(Log { events }));
+}
+
+/// The paths of all numbers and times in a value.
+fn quantities(value: &Value, path: &str, found: &mut Vec<String>) {
+    match value {
+        Value::Object(fields) => {
+            fields
+                .iter()
+                .for_each(|(key, it)| quantities(it, &format!("{path}/{key}"), found));
+        }
+        Value::Array(items) => {
+            items
+                .iter()
+                .enumerate()
+                .for_each(|(at, it)| quantities(it, &format!("{path}/{at}"), found));
+        }
+        Value::Number(_) => found.push(path.to_owned()),
+        Value::String(text) if text.parse::<Timestamp>().is_ok() => found.push(path.to_owned()),
+        _ => {}
+    }
+}
+
+#[test]
+fn no_number_or_time_in_a_log_makes_a_report_panic() {
+    let odd = [
+        json!(-1),
+        json!(1e300),
+        json!(u64::MAX),
+        json!(Timestamp::MIN),
+        json!(Timestamp::MAX),
+    ];
+    let mut tried = std::collections::BTreeSet::new();
+    for events in [
+        testing::passed(),
+        testing::violated(),
+        testing::interrupted(),
+        testing::regressed(),
+    ] {
+        let mut lines: Vec<Value> = events.iter().map(|event| json!(event)).collect();
+        let mut seen = BTreeMap::new();
+        // A few of each kind of measurement are enough.
+        lines.retain(|line| {
+            let count = seen.entry(line["kind"].to_string()).or_insert(0);
+            *count += 1;
+            *count < 10
+                || line["kind"]
+                    .as_str()
+                    .is_some_and(|kind| kind.starts_with("span-"))
+        });
+        for (at, line) in lines.iter().enumerate() {
+            let mut paths = Vec::new();
+            quantities(line, "", &mut paths);
+            paths.retain(|path| tried.insert((line["kind"].to_string(), path.clone())));
+            for (path, odd) in paths
+                .iter()
+                .flat_map(|path| odd.iter().map(move |odd| (path, odd)))
+            {
+                let mut lines = lines.clone();
+                *lines[at].pointer_mut(path).unwrap() = odd.clone();
+                let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
+                let shown =
+                    std::panic::catch_unwind(|| parsed(text.as_bytes()).map(|log| show(&log)));
+                assert!(shown.is_ok(), "{path} is {odd} in {line}");
+            }
+        }
+    }
+    assert!(tried.len() > 50, "{tried:?}");
+}
+
+/// Writes the report in all formats.
+fn show(log: &Log) {
+    let (summary, folder) = (Summary::of(&log.events), Path::new("runs/x"));
+    text::report(log, None, Some(80));
+    markdown::markdown(log, None);
+    html::html(log).unwrap();
+    json::write(&summary, std::io::sink()).unwrap();
+    junit::write(&[(&summary, folder)], std::io::sink()).unwrap();
+}
+
+#[test]
+fn an_invalid_log_is_rejected_with_the_line_number() {
+    let first = String::from_utf8(testing::jsonl(&testing::passed()[..1])).unwrap();
+    let newer = first.replace("\"format\":2", "\"format\":99");
+    for (text, message) in [
+        (String::new(), "has no complete event"),
+        ("{\"at\":0".to_owned(), "has no complete event"),
+        (
+            format!("{first}nonsense\n{first}"),
+            "events.jsonl:2: not an event: expected",
+        ),
+        (format!("{first}\n"), "events.jsonl:2: not an event"),
+        (newer, "has format 99, but this version reads only format 2"),
+        (
+            r#"{"at":1,"wall":"2026-01-01T00:00:00Z","kind":"notice","message":""}"#.to_owned(),
+            "run-started",
+        ),
+    ] {
+        let error = parsed(text.as_bytes()).unwrap_err();
+        assert!(error.contains(message), "{error} lacks {message}");
+    }
+}

@@ -1,0 +1,124 @@
+//! A run as text: the end of `quorate run`, and `quorate report`.
+
+use std::path::Path;
+
+use console::truncate_str;
+
+use super::describe::highlights;
+use super::failure::{explanation, next_steps};
+use super::rows::{about, numbers, restarts};
+use super::table::aligned;
+use super::words::moment;
+pub use super::words::time;
+use super::{Summary, paint, regression};
+use crate::event::Event;
+use crate::history::Log;
+
+/// The whole report of a run, with colors. `evidence` is its folder. Lines longer than `width` are
+/// wrapped or cut.
+pub fn report(log: &Log, evidence: Option<&Path>, width: Option<usize>) -> Vec<String> {
+    let summary = Summary::of(&log.events);
+    let mut lines = verdict(&summary, evidence, width);
+    let cut = |line: String| truncate_str(&line, width.unwrap_or(usize::MAX), "…").into_owned();
+    lines.extend(details(&log.events, &summary).into_iter().map(cut));
+    lines
+}
+
+/// The verdict, its explanation, and what to do next.
+pub(super) fn verdict(
+    summary: &Summary,
+    evidence: Option<&Path>,
+    width: Option<usize>,
+) -> Vec<String> {
+    let name = paint::verdict(summary.verdict.into());
+    let mut lines = vec![format!(
+        "{name}  {} in {}",
+        summary.run.scenario,
+        time(summary.run.seconds)
+    )];
+    let label = |label: &str| format!("  {label:<12}  ");
+    for (name, text) in explanation(summary) {
+        lines.extend(wrapped(&text, &label(name), width));
+    }
+    // Commands and paths are never wrapped, so that they can be copied.
+    lines.extend(
+        next_steps(summary, evidence)
+            .into_iter()
+            .map(|(name, text)| label(name) + &text),
+    );
+    lines
+}
+
+/// Everything else about a run.
+pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
+    let events = highlights(events, summary)
+        .into_iter()
+        .map(|it| [format!("{:>9}", moment(it.at)), it.text]);
+    let steps = summary.steps.iter().map(|step| {
+        let took = step.seconds.map_or_else(String::new, time);
+        let start = step.start.map_or_else(String::new, moment);
+        [
+            paint::mark(step.outcome),
+            (step.step + 1).to_string(),
+            start,
+            took,
+            step.title.clone(),
+        ]
+    });
+    let mut sections = vec![
+        ("Main events", aligned(events)),
+        ("Steps", aligned(steps)),
+        ("Numbers", aligned(numbers(summary))),
+        ("Restarts", aligned(restarts(summary))),
+    ];
+    sections.extend(
+        summary
+            .comparisons
+            .iter()
+            .map(|it| ("Compared with the baseline", regression::lines(it))),
+    );
+    sections.push(("Run", aligned(about(summary))));
+    let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
+    let lines = sections
+        .flat_map(|(title, lines)| [String::new(), paint::bold(title)].into_iter().chain(lines));
+    lines
+        .map(|line| line.lines().next().unwrap_or_default().to_owned())
+        .collect()
+}
+
+/// `text` after a label, in lines of at most `width` columns.
+fn wrapped(text: &str, label: &str, width: Option<usize>) -> Vec<String> {
+    let width = width.map_or(usize::MAX, |width| width.max(40));
+    let indent = " ".repeat(label.len());
+    let options = textwrap::Options::new(width)
+        .initial_indent(label)
+        .subsequent_indent(&indent);
+    textwrap::wrap(text, options)
+        .into_iter()
+        .map(|line| line.into_owned())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use console::strip_ansi_codes;
+
+    use super::*;
+    use crate::report::testing;
+
+    fn text(events: Vec<Event>, width: Option<usize>) -> String {
+        strip_ansi_codes(&report(&Log { events }, None, width).join("\n")).into_owned()
+    }
+
+    #[test]
+    fn text_of_every_verdict() {
+        insta::assert_snapshot!("text-passed", text(testing::passed(), None));
+        insta::assert_snapshot!("text-failed", text(testing::failed(), Some(80)));
+        insta::assert_snapshot!("text-broken", text(testing::broken(), Some(60)));
+        let killed = testing::passed()
+            .into_iter()
+            .filter(|event| event.at < 100.0)
+            .collect();
+        insta::assert_snapshot!("text-cut-off", text(killed, None));
+    }
+}

@@ -1,7 +1,0 @@
-//! The command `quorate`.
-
-use std::process::ExitCode;
-
-fn main() -> ExitCode {
-    quorate::main()
-}
