@@ -31,6 +31,7 @@ impl FakeRun {
         log.add(
             0.0,
             What::RunStarted {
+                test: None,
                 format: FORMAT,
                 run,
                 version,

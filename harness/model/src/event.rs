@@ -364,6 +364,9 @@ pub enum What {
         /// The options of the command line that influence how the cluster is built.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         options: Vec<String>,
+        /// The name of the test, if `cargo test` has started the run.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        test: Option<String>,
     },
     Provider(Provider),
     /// A part of the cluster's software, for example `kubernetes` or `node-image`.

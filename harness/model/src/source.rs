@@ -4,6 +4,7 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::iter;
+use std::panic::Location;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,10 +16,12 @@ use crate::text::format_size;
 pub const MAX_BYTES: u64 = 1 << 20;
 
 /// The text of a file, without a byte order mark.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Source {
     pub path: PathBuf,
     pub text: String,
+    /// Paths in the file are relative to this.
+    folder: PathBuf,
     /// The byte offset of each line.
     line_starts: Vec<usize>,
 }
@@ -31,8 +34,24 @@ impl Source {
             .collect();
         Arc::new(Self {
             path: path.to_owned(),
+            folder: path.parent().unwrap_or(Path::new("")).to_owned(),
             text,
             line_starts,
+        })
+    }
+
+    /// The Rust file of a location. Paths in it are relative to the current folder, which is that
+    /// of the package in a test. If the file is not on this host, it has empty lines.
+    pub fn of_code(at: &Location<'_>) -> Arc<Self> {
+        // The compiler names files from the root of the workspace.
+        let current = std::env::current_dir().unwrap_or_default();
+        let read = |folder: &Path| std::fs::read_to_string(folder.join(at.file())).ok();
+        let text = current.ancestors().find_map(read);
+        let text = text.unwrap_or_else(|| "\n".repeat(at.line() as usize));
+        let source = Arc::unwrap_or_clone(Self::new(Path::new(at.file()), &text));
+        Arc::new(Self {
+            folder: current,
+            ..source
         })
     }
 
@@ -64,7 +83,7 @@ impl Source {
 
     /// The folder of the file. Paths in the file are relative to it.
     pub fn folder(&self) -> &Path {
-        self.path.parent().unwrap_or(Path::new(""))
+        &self.folder
     }
 
     /// A line, counted from 0.

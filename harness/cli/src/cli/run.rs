@@ -346,6 +346,7 @@ async fn run_all(
             reuse: args.reuse,
             ending,
             seed: args.seed,
+            test: None,
             as_written: args.for_cluster(),
         };
         let opened = Session::open(scenario.clone(), options, interrupt.cancel.child_token());

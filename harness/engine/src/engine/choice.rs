@@ -14,7 +14,7 @@ use crate::history::History;
 use crate::model::{MachineName, Part, Service, Target, Topology};
 use crate::process::slowness;
 use crate::record::Span;
-use crate::scenario::{Action, Procedure, Step, format_duration};
+use crate::scenario::format_duration;
 
 /// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
 /// elects a leader within 2 s.
@@ -62,7 +62,7 @@ impl Engine<'_> {
             Part::OneMaster | Part::OneWorker | Part::Minority | Part::Majority => {
                 (pick(self, step, part, None)?, random)
             }
-            Part::NextMaster => (vec![next_master(self, step)?], "it is its turn".to_owned()),
+            Part::NextMaster => (vec![next_master(self)?], "it is its turn".to_owned()),
             Part::NotEtcdLeader => {
                 let leader = leader(self, part, span).await?;
                 (
@@ -144,21 +144,8 @@ fn pick(
 }
 
 /// The master whose turn it is, or the next one without an active fault.
-fn next_master(engine: &Engine<'_>, step: usize) -> Result<MachineName> {
-    let in_turn = |step: &&Step| {
-        let on_next = |on: &Target| {
-            matches!(
-                on,
-                Target::Part {
-                    part: Part::NextMaster,
-                    ..
-                }
-            )
-        };
-        step.fault().is_some_and(|fault| on_next(&fault.on))
-            || matches!(&step.action, Action::Run(Procedure { on: Some(on), .. }) if on_next(on))
-    };
-    let turn = engine.scenario.steps[..step].iter().filter(in_turn).count();
+fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
+    let turn = engine.turns.get();
     let masters: Vec<&MachineName> = candidates(engine, Part::NextMaster).collect();
     let mut from_turn = masters.iter().cycle().skip(turn).take(masters.len());
     let next = from_turn.find(|master| !engine.has_fault(master));

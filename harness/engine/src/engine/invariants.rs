@@ -65,7 +65,7 @@ impl Engine<'_> {
         Ok(())
     }
 
-    /// Whether an invariant is about an application that a `run` step may bring up. It is watched
+    /// Whether an invariant is about an application that a `run` step or a Rust test may bring up. It is watched
     /// from its first answer.
     fn may_come_later(&self, invariant: &Invariant) -> bool {
         let is_application = match (invariant.check(), invariant.app()) {
@@ -79,7 +79,8 @@ impl Engine<'_> {
         };
         let is_command =
             |step: &Step| matches!(step.action, Action::Run(_)) && step.upgrade().is_none();
-        is_application && self.scenario.steps.iter().any(is_command)
+        is_application
+            && (self.scenario.test.is_some() || self.scenario.steps.iter().any(is_command))
     }
 
     /// Waits until every application has answered. A fault that came earlier would go unnoticed.

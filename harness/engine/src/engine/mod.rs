@@ -11,10 +11,11 @@ pub mod failure;
 mod gate;
 mod invariants;
 mod monitor;
+mod steps;
 mod tracker;
 mod world;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -29,9 +30,11 @@ use crate::process::slowness;
 use crate::record::{Recorder, Span};
 use crate::scenario::{Action, Procedure, Scenario, Step, format_duration};
 pub(crate) use choice::known as known_machines;
-use failure::{Failure, Result, end, unseen};
+use failure::{Failure, Result, broken, unseen};
 pub(crate) use monitor::Monitor;
 use monitor::Tracked;
+pub(crate) use steps::Server;
+pub use steps::{OwnStep, Request, Taken};
 use tracker::{Breach, Tracker};
 pub(crate) use world::{Inspection, World};
 
@@ -54,12 +57,20 @@ pub struct Engine<'a> {
     invariants: RefCell<Vec<Tracked>>,
     /// How an invariant was violated, once that is in the log.
     violation: OnceCell<String>,
+    /// How often a step has chosen `next-master`.
+    turns: Cell<usize>,
 }
 
 /// Records the steps and the invariants of a scenario, so that reports also list those that were
 /// not reached.
 pub(crate) fn record_plan(scenario: &Scenario, recorder: &Recorder) {
-    for (index, step) in scenario.steps.iter().enumerate() {
+    // A Rust test records its steps when it takes them.
+    let steps = if scenario.test.is_some() {
+        &[]
+    } else {
+        scenario.steps.as_slice()
+    };
+    for (index, step) in steps.iter().enumerate() {
         recorder.record(What::StepPlanned {
             step: index,
             title: step.to_string(),
@@ -94,6 +105,7 @@ impl<'a> Engine<'a> {
             seed,
             invariants: RefCell::default(),
             violation: OnceCell::new(),
+            turns: Cell::default(),
         }
     }
 
@@ -103,7 +115,7 @@ impl<'a> Engine<'a> {
     }
 
     /// Runs the steps, repeats the gate, and judges the invariants. Stops at the first failure.
-    pub async fn run(&self) -> Result<()> {
+    pub async fn run(&self, steps: impl Future<Output = Result<()>>) -> Result<()> {
         let checks: Vec<&Check> = self
             .scenario
             .always
@@ -112,7 +124,7 @@ impl<'a> Engine<'a> {
             .collect();
         let work = async {
             self.watch_invariants().await?;
-            self.each_step().await?;
+            steps.await?;
             self.gate_again().await?;
             self.check_invariants().await
         };
@@ -127,18 +139,6 @@ impl<'a> Engine<'a> {
         self.monitor
             .follow(self.test_during(&checks, watched))
             .await
-    }
-
-    async fn each_step(&self) -> Result<()> {
-        for (index, step) in self.scenario.steps.iter().enumerate() {
-            let span =
-                self.recorder
-                    .span_about(Phase::Scenario, step.to_string(), None, Some(index));
-            let ended = end(&span, self.step(index, step, &span).await);
-            let place = format!("step {} (line {}, {step})", index + 1, step.line());
-            ended.map_err(|failure| failure.map(|reason| format!("{place}: {reason}")))?;
-        }
-        Ok(())
     }
 
     /// Repeats the gate after the last step, unless a fault is active.
@@ -160,21 +160,29 @@ impl<'a> Engine<'a> {
         Ok(())
     }
 
-    async fn step(&self, index: usize, step: &Step, span: &Span) -> Result<()> {
+    /// Returns the machines of the step's fault, if it is one.
+    async fn step(&self, index: usize, step: &Step, span: &Span) -> Result<Vec<MachineName>> {
         if step.fault().is_some() || step.upgrade().is_some() {
             self.await_applications().await?;
         }
-        let ended = match &step.action {
-            Action::Expect { check, within } => self.expect(check, *within, span).await,
+        let mut machines = Vec::new();
+        match &step.action {
+            Action::Expect { check, within } => self.expect(check, *within, span).await?,
             Action::Hold {
                 check: Some(check),
                 time,
-            } => self.hold(check, *time, span).await,
-            Action::Hold { check: None, time } => self.wait(*time, |_| None::<()>).await.map(drop),
-            Action::Run(procedure) => self.run_step(index, procedure, span).await,
-            Action::Fault(Fault { verb, on }) => self.inject(index, verb, on, span).await.map(drop),
-        };
-        ended.and_then(|()| self.no_breach())
+            } => self.hold(check, *time, span).await?,
+            Action::Hold { check: None, time } => _ = self.wait(*time, |_| None::<()>).await?,
+            Action::Run(procedure) => self.run_step(index, procedure, span).await?,
+            Action::Fault(Fault { verb, on }) => {
+                machines = self.inject(index, verb, on, span).await?
+            }
+        }
+        self.no_breach()?;
+        if step.chooses_next_master() {
+            self.turns.update(|turns| turns + 1);
+        }
+        Ok(machines)
     }
 
     /// Waits until a check is true.
@@ -243,11 +251,7 @@ impl<'a> Engine<'a> {
         if seen.is_some_and(|at| at <= deadline) {
             return Ok(());
         }
-        if self.has_stalled_before(deadline, within) {
-            return Err(Failure::Broken(
-                "the host did not let Quorate run for a part of this time".to_owned(),
-            ));
-        }
+        self.was_running_before(deadline, within)?;
         if seen.is_some() {
             return Ok(());
         }
@@ -273,12 +277,17 @@ impl<'a> Engine<'a> {
         })
     }
 
-    /// Whether Quorate did not run when a time limit ended, or for a quarter of it.
-    fn has_stalled_before(&self, deadline: f64, within: Duration) -> bool {
+    /// Fails if Quorate did not run when a time limit ended, or for a quarter of it.
+    fn was_running_before(&self, deadline: f64, within: Duration) -> Result<()> {
         let history = self.monitor.history();
         let within = within.as_secs_f64();
-        history.has_stalled(deadline, deadline)
-            || history.stalled(deadline - within, deadline) > within / 4.0
+        let stalled = history.stalled(deadline - within, deadline);
+        if history.has_stalled(deadline, deadline) || stalled > within / 4.0 {
+            return Err(broken(
+                "the host did not let Quorate run for a part of this time",
+            ));
+        }
+        Ok(())
     }
 
     /// The failure of a check that was not seen to be true in time.
@@ -333,9 +342,17 @@ impl<'a> Engine<'a> {
     ) -> Result<Option<T>> {
         tokio::select! {
             biased;
-            () = self.cancel.cancelled() => Err(Failure::Interrupted),
-            failure = self.breach() => Err(failure),
+            failure = self.aborted() => Err(failure),
             found = tokio::time::timeout(limit, self.monitor.find(find)) => Ok(found.ok()),
+        }
+    }
+
+    /// Waits until the run is interrupted, or an invariant is breached.
+    async fn aborted(&self) -> Failure {
+        tokio::select! {
+            biased;
+            () = self.cancel.cancelled() => Failure::Interrupted,
+            failure = self.breach() => failure,
         }
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::fault;
 use crate::fault::Fault;
+use crate::model::Topology;
 use crate::problem::Problem;
 use crate::scenario::{Action, Problems, Scenario, Step};
 pub use provider::unsupported;
@@ -39,6 +40,23 @@ pub fn check(scenario: &Scenario) -> Problems {
     } else {
         problems
     }
+}
+
+/// Why the next step of a Rust test cannot work after its earlier ones.
+pub(crate) fn check_next<'a>(
+    topology: &Topology,
+    earlier: impl IntoIterator<Item = &'a Step>,
+    next: &Step,
+) -> Result<(), Problem> {
+    let mut walk = Walk::new(topology);
+    for step in earlier {
+        walk.step(step)?;
+    }
+    walk.step(next)?;
+    let impossible = next
+        .fault()
+        .and_then(|fault| fault::impossible(&fault.verb, topology.layout));
+    impossible.map_or(Ok(()), Err)
 }
 
 impl Step {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use ipnet::Ipv4Net;
 use sha2::{Digest, Sha256};
 
+use super::Options;
 use super::store::{Alive, Entry, Folder, StoreError};
 use crate::machine::provider::Provider;
 use crate::scenario::Scenario;
@@ -98,9 +99,16 @@ pub(super) fn fingerprint(
     scenario: &Scenario,
     provider: &dyn Provider,
     image: &str,
-    vm_box: Option<&str>,
+    options: &Options,
 ) -> String {
-    let parts = format!("{} {image} {vm_box:?} {}", executable(), needs(scenario));
+    // Every file of tests is an executable of its own.
+    let build = if options.test.is_some() {
+        env!("CARGO_PKG_VERSION").to_owned()
+    } else {
+        executable()
+    };
+    let vm_box = &options.vm_box;
+    let parts = format!("{build} {image} {vm_box:?} {}", needs(scenario));
     format!("{} {:x}", provider.name(), Sha256::digest(parts))
 }
 

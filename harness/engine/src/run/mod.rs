@@ -6,6 +6,7 @@
 mod attach;
 mod build;
 mod cluster;
+mod code;
 mod diagnosis;
 mod evidence;
 mod host;
@@ -27,6 +28,7 @@ mod world;
 use crate::artifact::Sources;
 
 pub use cluster::{Cluster, can_share_cluster};
+pub use code::{Link, Ready};
 pub use session::Session;
 
 /// The options of a run.
@@ -42,6 +44,9 @@ pub struct Options {
     pub reuse: bool,
     /// What to do with the cluster when the run ends.
     pub ending: Ending,
+    /// The name of the test, if `cargo test` has started the run. Tests share clusters only with
+    /// each other.
+    pub test: Option<String>,
     /// The seed for random choices. By default, a new one.
     pub seed: Option<u64>,
     /// How the command line said all this, as far as it influences how the cluster is built.

@@ -9,6 +9,7 @@ use kube::api::DeleteParams;
 use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, Client, ResourceExt};
 
+use super::code;
 use super::testbed::Testbed;
 use crate::engine::failure::{Result, broken, end, within};
 use crate::event::Phase;
@@ -60,8 +61,10 @@ pub(super) async fn clear_until_done(client: Client, report: impl Fn(String)) ->
     Ok(())
 }
 
-/// Deletes the namespace that the observers write to, and waits until it is gone.
+/// Deletes the namespaces of tests. Deletes the one that the observers write to as well, and waits
+/// until that is gone.
 async fn clear(client: Client) -> Result<(), Error> {
+    code::delete_namespaces(client.clone()).await?;
     let namespaces: Api<Namespace> = Api::all(client);
     let Some(namespace) = namespaces.get_opt(NAMESPACE).await? else {
         return Ok(());

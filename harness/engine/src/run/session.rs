@@ -1,6 +1,7 @@
 //! A run from its first event to its last: opens its folder, runs its stages, and carries out the
 //! [`Ending`] of its cluster.
 
+use std::cell::{Cell, RefCell};
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 
@@ -9,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
 use super::store::{EVENTS, Folder, StoreError};
-use super::{Ending, Options};
+use super::{Ending, Link, Options};
 use crate::engine::failure::{Result, broken, bug, end, last_event};
 use crate::engine::record_plan;
 use crate::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, What};
@@ -31,6 +32,10 @@ pub struct Session {
     pub(super) own: Cluster,
     /// The cluster that an earlier run left, until it is removed.
     pub(super) left: Option<Cluster>,
+    /// The link to the code of a Rust test, until the test begins.
+    pub(super) link: RefCell<Option<Link>>,
+    /// Whether the cluster has done nothing wrong, and has no fault left.
+    pub(super) is_intact: Cell<bool>,
 }
 
 impl Session {
@@ -41,6 +46,9 @@ impl Session {
         cancel: CancellationToken,
     ) -> Result<Self, StoreError> {
         let (folder, alive) = Folder::create()?;
+        if options.test.is_some() {
+            folder.mark_as_test()?;
+        }
         let log = folder.path().join(EVENTS);
         let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;
         let network = scenario.topology.network;
@@ -61,7 +69,16 @@ impl Session {
             recorder,
             own,
             left: None,
+            link: RefCell::default(),
+            is_intact: Cell::default(),
         })
+    }
+
+    /// Lets the code of a Rust test decide the steps.
+    #[must_use]
+    pub fn linked_to(self, link: Option<Link>) -> Self {
+        self.link.replace(link);
+        self
     }
 
     /// The run's folder.
@@ -79,7 +96,7 @@ impl Session {
         self.announce();
         let stages = AssertUnwindSafe(self.stages()).catch_unwind().await;
         let ended = stages.unwrap_or_else(|panic| Err(bug(panic.as_ref())));
-        let is_as_built = ended.is_ok() && !self.scenario.upgrades();
+        let is_as_built = self.is_intact.get() && !self.scenario.upgrades();
         let ending = match self.options.ending {
             Ending::Leave
                 if !is_as_built
@@ -158,6 +175,7 @@ impl Session {
                 .attachment()
                 .map(|it| it.file.display().to_string()),
             options: self.options.as_written.clone(),
+            test: self.options.test.clone(),
         });
         if let times @ 2.. = slowness() {
             let notice = format!(

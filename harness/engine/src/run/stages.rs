@@ -1,6 +1,6 @@
 //! The stages of a run: getting a cluster, running the scenario on it, and reverting all faults.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use super::cluster::{Cluster, fingerprint};
@@ -9,11 +9,11 @@ use super::session::Session;
 use super::store::Folder;
 use super::testbed::Testbed;
 use super::world::RealWorld;
-use super::{attach, build, diagnosis, evidence, reuse, settings, watchdog};
+use super::{Link, attach, build, code, diagnosis, evidence, reuse, settings, watchdog};
 use crate::artifact::{self, NodeImage};
 use crate::cluster::Access;
-use crate::engine::Monitor;
 use crate::engine::failure::{Failure, Result, broken, end, stopped};
+use crate::engine::{Engine, Monitor};
 use crate::event::{self, FileRole, Phase, REMOVE_MACHINES, What};
 use crate::fault::active::Active;
 use crate::machine::Fleet;
@@ -93,11 +93,12 @@ impl Session {
             &self.scenario,
             provider.as_ref(),
             &image.reference,
-            self.options.vm_box.as_deref(),
+            &self.options,
         );
         let chosen = (!recipe.any_network).then_some(self.scenario.topology.network);
         if self.left.is_none() && self.options.reuse {
-            let folders = Folder::all().map_err(broken)?;
+            let mut folders = Folder::all().map_err(broken)?;
+            folders.retain(|folder| folder.is_test() == self.options.test.is_some());
             self.left = Cluster::find(folders, &self.own.fingerprint, chosen)
                 .await
                 .map_err(broken)?;
@@ -268,20 +269,27 @@ impl Session {
             cancel: self.cancel.clone(),
             seed: self.seed,
             proven: Cell::default(),
+            is_blameless: Cell::default(),
+            may_have_repaired: Cell::default(),
         };
-        let ended = on_cluster(&testbed, get).await;
+        let ended = on_cluster(&testbed, &self.link, get).await;
         diagnosis::record(&testbed, &ended).await;
         let reverted = testbed.revert_faults().await;
         evidence::collect(&testbed).await;
         let finished = testbed.finish().await;
+        let finished = finished.and(code::clean_up(&testbed).await);
         testbed.fleet.close().await;
-        (testbed.proven.get(), ended.and(reverted).and(finished))
+        let cleaned_up = reverted.and(finished);
+        self.is_intact
+            .set(cleaned_up.is_ok() && (ended.is_ok() || testbed.is_blameless.get()));
+        (testbed.proven.get(), ended.and(cleaned_up))
     }
 }
 
 /// Gets the cluster, and runs the scenario on it under observation.
 async fn on_cluster(
     testbed: &Testbed,
+    link: &RefCell<Option<Link>>,
     get: impl AsyncFnOnce(&Testbed) -> Result<()>,
 ) -> Result<()> {
     get(testbed).await?;
@@ -299,7 +307,7 @@ async fn on_cluster(
         observers: &observers,
         saved: Cell::default(),
     };
-    let steps = crate::engine::Engine::new(
+    let engine = Engine::new(
         &testbed.scenario,
         &world,
         &testbed.monitor,
@@ -308,10 +316,15 @@ async fn on_cluster(
         testbed.seed,
     );
     let ended = watchdog::guard(testbed, async {
-        steps.prove().await?;
+        engine.prove().await?;
         build::flush(testbed).await?;
         testbed.proven.set(true);
-        steps.run().await
+        match link.take().zip(testbed.scenario.test.clone()) {
+            Some((link, scope)) => {
+                code::run(testbed, &engine, observers.balancer(), scope, link).await
+            }
+            None => engine.run(engine.take_all()).await,
+        }
     });
     let ended = ended.await;
     match observers.stop().await {

@@ -30,6 +30,8 @@ pub const EVENTS: &str = "events.jsonl";
 pub const PAGE: &str = "report.html";
 pub(super) const LEDGER: &str = "ledger.jsonl";
 const LOCK: &str = "lock";
+/// An empty file in the folder of a run that `cargo test` has started.
+const TEST: &str = "test";
 /// When a run started, at the beginning of its id.
 const STARTED: &str = "%Y%m%d-%H%M%S";
 
@@ -226,6 +228,16 @@ impl Folder {
             What::RunStarted { scenario, .. } => Some(scenario),
             _ => None,
         }
+    }
+
+    /// Whether `cargo test` has started the run.
+    pub fn is_test(&self) -> bool {
+        self.path.join(TEST).exists()
+    }
+
+    pub(super) fn mark_as_test(&self) -> Result<(), StoreError> {
+        let path = self.path.join(TEST);
+        std::fs::write(&path, "").map_err(StoreError::file(&path))
     }
 
     /// Adds an entry to the ledger. It is on disk when this returns.

@@ -32,6 +32,10 @@ pub(super) struct Testbed {
     pub(super) seed: u64,
     /// Whether the cluster has passed the gate before the first step.
     pub(super) proven: Cell<bool>,
+    /// Whether the run has failed only because of the code of a Rust test.
+    pub(super) is_blameless: Cell<bool>,
+    /// Whether a procedure has run since the first fault. It may have ended faults.
+    pub(super) may_have_repaired: Cell<bool>,
 }
 
 impl Testbed {
@@ -77,13 +81,7 @@ impl Testbed {
         };
         // If a fault was gone, the scenario has not tested what it says, unless a procedure of the
         // user's or an interrupted step may have ended it.
-        let mut since_a_fault = self
-            .scenario
-            .steps
-            .iter()
-            .skip_while(|step| step.fault().is_none());
-        let explained = self.cancel.is_cancelled()
-            || since_a_fault.any(|step| matches!(step.action, Action::Run(_)));
+        let explained = self.cancel.is_cancelled() || self.may_have_repaired.get();
         let problems = if explained {
             ended.failed
         } else {

@@ -58,6 +58,9 @@ impl World for RealWorld<'_> {
         on: Option<&[MachineName]>,
         cancel: &CancellationToken,
     ) -> Result<()> {
+        if !self.testbed.monitor.history().faults.is_empty() {
+            self.testbed.may_have_repaired.set(true);
+        }
         let before = self.observers.acknowledged();
         procedure::run(
             self.testbed,

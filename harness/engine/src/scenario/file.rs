@@ -148,7 +148,7 @@ fn decode(
             topology::decode(&node, options, &mut Scope::default(), problems)?,
         ))
     } else {
-        let scenario = decode_scenario(&node, options, problems)?;
+        let scenario = decode_scenario(&node, false, options, problems)?;
         let topology = scenario.topology.clone();
         Some((Some(scenario), topology))
     }
@@ -168,8 +168,10 @@ pub(super) fn finish<T>(
     }
 }
 
-fn decode_scenario(
+/// Reads a scenario. `is_test` says whether it comes from a Rust test.
+pub(super) fn decode_scenario(
     node: &Node,
+    is_test: bool,
     options: &LoadOptions,
     problems: &mut Problems,
 ) -> Option<Scenario> {
@@ -201,7 +203,7 @@ fn decode_scenario(
         .and_then(Node::items)
         .unwrap_or_default();
     scope.choices = steps.iter().flat_map(target::choices).collect();
-    scope.runs = steps.iter().any(|step| step.get("run").is_some());
+    scope.runs = is_test || steps.iter().any(|step| step.get("run").is_some());
     let load = fields.read("load", problems, |n, p| background::decode(n, &scope, p));
     let always = fields.read("always", problems, |node, problems| {
         at_most(node, MOST_INVARIANTS, "invariants", problems)?;
@@ -221,6 +223,7 @@ fn decode_scenario(
         always: always.unwrap_or_default(),
         steps: steps?,
         finally: finally.unwrap_or_default(),
+        test: is_test.then_some(scope),
     };
     upgrade::choose_versions(&mut scenario, options, problems);
     if let Some((machine, address)) = fixed_address(&scenario) {

@@ -5,6 +5,7 @@
 
 mod background;
 mod cluster;
+mod code;
 mod file;
 mod kubernetes;
 mod library;
@@ -29,6 +30,7 @@ use crate::fault::Fault;
 use crate::fault::VerbExt;
 use crate::machine::capability::Capability;
 use crate::model::{App, Part, Target, Topology};
+use crate::syntax::Scope;
 pub(crate) use crate::syntax::duration::format_duration;
 pub use crate::syntax::duration::parse_duration;
 pub(crate) use crate::syntax::format_size;
@@ -39,6 +41,8 @@ pub(crate) use crate::syntax::source::Place;
 pub use cluster::CLUSTER;
 pub(crate) use cluster::MASTERS;
 pub(crate) use cluster::load as load_cluster;
+pub(crate) use code::place;
+pub use code::{Declaration, Written};
 pub use file::Loaded;
 pub use file::SCENARIO;
 pub use file::{LoadOptions, load, load_topology, validate};
@@ -67,6 +71,9 @@ pub struct Scenario {
     pub steps: Vec<Step>,
     /// The `run` steps at the end, which run whatever has happened.
     pub finally: Vec<Step>,
+    /// If this is a Rust test: what its steps can refer to. They arrive while it runs, and `steps`
+    /// has only those that the cluster must be built for.
+    pub test: Option<Scope>,
 }
 
 /// What keeps a cluster busy while the steps run.
@@ -89,13 +96,10 @@ impl Scenario {
 
     /// All checks, each with its step. Invariants belong to the first one.
     pub(crate) fn checks(&self) -> impl Iterator<Item = (&Step, &Check)> {
-        let in_steps = self.steps.iter().filter_map(|step| match &step.action {
-            Action::Expect { check, .. }
-            | Action::Hold {
-                check: Some(check), ..
-            } => Some((step, check)),
-            _ => None,
-        });
+        let in_steps = self
+            .steps
+            .iter()
+            .filter_map(|step| Some((step, step.check()?)));
         let in_invariants = self
             .always
             .iter()
@@ -107,7 +111,7 @@ impl Scenario {
     /// `default` namespace.
     pub(crate) fn needs_all_namespaces(&self) -> bool {
         let checks = self.checks().map(|(_, check)| check);
-        checks
+self.test.is_some() ||         checks
             .chain(&crate::check::calico_check(&self.topology))
             .any(Check::needs_all_namespaces)
     }
@@ -150,11 +154,13 @@ impl Scenario {
             .collect()
     }
 
-    /// Whether a step runs a command of the user's, or upgrades Kubernetes.
+    /// Whether a step may run a command of the user's, or upgrades Kubernetes.
     pub(crate) fn has_procedure(&self) -> bool {
-        self.steps
-            .iter()
-            .any(|step| matches!(step.action, Action::Run(_)))
+        self.test.is_some()
+            || self
+                .steps
+                .iter()
+                .any(|step| matches!(step.action, Action::Run(_)))
     }
 
     /// Whether a step upgrades Kubernetes.
@@ -185,6 +191,15 @@ impl Step {
         self.place.line_number()
     }
 
+    /// Its check, if it has one.
+    pub(crate) fn check(&self) -> Option<&Check> {
+        match &self.action {
+            Action::Expect { check, .. } => Some(check),
+            Action::Hold { check, .. } => check.as_ref(),
+            Action::Run(_) | Action::Fault(_) => None,
+        }
+    }
+
     /// How it upgrades Kubernetes, if it does.
     pub fn upgrade(&self) -> Option<&Upgrade> {
         if let Action::Run(procedure) = &self.action {
@@ -192,6 +207,21 @@ impl Step {
         } else {
             None
         }
+    }
+
+    /// Whether it acts on the master whose turn it is.
+    pub(crate) fn chooses_next_master(&self) -> bool {
+        let is_next = |on: &Target| {
+            matches!(
+                on,
+                Target::Part {
+                    part: Part::NextMaster,
+                    ..
+                }
+            )
+        };
+        self.fault().is_some_and(|fault| is_next(&fault.on))
+            || matches!(&self.action, Action::Run(Procedure { on: Some(on), .. }) if is_next(on))
     }
 
     /// The fault that it injects or reverts.

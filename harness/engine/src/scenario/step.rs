@@ -114,7 +114,7 @@ fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<St
     })
 }
 
-fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
+pub(super) fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
     let (key, fields) = STEPS.open(node, problems)?;
     let value = fields.get(key)?;
     let action = match key {

@@ -9,8 +9,8 @@ use crate::model::{MachineName, Part, Role, Roles, Service, Target, Workload};
 
 /// What steps can refer to. Parts of the topology that could not be read are missing; errors about
 /// them were reported already.
-#[derive(Debug, Default)]
-pub(crate) struct Scope {
+#[derive(Debug, Clone, Default)]
+pub struct Scope {
     /// The machines with their roles.
     pub machines: IndexMap<MachineName, Option<Role>>,
     /// Whether there are no other machines.

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::cause::{Cause, Symptom, machines_in};
 use super::describe::shorten;
 use super::span::{Fault, Outcome, Span, Step};
-use super::summary::{Always, Failure, Summary};
+use super::summary::{Always, Failure, Run, Summary};
 use super::words::{command, first_line, label};
 use super::{clients, regression};
 use crate::event::{Event, FileRole, Phase, Verdict, What, rounded};
@@ -217,17 +217,25 @@ fn commands(
         }
         _ => None,
     };
-    let seed = run.seed.to_string();
-    let cluster = run.cluster.iter().flat_map(|file| ["--cluster", file]);
-    let options = cluster.chain(run.options.iter().map(String::as_str));
-    let again = ["quorate", "run", "--seed", &seed, &run.path]
-        .into_iter()
-        .chain(options)
-        .collect::<Vec<_>>();
     first
         .into_iter()
-        .chain([("run again", command(&again))])
+        .chain([("run again", again(run))])
         .collect()
+}
+
+/// The command that repeats a run with the same random choices.
+fn again(run: &Run) -> String {
+    let seed = run.seed.to_string();
+    if let Some(test) = &run.test {
+        return format!(
+            "QUORATE_SEED={seed} {}",
+            command(&["cargo", "nextest", "run", test])
+        );
+    }
+    let mut words = vec!["quorate", "run", "--seed", &seed, &run.path];
+    words.extend(run.cluster.iter().flat_map(|file| ["--cluster", file]));
+    words.extend(run.options.iter().map(String::as_str));
+    command(&words)
 }
 
 /// The work that decided the verdict: the last that ended like the run. Other work is interrupted

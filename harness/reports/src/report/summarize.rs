@@ -92,6 +92,7 @@ impl Summary {
                 seed,
                 cluster,
                 options,
+                test,
                 ..
             } => {
                 let (id, started) = (run, event.wall);
@@ -102,6 +103,7 @@ impl Summary {
                     seed,
                     cluster,
                     options,
+                    test,
                     version,
                     started,
                     ..Run::default()

@@ -102,6 +102,9 @@ pub struct Run {
     /// The options of the command line that influenced how the cluster was built.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub options: Vec<String>,
+    /// The name of the test, if `cargo test` has started the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub test: Option<String>,
     /// The version of Quorate.
     pub version: String,
     /// When it started, by the clock of the host.

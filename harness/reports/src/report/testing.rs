@@ -63,6 +63,7 @@ impl LogBuilder {
         log.add(
             0.0,
             What::RunStarted {
+                test: None,
                 format: FORMAT,
                 run: "20261123-0601-k3x9".to_owned(),
                 version: "0.1.0".to_owned(),

@@ -73,7 +73,7 @@ fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
             // What the gate has seen must be older than the first step.
             tokio::time::sleep(Duration::from_millis(1)).await;
             world.begun.set(Some(recorder.now()));
-            engine.run().await
+            engine.run(engine.take_all()).await
         };
         let ended = tokio::select! {
             biased;

@@ -1,0 +1,204 @@
+//! What a run adds for a test that is written in Rust: a namespace for its objects, and the link to
+//! its code.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
+use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
+use kube::{Api, Client, ResourceExt};
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::testbed::Testbed;
+use crate::engine::failure::{Result, broken, end, stopped, within};
+use crate::engine::{Engine, Request, Server};
+use crate::event::Phase;
+use crate::model::Topology;
+use crate::plan;
+use crate::problem::Problem;
+use crate::scenario::{Scenario, Step};
+use crate::syntax::Scope;
+
+/// The label of the namespaces of tests.
+const LABEL: &str = "quorate-test";
+/// The time limit for creating a namespace, and for deleting it.
+const LIMIT: Duration = Duration::from_secs(120);
+/// The pause before a request is repeated.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The link between a run and the code of a test.
+#[derive(Debug)]
+pub struct Link {
+    /// Tells the test to begin.
+    pub ready: oneshot::Sender<Ready>,
+    /// What the test asks for. The run closes it when it takes no more steps.
+    pub requests: mpsc::UnboundedReceiver<Request>,
+}
+
+/// A healthy cluster under observation.
+#[derive(Debug)]
+pub struct Ready {
+    /// The administrator's kubeconfig.
+    pub kubeconfig: PathBuf,
+    /// The namespace that was created for the test.
+    pub namespace: String,
+    /// The machines with their actual addresses.
+    pub topology: Topology,
+}
+
+/// Runs a test on a cluster that has passed the gate.
+pub(super) async fn run(
+    testbed: &Testbed,
+    engine: &Engine<'_>,
+    api: &Client,
+    scope: Scope,
+    Link { ready, requests }: Link,
+) -> Result<()> {
+    let namespace = format!("{LABEL}-{}", testbed.folder.run());
+    let span = testbed
+        .recorder
+        .span(Phase::BringUp, "create a namespace for the test");
+    let prepare = async {
+        loop {
+            match prepare(api, &namespace).await {
+                Ok(has_coredns) => return Ok(has_coredns),
+                Err(error) => span.progress(error.to_string()),
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    let limit = testbed.fleet.timeout(LIMIT);
+    let has_coredns = end(&span, within(limit, &span, &testbed.cancel, prepare).await)?;
+    let has_dns = has_coredns || !testbed.fleet.is_built();
+
+    let server = Server::new(engine, scope, async |step: &Step| {
+        supports(testbed, has_dns, step).await
+    });
+    let ended = engine.run(async {
+        let _ = ready.send(Ready {
+            kubeconfig: testbed.access.kubeconfig(),
+            namespace,
+            topology: testbed.scenario.topology.clone(),
+        });
+        server.serve(requests).await
+    });
+    let ended = ended.await;
+    testbed.is_blameless.set(server.has_failed_itself());
+    ended
+}
+
+/// Creates a namespace in which pods can start. Returns whether the cluster has CoreDNS.
+async fn prepare(api: &Client, name: &str) -> kube::Result<bool> {
+    let namespaces: Api<Namespace> = Api::all(api.clone());
+    if namespaces.get_opt(name).await?.is_none() {
+        let metadata = ObjectMeta {
+            name: Some(name.to_owned()),
+            labels: Some([(LABEL.to_owned(), "true".to_owned())].into()),
+            ..ObjectMeta::default()
+        };
+        let namespace = Namespace {
+            metadata,
+            ..Namespace::default()
+        };
+        namespaces
+            .create(&PostParams::default(), &namespace)
+            .await?;
+    }
+    // The API refuses pods until a controller has created this.
+    Api::<ServiceAccount>::namespaced(api.clone(), name)
+        .get("default")
+        .await?;
+    let system: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
+    Ok(system.get_opt("coredns").await?.is_some())
+}
+
+/// Fails if the cluster was not built for a step, or its machines do not support it.
+async fn supports(testbed: &Testbed, has_dns: bool, step: &Step) -> Result<()> {
+    let Testbed {
+        scenario,
+        fleet,
+        cancel,
+        ..
+    } = testbed;
+    let alone = Scenario {
+        steps: vec![step.clone()],
+        always: Vec::new(),
+        ..scenario.clone()
+    };
+    let is_announced_upgrade =
+        |it: &Step| it.upgrade().map(|it| &it.to) == step.upgrade().map(|it| &it.to);
+    let lacks_upgrade = alone.upgrades() && !scenario.steps.iter().any(is_announced_upgrade);
+    let lacks_disk = alone.fills_disk() && fleet.is_built() && !scenario.fills_disk();
+    if lacks_upgrade || lacks_disk {
+        let fix = if lacks_disk {
+            "pass the same fault to `prepare_for`, before `run`"
+        } else {
+            "pass the same upgrade to `prepare_upgrade`, before `run`"
+        };
+        return Err(broken(Problem::new(
+            "the cluster must be built for this step",
+            fix,
+        )));
+    }
+    if alone.needs_dns() && !has_dns {
+        let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
+        return Err(broken(Problem::new("this cluster has no DNS", fix)));
+    }
+    if step.fault().is_none() {
+        return Ok(());
+    }
+    let provider = fleet.as_built().ok().map(|built| built.provider.as_ref());
+    let problems = plan::unsupported(&alone, provider, cancel).await;
+    let problems = problems.map_err(|error| stopped(&error, cancel))?;
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(broken(problems.brief()))
+    }
+}
+
+/// Begins to delete the namespaces of earlier tests, and returns their names.
+pub(super) async fn delete_namespaces(api: Client) -> kube::Result<Vec<String>> {
+    let namespaces: Api<Namespace> = Api::all(api);
+    let all = namespaces
+        .list(&ListParams::default().labels(LABEL))
+        .await?;
+    for namespace in all
+        .iter()
+        .filter(|it| it.metadata.deletion_timestamp.is_none())
+    {
+        namespaces
+            .delete(&namespace.name_any(), &DeleteParams::default())
+            .await?;
+    }
+    Ok(all.iter().map(ResourceExt::name_any).collect())
+}
+
+/// Deletes the test's namespace from a cluster that somebody else built, and waits until it is gone.
+pub(super) async fn clean_up(testbed: &Testbed) -> Result<()> {
+    if testbed.scenario.test.is_none() || testbed.fleet.is_built() || !testbed.proven.get() {
+        return Ok(());
+    }
+    let span = testbed
+        .recorder
+        .span(Phase::CleanUp, "delete the namespace of the test");
+    let delete = async {
+        let api = testbed.access.through_balancer().await.map_err(broken)?;
+        loop {
+            match delete_namespaces(api.clone()).await.as_deref() {
+                Ok([]) => return Ok(()),
+                Ok([name, ..]) => span.progress(format!(
+                    "{name} still has objects; remove their finalizers, if they have any"
+                )),
+                Err(error) => span.progress(error.to_string()),
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    end(
+        &span,
+        within(LIMIT, &span, &CancellationToken::new(), delete).await,
+    )
+}

@@ -1,0 +1,161 @@
+//! A scenario that is written in Rust. A test says the same as a scenario file, and the same
+//! decoders read it. But its steps arrive one by one, and their places are lines of Rust code.
+
+use std::panic::Location;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::{Value as Json, json};
+
+use super::file::{decode_scenario, finish};
+use super::{LoadOptions, Loaded, Step, format_duration, step};
+use crate::syntax::{Entry, Node, Place, Problems, Scope, Source, Value, target};
+use crate::written::{Check, merged};
+
+/// A part of a scenario, and the code that has written it.
+#[derive(Debug, Clone)]
+pub struct Written {
+    /// What a scenario file would say.
+    pub value: Json,
+    /// The code.
+    pub at: &'static Location<'static>,
+}
+
+/// What a test says before its first step.
+#[derive(Debug, Clone)]
+pub struct Declaration {
+    /// The name or the path of its topology.
+    pub topology: Written,
+    /// Its invariants.
+    pub always: Vec<Written>,
+    /// Steps that the cluster must be built for.
+    pub announced: Vec<Written>,
+    /// The steps that run at the end, whatever has happened.
+    pub finally: Vec<Written>,
+    /// What keeps the cluster busy.
+    pub load: Option<Written>,
+}
+
+impl Declaration {
+    /// Reads it as the scenario of the test with this name.
+    ///
+    /// # Errors
+    /// All errors and warnings about the test and its topology.
+    pub fn load(&self, name: &str, options: &LoadOptions) -> Result<Loaded, Problems> {
+        let node = self.node();
+        let decode = |problems: &mut Problems| decode_scenario(&node, true, options, problems);
+        let (mut scenario, warnings) = finish(decode)?;
+        name.clone_into(&mut scenario.name);
+        Ok(Loaded { scenario, warnings })
+    }
+
+    /// What a scenario file would contain.
+    fn node(&self) -> Node {
+        let place = place(self.topology.at);
+        let here = |value| Node {
+            place: place.clone(),
+            value,
+        };
+        let list = |all: &[Written]| here(Value::List(all.iter().map(Written::node).collect()));
+        // A scenario needs a step. This one stands for those that the test will take.
+        let mut steps = vec![node(&json!({ "hold": "1s" }), &place)];
+        steps.extend(self.announced.iter().map(Written::node));
+        let mut entries = vec![
+            entry("name", node(&json!("test"), &place)),
+            entry("topology", self.topology.node()),
+            entry("steps", here(Value::List(steps))),
+        ];
+        if !self.always.is_empty() {
+            entries.push(entry("always", list(&self.always)));
+        }
+        if !self.finally.is_empty() {
+            entries.push(entry("finally", list(&self.finally)));
+        }
+        entries.extend(self.load.iter().map(|load| entry("load", load.node())));
+        here(Value::Map(entries))
+    }
+}
+
+impl Written {
+    /// A value that the caller has written.
+    #[track_caller]
+    pub fn here(value: impl Serialize) -> Self {
+        Self {
+            value: json!(value),
+            at: Location::caller(),
+        }
+    }
+
+    /// The step `expect`.
+    #[track_caller]
+    pub fn expect(check: Check, within: Duration) -> Self {
+        Self::here(
+            json!({ "expect": merged(check.0, json!({ "within": format_duration(within) })) }),
+        )
+    }
+
+    /// The step `hold` with a check.
+    #[track_caller]
+    pub fn hold(check: Check, time: Duration) -> Self {
+        Self::here(json!({ "hold": merged(check.0, json!({ "for": format_duration(time) })) }))
+    }
+
+    /// The step `hold` without a check.
+    #[track_caller]
+    pub fn wait(time: Duration) -> Self {
+        Self::here(json!({ "hold": format_duration(time) }))
+    }
+
+    /// Reads it as the next step of a test. `scope` learns the names of its choices.
+    pub(crate) fn step(&self, scope: &mut Scope) -> Result<Step, Problems> {
+        let node = self.node();
+        // Unlike a file, a test can give a name again, for example in a loop.
+        let choices = target::choices(&node);
+        scope
+            .choices
+            .retain(|(old, _)| choices.iter().all(|(new, _)| new != old));
+        scope.choices.extend(choices);
+        finish(|problems| step::decode_one(&node, scope, problems)).map(|(step, _)| step)
+    }
+
+    fn node(&self) -> Node {
+        node(&self.value, &place(self.at))
+    }
+}
+
+/// The rest of the line that begins at this location.
+pub(crate) fn place(at: &Location<'_>) -> Place {
+    let source: Arc<Source> = Source::of_code(at);
+    let line = source.line(at.line() as usize - 1);
+    let indent = line.column() - 1;
+    let start = line.start - indent + at.column() as usize - 1;
+    Place::new(&source, start.min(line.end), line.end)
+}
+
+fn entry(key: &str, value: Node) -> Entry {
+    Entry {
+        key: key.to_owned(),
+        place: value.place.clone(),
+        value,
+    }
+}
+
+/// A value whose parts all have the same place.
+fn node(value: &Json, place: &Place) -> Node {
+    let value = match value {
+        Json::Null => Value::Null,
+        Json::String(text) => Value::Scalar(text.clone()),
+        Json::Bool(_) | Json::Number(_) => Value::Scalar(value.to_string()),
+        Json::Array(items) => Value::List(items.iter().map(|item| node(item, place)).collect()),
+        Json::Object(map) => Value::Map(
+            map.iter()
+                .map(|(key, value)| entry(key, node(value, place)))
+                .collect(),
+        ),
+    };
+    Node {
+        place: place.clone(),
+        value,
+    }
+}
