@@ -64,6 +64,8 @@ pub fn free_network() -> (Ipv4Net, Reservation) {
 #[derive(Debug)]
 pub struct Bench {
     binary: PathBuf,
+    /// The program that runs scenarios, if it is not `binary`.
+    runner: Option<PathBuf>,
     temp: Option<TempDir>,
     state: PathBuf,
     env: Vec<(OsString, OsString)>,
@@ -105,6 +107,7 @@ impl Bench {
         let state = temp.path().join("state");
         Self {
             binary,
+            runner: None,
             temp: Some(temp),
             state,
             env: Vec::new(),
@@ -118,6 +121,13 @@ impl Bench {
     pub fn env(mut self, name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> Self {
         self.env
             .push((name.as_ref().to_owned(), value.as_ref().to_owned()));
+        self
+    }
+
+    /// Starts this program instead of `quorate run`, with the same arguments.
+    #[must_use]
+    pub fn starting(mut self, program: &str) -> Self {
+        self.runner = Some(program.into());
         self
     }
 
@@ -169,7 +179,10 @@ impl Bench {
 
     /// Runs a command such as `quorate ls`.
     pub fn quorate(&self, args: &[&str]) -> Output {
-        self.command(&self.env).args(args).output().unwrap()
+        self.command(&self.binary, &self.env)
+            .args(args)
+            .output()
+            .unwrap()
     }
 
     /// The output of `quorate ls`.
@@ -248,7 +261,7 @@ impl Bench {
             .tempfile_in(self.folder())
             .unwrap();
         let (file, output_file) = output.keep().unwrap();
-        let mut command = self.command(&self.env);
+        let mut command = self.command(self.runner.as_ref().unwrap_or(&self.binary), &self.env);
         command
             .current_dir(folder)
             .envs(env.iter().cloned())
@@ -271,8 +284,8 @@ impl Bench {
         }
     }
 
-    fn command(&self, env: &[(OsString, OsString)]) -> Command {
-        let mut command = Command::new(&self.binary);
+    fn command(&self, program: &Path, env: &[(OsString, OsString)]) -> Command {
+        let mut command = Command::new(program);
         command
             .current_dir(workspace())
             .env_remove("QUORATE_PROVIDER")
@@ -288,7 +301,10 @@ impl Drop for Bench {
             return;
         }
         // Remove the machines, so that they do not affect other tests. The evidence stays.
-        let cleaned = self.command(&[]).args(["clean", "--kept"]).output();
+        let cleaned = self
+            .command(&self.binary, &[])
+            .args(["clean", "--kept"])
+            .output();
         let folder = self.temp.take().map(TempDir::keep).unwrap_or_default();
         eprintln!(
             "kept the files of this test in {} (state: {})",

@@ -7,6 +7,7 @@
 mod error;
 mod group;
 mod pipe;
+mod signals;
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -28,6 +29,7 @@ pub use error::ProcessError;
 use group::{Group, TerminateOnDrop};
 use pipe::Pipe;
 pub use quorate_model::slowness::slowness;
+pub use signals::Signals;
 
 /// How long a program may take to end after SIGTERM, and how long its leftovers may outlive it,
 /// before they are killed.

@@ -1,15 +1,25 @@
 //! The factor by which time limits grow on a slow host.
 
+use std::num::NonZeroU32;
 use std::sync::LazyLock;
+
+use crate::problem::Problem;
 
 /// How many times slower than normal this host is: the value of `QUORATE_SLOWNESS`, or 1.
 pub fn slowness() -> u32 {
-    static SLOWNESS: LazyLock<u32> = LazyLock::new(|| {
-        std::env::var("QUORATE_SLOWNESS")
-            .ok()
-            .and_then(|value| value.parse().ok())
-            .unwrap_or(1)
-            .max(1)
-    });
+    static SLOWNESS: LazyLock<u32> = LazyLock::new(|| check().unwrap_or(1));
     *SLOWNESS
+}
+
+/// The same, but an invalid value is an error.
+pub fn check() -> Result<u32, Problem> {
+    let Ok(text) = std::env::var("QUORATE_SLOWNESS") else {
+        return Ok(1);
+    };
+    text.parse().map(NonZeroU32::get).map_err(|_| {
+        Problem::new(
+            format!("QUORATE_SLOWNESS is `{text}`"),
+            "set it to a whole number such as `3`, or unset it",
+        )
+    })
 }

@@ -1,1 +1,85 @@
-//! Quorate: does failover of your highly available Kubernetes still work?
+//! Does failover still work? Break a real, highly available Kubernetes cluster from a Rust test,
+//! and assert with [kube-rs](kube) what must hold.
+//!
+//! Start with [`test()`]. It gives your code a [`Cluster`], on which you inject a [`Fault`] and
+//! wait for a [`Check`], or for an assertion of your own. Meanwhile, Quorate watches every
+//! [`Invariant`]. At the end, it reverts all faults and writes a report. [`scenario`] runs a
+//! scenario file in the same way.
+//!
+//! # Example
+//!
+//! ```no_run
+#![doc = include_str!("../example.rs")]
+//! ```
+//!
+//! # What you need
+//!
+//! A Linux host with Vagrant, and Docker, libvirt or VirtualBox. If something is missing, a test
+//! fails and says what to install. In `Cargo.toml`:
+//!
+//! ```toml
+//! [dev-dependencies]
+//! quorate = { path = "../quorate/harness/quorate" } # your checkout of Quorate
+//! k8s-openapi = { version = "0.29", features = ["latest"] }
+//! kube = { version = "5", features = ["runtime"] }
+//! tokio = { version = "1", features = ["macros", "rt"] }
+//! ```
+//!
+//! In `.config/nextest.toml`, give a test that is ended the time to revert its faults:
+//!
+//! ```toml
+//! [profile.default]
+//! slow-timeout = { period = "120s", terminate-after = 30, grace-period = "90s" }
+//! ```
+//!
+//! # Who has the cluster, and who removes it
+//!
+//! - Tests take turns, also if each has a process of its own. The first one builds the cluster,
+//!   which takes about two minutes. The next ones reuse it if they name the same topology.
+//! - When a test ends and no other test is waiting, it removes the cluster. So run at least two
+//!   tests at a time, which is the default.
+//! - With `QUORATE_REUSE=1`, the cluster stays for your next `cargo nextest run`, until you run the
+//!   tests without that variable, or `quorate clean --kept`.
+//! - A cluster that has failed a check or an invariant, or whose test was interrupted, is removed.
+//!   If only your own code has failed, the next test gets it.
+//! - After `kill -9`, the next test or `quorate clean` cleans up.
+//! - [Your own cluster](Test::on_cluster) is never removed. Quorate reverts its faults there.
+//!
+//! # Environment variables
+//!
+//! | Variable | Meaning |
+//! |---|---|
+//! | `QUORATE_REUSE` | `1` keeps the cluster after the last test |
+//! | `QUORATE_CLUSTER` | the file of your own cluster, to run all tests there |
+//! | `QUORATE_SEED` | repeats the random choices of an earlier run |
+//! | `QUORATE_SUMMARIES` | a folder for a Markdown summary of each test |
+//!
+//! The variables of the command work too, such as `QUORATE_PROVIDER` and
+//! `QUORATE_KUBERNETES_VERSION`.
+
+#![allow(
+    clippy::test_attr_in_doctest,
+    reason = "the example is a file of tests, which CI compiles"
+)]
+
+mod cluster;
+mod environment;
+mod error;
+mod interrupt;
+mod job;
+mod panic;
+mod scenarios;
+mod test;
+mod turn;
+
+pub use cluster::{Cluster, Injected};
+pub use error::{Error, Result};
+pub use quorate_engine::written::{
+    Check, Fault, Invariant, Load, Peers, Procedure, Slowdown, Target, Traffic,
+};
+pub use quorate_model::event::Verdict;
+pub use quorate_model::model::{Certificate, Service};
+pub use scenarios::scenario;
+#[cfg(feature = "scenarios")]
+pub use scenarios::scenarios;
+pub use test::{Test, test};

@@ -8,6 +8,7 @@
 
 pub mod compare;
 pub mod report;
+pub mod series;
 
 use quorate_engine::{check, fault};
 use quorate_machines::paths;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::{Exit, fail, retention};
+use super::{Exit, fail};
 use crate::artifact;
 use crate::output;
 use crate::problem::Problem;
-use crate::run::retention::tidy;
+use crate::run::retention::{self, Retention};
 use crate::run::store::{Folder, Owner, StoreError};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -61,10 +61,11 @@ pub(crate) async fn run(args: Args) -> Exit {
         let _ = writeln!(out, "no machines to remove");
     }
     if args.older_than.is_some() || args.keep_size.is_some() {
-        for deleted in tidy(
-            args.older_than.unwrap_or(Duration::MAX),
-            args.keep_size.unwrap_or(u64::MAX),
-        )? {
+        let retention = Retention {
+            age: args.older_than.unwrap_or(Duration::MAX),
+            size: args.keep_size.unwrap_or(u64::MAX),
+        };
+        for deleted in retention.apply()? {
             let _ = writeln!(out, "{deleted}");
         }
     }

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::series::REGRESSED;
+use quorate_reports::series::REGRESSED;
+
 use super::{Exit, which};
 use crate::compare::baseline::Baseline;
 use crate::compare::judge;

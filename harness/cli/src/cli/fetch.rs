@@ -7,13 +7,14 @@ use std::process::ExitCode;
 use tokio_util::sync::CancellationToken;
 
 use super::software::Software;
-use super::{Exit, Signals, fail, run};
+use super::{Exit, fail};
 use crate::artifact::{self, Calico, Form, NodeImage, Programs, Request};
 use crate::event::{Phase, Verdict};
 use crate::machine::provider::Provider;
 use crate::machine::site::VmBox;
 use crate::machine::{providers, vagrant};
 use crate::model::{KubernetesVersion, NetworkPlugin};
+use crate::process::Signals;
 use crate::record::Recorder;
 use crate::report::terminal::{Mode, Terminal};
 
@@ -70,7 +71,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         ..Request::default()
     };
     let recorder = Recorder::unwritten();
-    let terminal = run::show(Terminal::new(Mode::Normal), &recorder);
+    let terminal = Terminal::new(Mode::Normal).follow(&recorder);
     let cancel = CancellationToken::new();
     let result = {
         let mut work = pin!(fetch(

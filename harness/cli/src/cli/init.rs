@@ -19,8 +19,6 @@ const FILES: &[(&str, &str)] = &[
         include_str!("init/topology.yaml"),
     ),
     ("failover/README.md", include_str!("init/README.md")),
-    // Cargo would treat the folder of a `Cargo.toml` as a package.
-    ("failover/Cargo.toml", include_str!("init/Cargo.toml.txt")),
     (
         "failover/tests/scenarios.rs",
         include_str!("init/scenarios.rs"),
@@ -38,18 +36,23 @@ const FILES: &[(&str, &str)] = &[
 
 /// Set up scenarios in your own repository
 ///
-/// You get a first scenario, a topology, a Rust package that runs scenarios as tests, and a nightly
+/// You get a first scenario, a topology, a Rust package with tests of its own that also runs the scenarios, and a nightly
 /// GitHub workflow. If one of the files exists, nothing is written.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Folder of the repository
     #[arg(value_name = "FOLDER", default_value = ".")]
     folder: PathBuf,
+    /// Checkout of Quorate that the package depends on
+    ///
+    /// Default: the one that this command was built from.
+    #[arg(long, value_name = "FOLDER")]
+    checkout: Option<PathBuf>,
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
     let mut out = output::stdout();
-    for path in create_all(&args.folder)? {
+    for path in create_all(&args.folder, &library(args.checkout.as_deref())?)? {
         let _ = writeln!(out, "{}", path.display());
     }
     let failover = args.folder.join("failover").display().to_string();
@@ -61,9 +64,21 @@ pub(crate) fn run(args: &Args) -> Exit {
     Ok(ExitCode::SUCCESS)
 }
 
+/// The folder of the crate `quorate` in a checkout.
+fn library(checkout: Option<&Path>) -> Result<PathBuf, Problem> {
+    let built_from = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let folder = checkout.unwrap_or(&built_from).join("harness/quorate");
+    folder.canonicalize().map_err(|error| {
+        Problem::new(
+            format!("cannot find the library in {}: {error}", folder.display()),
+            "clone Quorate, and name that folder with `--checkout`",
+        )
+    })
+}
+
 /// Creates all files, or none if one of them exists. Returns their paths.
-fn create_all(folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let files: Vec<(PathBuf, String)> = files()
+fn create_all(folder: &Path, library: &Path) -> Result<Vec<PathBuf>, String> {
+    let files: Vec<(PathBuf, String)> = files(library)
         .map(|(name, text)| (folder.join(name), text))
         .collect();
     for (path, _) in &files {
@@ -90,7 +105,7 @@ fn create_all(folder: &Path) -> Result<Vec<PathBuf>, String> {
 }
 
 /// All files with their texts.
-fn files() -> impl Iterator<Item = (String, String)> {
+fn files(library: &Path) -> impl Iterator<Item = (String, String)> {
     let scenario = Shipped::all()
         .filter(|scenario| scenario.name == FIRST)
         .map(|scenario| {
@@ -101,7 +116,16 @@ fn files() -> impl Iterator<Item = (String, String)> {
                 scenario.text().replace("stacked-3", "cluster  "),
             )
         });
-    scenario.chain(
+    // Cargo would treat the folder of a `Cargo.toml` as a package. A JSON string is valid TOML.
+    let library = serde_json::Value::from(library.to_string_lossy()).to_string();
+    let manifest = include_str!("init/Cargo.toml.txt").replace("LIBRARY", &library);
+    let tests =
+        include_str!("../../example.rs").replace("stacked-3", "scenarios/topologies/cluster.yaml");
+    let package = [
+        ("failover/Cargo.toml".to_owned(), manifest),
+        ("failover/tests/failover.rs".to_owned(), tests),
+    ];
+    scenario.chain(package).chain(
         FILES
             .iter()
             .map(|(path, text)| ((*path).to_owned(), (*text).to_owned())),

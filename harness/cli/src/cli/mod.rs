@@ -8,13 +8,11 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use ipnet::Ipv4Net;
 use serde::Serialize;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use crate::event::Verdict;
 use crate::machine::{MachineError, providers};
 use crate::output;
-use crate::problem::Problem;
 use crate::scenario::{Problems, Rendering};
 
 mod attach;
@@ -33,7 +31,6 @@ mod run;
 mod runs;
 mod scenarios;
 mod schema;
-mod series;
 mod software;
 mod ssh;
 mod validate;
@@ -93,13 +90,8 @@ pub fn main() -> ExitCode {
             .init();
     }
     let cli = Cli::parse();
-    if let Ok(slowness) = std::env::var("QUORATE_SLOWNESS")
-        && !matches!(slowness.parse::<u32>(), Ok(1..))
-    {
-        return fail(Problem::new(
-            format!("QUORATE_SLOWNESS is `{slowness}`"),
-            "set it to a whole number such as `3`, or unset it",
-        ));
+    if let Err(problem) = quorate_model::slowness::check() {
+        return fail(problem);
     }
     let exit = match cli.command {
         Command::Scenarios(args) => scenarios::run(&args),
@@ -176,27 +168,6 @@ fn print(value: &(impl Display + Serialize), json: bool) -> Exit {
 fn print_text(text: &str) -> Exit {
     output::stdout().write_all(text.as_bytes())?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// The signals that ask Quorate to stop: Ctrl-C, `kill`, and a closed terminal.
-struct Signals(Vec<Signal>);
-
-impl Signals {
-    fn listen() -> Result<Self, String> {
-        let kinds = [
-            SignalKind::interrupt(),
-            SignalKind::terminate(),
-            SignalKind::hangup(),
-        ];
-        let signals = kinds.into_iter().map(signal).collect::<Result<_, _>>();
-        signals
-            .map(Self)
-            .map_err(|error| format!("cannot handle signals: {error}"))
-    }
-
-    async fn next(&mut self) {
-        futures::future::select_all(self.0.iter_mut().map(|signal| Box::pin(signal.recv()))).await;
-    }
 }
 
 #[cfg(test)]

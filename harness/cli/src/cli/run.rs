@@ -5,26 +5,26 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ipnet::Ipv4Net;
+use quorate_reports::series::Series;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::series::{self, Series};
 use super::software::Software;
-use super::{Exit, Signals, print_problems, retention};
+use super::{Exit, print_problems, retention};
 use crate::event::Verdict;
 use crate::model::KubernetesVersion;
 use crate::output;
 use crate::plan;
 use crate::problem::Problem;
+use crate::process::Signals;
 use crate::record::Recorder;
-use crate::report::terminal::{Mode, Terminal};
-use crate::run::retention::tidy;
+use crate::report::terminal::Mode;
+
 use crate::run::store::StoreError;
 use crate::run::{Cluster, Ending, Options, Session, can_share_cluster};
-use crate::scenario::{self, LoadOptions, Loaded, Problems, Scenario, Shipped};
+use crate::scenario::{LoadOptions, Problems, Scenario, Shipped};
 
 const CLUSTER: &str = "Cluster";
 const OUTPUT: &str = "Output";
@@ -219,16 +219,7 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     let Some(scenarios) = scenarios.into_iter().collect::<Option<Vec<_>>>() else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    if let Some(attachment) = scenarios[0].topology.attachment()
-        && !attachment.may_be_broken
-    {
-        let file = attachment.file.display();
-        return Err(Problem::new(
-            format!("{file} does not allow Quorate to break the cluster"),
-            "if you can afford to lose it, write `may-be-broken: true` there",
-        )
-        .into());
-    }
+    scenarios[0].may_break_cluster()?;
     if scenarios.len() > 1 && (args.keep || args.baseline.is_some()) {
         return Err(Problem::new(
             "`--keep` and `--baseline` work with one scenario only",
@@ -252,7 +243,7 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     let result = run_all(&args, &runs, &mut series, &interrupt).await;
     listener.abort();
     let reported = series.report(args.mode(), args.summary.as_deref(), args.junit.as_deref());
-    if let Err(error) = tidy(args.retention.keep_age, args.retention.keep_size) {
+    if let Err(error) = args.retention.limits().apply() {
         let _ = writeln!(output::stderr(), "warning: cannot delete old runs: {error}");
     }
     result?;
@@ -265,7 +256,8 @@ pub(crate) async fn run(mut args: Args) -> Exit {
         );
         return Ok(ExitCode::from(Verdict::Interrupted.exit_code()));
     }
-    Ok(reported.map_err(|error| format!("cannot write the report: {error}"))?)
+    let conclusion = reported.map_err(|error| format!("cannot write the report: {error}"))?;
+    Ok(ExitCode::from(conclusion.exit_code()))
 }
 
 /// Loads a scenario, and prints all problems.
@@ -284,16 +276,12 @@ pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
     loaded
 }
 
+/// The scenario if it is valid, and all problems with it.
 fn prepare(file: &Path, options: &LoadOptions) -> (Option<Scenario>, Problems) {
-    let Loaded {
-        scenario,
-        warnings: mut problems,
-    } = match scenario::load(file, options) {
-        Ok(loaded) => loaded,
-        Err(problems) => return (None, problems),
-    };
-    problems.extend(plan::check(&scenario));
-    ((!problems.has_errors()).then_some(scenario), problems)
+    match plan::load(file, options) {
+        Ok(loaded) => (Some(loaded.scenario), loaded.warnings),
+        Err(problems) => (None, problems),
+    }
 }
 
 /// Whether a scenario of the suite can run on the user's cluster. If not, says why.
@@ -353,8 +341,11 @@ async fn run_all(
         let Ok(session) = opened.map_err(|error| result = Err(error)) else {
             break;
         };
-        series.folders.push(session.path().to_owned());
-        cluster = run_one(session, cluster, args.mode(), interrupt).await;
+        interrupt
+            .recorder
+            .send_replace(Some(session.recorder.clone()));
+        cluster = series.run(session, cluster, args.mode()).await;
+        interrupt.recorder.send_replace(None);
         if interrupt.cancel.is_cancelled() {
             break;
         }
@@ -372,53 +363,6 @@ async fn run_all(
         }
     }
     result
-}
-
-/// Runs one scenario and returns the cluster that it left.
-async fn run_one(
-    session: Session,
-    cluster: Option<Cluster>,
-    mode: Mode,
-    interrupt: &Interrupt,
-) -> Option<Cluster> {
-    let folder = session.path().to_owned();
-    interrupt
-        .recorder
-        .send_replace(Some(session.recorder.clone()));
-    let terminal = show(Terminal::new(mode), &session.recorder);
-    let left = session.run(cluster).await;
-    // The terminal ends when the last recorder is dropped.
-    interrupt.recorder.send_replace(None);
-    let terminal = terminal.await;
-    if let Err(error) = series::write_reports(&folder) {
-        tracing::warn!(%error, "cannot write the report yet");
-    }
-    match terminal {
-        Ok(mut terminal) => terminal.conclude(&folder),
-        Err(error) => tracing::warn!(%error, "the terminal ended early"),
-    }
-    left
-}
-
-/// Shows all events until the last clone of the recorder is dropped.
-pub(super) fn show(
-    mut terminal: Terminal,
-    recorder: &Recorder,
-) -> tokio::task::JoinHandle<Terminal> {
-    let (mut events, clock) = (recorder.follow(), recorder.clock());
-    tokio::spawn(async move {
-        let mut ticks = tokio::time::interval(Duration::from_secs(1));
-        loop {
-            tokio::select! {
-                event = events.recv() => match event {
-                    Some(event) => terminal.event(&event),
-                    None => break,
-                },
-                _ = ticks.tick() => terminal.tick(clock.elapsed().as_secs_f64()),
-            }
-        }
-        terminal
-    })
 }
 
 /// Stops the runs when the user asks for it.

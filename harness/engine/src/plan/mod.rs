@@ -5,13 +5,14 @@ pub mod outline;
 mod provider;
 mod walk;
 
+use std::path::Path;
 use std::time::Duration;
 
 use crate::fault;
 use crate::fault::Fault;
 use crate::model::Topology;
 use crate::problem::Problem;
-use crate::scenario::{Action, Problems, Scenario, Step};
+use crate::scenario::{self, Action, LoadOptions, Loaded, Problems, Scenario, Step};
 pub use provider::unsupported;
 use walk::Walk;
 
@@ -39,6 +40,20 @@ pub fn check(scenario: &Scenario) -> Problems {
         walk.warnings
     } else {
         problems
+    }
+}
+
+/// Reads a scenario file, and checks its steps.
+///
+/// # Errors
+/// All errors and warnings about the files.
+pub fn load(file: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
+    let mut loaded = scenario::load(file, options)?;
+    loaded.warnings.extend(check(&loaded.scenario));
+    if loaded.warnings.has_errors() {
+        Err(loaded.warnings)
+    } else {
+        Ok(loaded)
     }
 }
 

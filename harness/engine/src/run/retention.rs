@@ -5,14 +5,51 @@
 use std::path::Path;
 use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::{Span, SpanRelativeTo, Timestamp};
 
 use super::store::{Folder, StoreError, runs};
+use crate::scenario::parse_size;
 
-/// Deletes runs that are older than `age`, and the oldest until the rest fit into `size` bytes.
-/// Returns a sentence for each deleted run.
-pub fn tidy(age: Duration, size: u64) -> Result<Vec<String>, StoreError> {
-    tidy_in(&runs(), age, size, Timestamp::now())
+/// The default limit for the age of a run, as [`age`] reads it.
+pub const AGE: &str = "90d";
+/// The default limit for the size of all runs, as [`size`] reads it.
+pub const SIZE: &str = "4GiB";
+
+/// Which runs are kept.
+#[derive(Debug, Clone, Copy)]
+pub struct Retention {
+    /// The age of the oldest one.
+    pub age: Duration,
+    /// The size of all of them in bytes.
+    pub size: u64,
+}
+
+impl Retention {
+    /// Deletes the other runs. Returns a sentence for each.
+    pub fn apply(self) -> Result<Vec<String>, StoreError> {
+        tidy_in(&runs(), self.age, self.size, Timestamp::now())
+    }
+}
+
+/// Parses an age such as `90d`, `2w` or `12h`. `off` is older than anything.
+pub fn age(text: &str) -> Result<Duration, &'static str> {
+    if text == "off" {
+        return Ok(Duration::MAX);
+    }
+    let span = text
+        .parse()
+        .and_then(|span: Span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+    let age = span.ok().and_then(|age| Duration::try_from(age).ok());
+    age.ok_or("write it as `30d`, `2w` or `12h`, or `off`")
+}
+
+/// Parses a size such as `4GiB`. `off` is larger than anything.
+pub fn size(text: &str) -> Result<u64, String> {
+    if text == "off" {
+        Ok(u64::MAX)
+    } else {
+        parse_size(text)
+    }
 }
 
 fn tidy_in(

@@ -30,6 +30,7 @@ use crate::fault::Fault;
 use crate::fault::VerbExt;
 use crate::machine::capability::Capability;
 use crate::model::{App, Part, Target, Topology};
+use crate::problem::Problem;
 use crate::syntax::Scope;
 pub(crate) use crate::syntax::duration::format_duration;
 pub use crate::syntax::duration::parse_duration;
@@ -111,9 +112,24 @@ impl Scenario {
     /// `default` namespace.
     pub(crate) fn needs_all_namespaces(&self) -> bool {
         let checks = self.checks().map(|(_, check)| check);
-self.test.is_some() ||         checks
-            .chain(&crate::check::calico_check(&self.topology))
-            .any(Check::needs_all_namespaces)
+        self.test.is_some()
+            || checks
+                .chain(&crate::check::calico_check(&self.topology))
+                .any(Check::needs_all_namespaces)
+    }
+
+    /// Fails if it would run on a cluster of the user's that must not be broken.
+    pub fn may_break_cluster(&self) -> Result<(), Problem> {
+        match self.topology.attachment() {
+            Some(attachment) if !attachment.may_be_broken => Err(Problem::new(
+                format!(
+                    "{} does not allow Quorate to break the cluster",
+                    attachment.file.display()
+                ),
+                "if you can afford to lose it, write `may-be-broken: true` there",
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Whether it makes no sense on a cluster without DNS.

@@ -36,6 +36,8 @@ jobs:
         run: quorate clean
       - name: Run the scenarios
         run: cargo nextest run --profile nightly --partition hash:${{ matrix.part }}/${{ matrix.parts }}
+        env:
+          QUORATE_SUMMARIES: target/summaries
       - name: Show the summaries
         if: always()
         run: cat target/summaries/*.md >> "$GITHUB_STEP_SUMMARY" || echo "no scenario ran"

@@ -5,6 +5,7 @@ mod attacks;
 mod language;
 mod progress;
 mod properties;
+mod rust;
 mod time_limits;
 mod verdicts;
 mod world;
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::failure::last_event;
+use super::failure::{Failure, last_event};
 use super::{Engine, Monitor, record_plan};
 use crate::event::{Event, Verdict};
 use crate::record::Recorder;
@@ -55,6 +56,15 @@ fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
 
 /// Runs a scenario in the scripted world, and returns its event log.
 fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
+    events_of(scenario, timeline, async |engine| engine.take_all().await)
+}
+
+/// The same with other steps.
+fn events_of(
+    scenario: &Scenario,
+    timeline: &Timeline,
+    steps: impl AsyncFnOnce(&Engine<'_>) -> Result<(), Failure>,
+) -> Vec<Event> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -73,7 +83,7 @@ fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
             // What the gate has seen must be older than the first step.
             tokio::time::sleep(Duration::from_millis(1)).await;
             world.begun.set(Some(recorder.now()));
-            engine.run(engine.take_all()).await
+            engine.run(steps(&engine)).await
         };
         let ended = tokio::select! {
             biased;

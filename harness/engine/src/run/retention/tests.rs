@@ -98,3 +98,21 @@ fn folders_that_are_not_runs_are_not_deleted() {
         ["0", "20200101-old", &run(1)]
     );
 }
+
+#[test]
+fn limits_have_a_unit_or_are_off() {
+    let hours = |hours: u64| Ok(Duration::from_secs(3600 * hours));
+    for (text, expected) in [
+        ("30d", hours(720)),
+        ("2w", hours(336)),
+        ("12h", hours(12)),
+        ("off", Ok(Duration::MAX)),
+    ] {
+        assert_eq!(age(text), expected, "{text}");
+    }
+    for text in ["30", "-1d", "soon", "1mo", ""] {
+        assert!(age(text).is_err(), "{text}");
+    }
+    assert_eq!((size("2GiB"), size("off")), (Ok(2 << 30), Ok(u64::MAX)));
+    assert!(size("2GB").is_err());
+}

@@ -10,6 +10,10 @@ mod tests;
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::time::Duration;
+
+use quorate_model::record::Recorder;
+use tokio::task::JoinHandle;
 
 use super::Summary;
 use super::text::verdict;
@@ -69,8 +73,30 @@ impl Terminal {
         }
     }
 
+    /// Shows all events in the background: until the run has ended, or the last clone of the
+    /// recorder is dropped.
+    pub fn follow(mut self, recorder: &Recorder) -> JoinHandle<Self> {
+        let mut events = recorder.follow();
+        let clock = recorder.clock();
+        tokio::spawn(async move {
+            let mut ticks = tokio::time::interval(Duration::from_secs(1));
+            loop {
+                tokio::select! {
+                    event = events.recv() => {
+                        let Some(event) = event else { return self };
+                        self.event(&event);
+                        if matches!(event.what, What::RunEnded { .. }) {
+                            return self;
+                        }
+                    }
+                    _ = ticks.tick() => self.tick(clock.elapsed().as_secs_f64()),
+                }
+            }
+        })
+    }
+
     /// Shows an event.
-    pub fn event(&mut self, event: &Event) {
+    fn event(&mut self, event: &Event) {
         self.guarded(|terminal| {
             if terminal.mode == Mode::Json {
                 writeln!(terminal.out, "{}", serde_json::to_string(event)?)?;
@@ -85,7 +111,7 @@ impl Terminal {
     }
 
     /// Shows what is running. `now` is in seconds since the start of the run.
-    pub fn tick(&mut self, now: f64) {
+    fn tick(&mut self, now: f64) {
         self.guarded(|terminal| {
             terminal
                 .progress

@@ -1,36 +1,67 @@
-//! The end of `quorate run`: reports, the comparison with the baseline, and the exit code.
+//! The runs of one command or test: shows each of them, writes their reports, and compares them
+//! with a baseline.
 
 use std::error::Error;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
-use super::Exit;
+use quorate_engine::run::store::{EVENTS, PAGE};
+use quorate_engine::run::{Cluster, Session};
+use quorate_model::record;
+
 use crate::compare::baseline::Baseline;
 use crate::compare::{Comparison, judge, series};
 use crate::event::{Verdict, What};
 use crate::history::log::{self, Log};
 use crate::output;
 use crate::problem::Problem;
-use crate::record;
-use crate::report::terminal::Mode;
+
+use crate::report::terminal::{Mode, Terminal};
 use crate::report::{Summary, html, json, junit, markdown, regression};
-use crate::run::store::{EVENTS, PAGE};
 
 /// The exit code if all runs passed, but are worse than the baseline allows.
-pub(super) const REGRESSED: u8 = 3;
+pub const REGRESSED: u8 = 3;
+
+/// How a series has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Conclusion {
+    /// All runs have passed.
+    Passed,
+    /// All runs have passed, but are worse than the baseline allows.
+    Regressed,
+    /// A run has not passed. This is the worst one.
+    NotPassed {
+        /// Its verdict.
+        verdict: Verdict,
+        /// The reason for that.
+        reason: String,
+        /// Its folder.
+        folder: PathBuf,
+    },
+}
+
+impl Conclusion {
+    /// The exit code of `quorate run`.
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Self::Passed => Verdict::Passed.exit_code(),
+            Self::Regressed => REGRESSED,
+            Self::NotPassed { verdict, .. } => verdict.exit_code(),
+        }
+    }
+}
 
 /// The finished runs of one command, and the baseline to compare them with.
 #[derive(Debug)]
-pub(super) struct Series {
+pub struct Series {
     baseline: Option<(PathBuf, Baseline)>,
     /// The folders of the runs.
-    pub(super) folders: Vec<PathBuf>,
+    pub folders: Vec<PathBuf>,
 }
 
 impl Series {
     /// Reads the baseline before the first run, so that an invalid one is reported at once.
-    pub(super) fn new(scenario: &str, file: Option<&Path>) -> Result<Self, String> {
+    pub fn new(scenario: &str, file: Option<&Path>) -> Result<Self, String> {
         let Some(file) = file else {
             return Ok(Self {
                 baseline: None,
@@ -47,14 +78,42 @@ impl Series {
 
     /// How often to run a scenario if the user does not say: once, or as often as the comparison
     /// with the baseline needs.
-    pub(super) fn default_count(&self) -> Result<usize, Problem> {
+    pub fn default_count(&self) -> Result<usize, Problem> {
         self.baseline
             .as_ref()
             .map_or(Ok(1), |(_, baseline)| judge::runs_for(baseline))
     }
 
-    /// Writes all reports, prints the result, and returns the exit code.
-    pub(super) fn report(&self, mode: Mode, summary: Option<&Path>, junit: Option<&Path>) -> Exit {
+    /// Shows a run until it has ended, and writes its report. `cluster` is what an earlier run has
+    /// left, and the result is what this one leaves.
+    pub async fn run(
+        &mut self,
+        session: Session,
+        cluster: Option<Cluster>,
+        mode: Mode,
+    ) -> Option<Cluster> {
+        let folder = session.path().to_owned();
+        self.folders.push(folder.clone());
+        let terminal = Terminal::new(mode).follow(&session.recorder);
+        let left = session.run(cluster).await;
+        if let Err(error) = write_reports(&folder) {
+            tracing::warn!(%error, "cannot write the report yet");
+        }
+        match terminal.await {
+            Ok(mut terminal) => terminal.conclude(&folder),
+            Err(error) => tracing::warn!(%error, "the terminal ended early"),
+        }
+        left
+    }
+
+    /// Writes all reports, and prints the result. `summary` and `junit` are files for a Markdown
+    /// summary and a JUnit report.
+    pub fn report(
+        &self,
+        mode: Mode,
+        summary: Option<&Path>,
+        junit: Option<&Path>,
+    ) -> Result<Conclusion, Box<dyn Error>> {
         let logs = self
             .folders
             .iter()
@@ -95,10 +154,20 @@ impl Series {
             junit::write(&runs, std::fs::File::create(path)?)?;
         }
         self.print(mode, &runs, comparison.as_ref())?;
-        Ok(ExitCode::from(match series::verdict(&runs) {
-            Verdict::Passed if comparison.is_some_and(|it| it.regressed()) => REGRESSED,
-            verdict => verdict.exit_code(),
-        }))
+        let verdict = series::verdict(&runs);
+        let worst = runs
+            .iter()
+            .zip(&self.folders)
+            .find(|(run, _)| run.verdict == verdict);
+        Ok(match worst {
+            Some((run, folder)) if verdict != Verdict::Passed => Conclusion::NotPassed {
+                verdict,
+                reason: run.reason.clone(),
+                folder: folder.clone(),
+            },
+            _ if comparison.is_some_and(|it| it.regressed()) => Conclusion::Regressed,
+            _ => Conclusion::Passed,
+        })
     }
 
     /// The report of a single run, or a summary of several runs and the reports of those that did
@@ -163,7 +232,7 @@ impl Series {
 }
 
 /// Writes the reports of a finished run into its folder.
-pub(super) fn write_reports(folder: &Path) -> Result<(), Box<dyn Error>> {
+fn write_reports(folder: &Path) -> Result<(), Box<dyn Error>> {
     write(folder, &log::read(&folder.join(EVENTS))?)
 }
 

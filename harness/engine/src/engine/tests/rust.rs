@@ -1,0 +1,271 @@
+//! The verdicts of tests that are written in Rust, and ask for their steps one by one.
+
+use std::panic::Location;
+use std::time::Duration;
+
+use futures::future::join;
+use quorate_reports::report::Summary;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::events_of;
+use super::world::Timeline;
+use super::world::Trouble::{ApiDown, Interrupt, Stall};
+use crate::engine::{OwnStep, Request, Server, Taken};
+use crate::event::Verdict::{self, Broken, Failed, Interrupted, Passed};
+use crate::scenario::{Declaration, LoadOptions, Rendering, Written};
+use crate::written::{Check, Fault, Invariant, Target};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// The end of the link that the library has.
+struct Code(mpsc::UnboundedSender<Request>);
+
+impl Code {
+    async fn ask(&self, request: impl FnOnce(oneshot::Sender<Taken>) -> Request) -> Option<Taken> {
+        let (reply, taken) = oneshot::channel();
+        self.0.send(request(reply)).ok()?;
+        taken.await.ok()
+    }
+
+    async fn take(&self, step: Written) -> Option<Taken> {
+        self.ask(|reply| Request::Take { step, reply }).await
+    }
+
+    async fn revert(&self, fault: &Taken) -> Option<Taken> {
+        let at = Location::caller();
+        self.ask(|reply| Request::Revert {
+            of: fault.index,
+            at,
+            reply,
+        })
+        .await
+    }
+
+    /// A step of the test's own with a limit of one minute. It ends after `time` with `result`.
+    async fn own(&self, time: Duration, result: Option<Result<(), String>>) -> Option<Taken> {
+        let (end, ended) = oneshot::channel();
+        let (report, progress) = watch::channel(String::new());
+        report.send_replace("no widget yet".to_owned());
+        let step = OwnStep {
+            title: "a widget".to_owned(),
+            within: MINUTE,
+            line: 7,
+            progress,
+            ended,
+        };
+        let work = async {
+            tokio::time::sleep(time).await;
+            result.map(|result| end.send(result))
+        };
+        join(self.ask(|reply| Request::Own { step, reply }), work)
+            .await
+            .0
+    }
+}
+
+fn declaration() -> Declaration {
+    Declaration {
+        topology: Written::here("stacked-3"),
+        always: vec![Written::here(Invariant::api_outage_below(MINUTE / 4))],
+        announced: Vec::new(),
+        finally: Vec::new(),
+        load: None,
+    }
+}
+
+/// Asserts the verdict of a test that says it has passed when its code ends, whatever has happened.
+#[track_caller]
+fn assert_verdict<T>(
+    code: impl AsyncFnOnce(&Code) -> T,
+    timeline: &Timeline,
+    verdict: Verdict,
+    reason: &str,
+) -> Summary {
+    let scenario = declaration()
+        .load("rust", &LoadOptions::default())
+        .unwrap()
+        .scenario;
+    let events = events_of(&scenario, timeline, async |engine| {
+        let (requests, received) = mpsc::unbounded_channel();
+        let test = async {
+            let test = Code(requests);
+            code(&test).await;
+            let _ = test.0.send(Request::Pass);
+        };
+        let server = Server::new(engine, scenario.test.clone().unwrap(), async |_: &_| Ok(()));
+        join(server.serve(received), test).await.0
+    });
+    let summary = Summary::of(&events);
+    assert!(
+        summary.verdict == verdict && summary.reason.contains(reason),
+        "expected {verdict}: …{reason}…\n but got {}: {}",
+        summary.verdict,
+        summary.reason
+    );
+    summary
+}
+
+#[test]
+fn each_step_is_reported_with_its_line_of_code() {
+    let line = line!();
+    let code = async |test: &Code| {
+        let fault = test
+            .take(Written::here(Fault::kill(Target::EtcdLeader)))
+            .await?;
+        test.revert(&fault).await?;
+        test.take(Written::expect(Check::nodes_ready(), MINUTE))
+            .await
+    };
+    let summary = assert_verdict(code, &[], Passed, "");
+    let titles: Vec<_> = summary
+        .steps
+        .iter()
+        .map(|step| step.title.as_str())
+        .collect();
+    let start = format!("start {}", summary.faults[0].machine);
+    assert_eq!(
+        titles,
+        [
+            "kill etcd-leader",
+            &start,
+            "expect all nodes Ready within 1m"
+        ]
+    );
+    assert!((line + 1..line + 5).contains(&summary.steps[0].line));
+}
+
+#[test]
+fn a_failed_step_fails_the_test_even_if_its_code_ignores_that() {
+    let code = async |test: &Code| {
+        test.take(Written::expect(Check::api_unreachable(), MINUTE))
+            .await
+    };
+    assert_verdict(code, &[], Failed, "step 1 (line ");
+}
+
+#[test]
+fn a_step_counts_even_if_the_code_does_not_wait_for_it() {
+    let code = async |test: &Code| {
+        let step = test.take(Written::expect(Check::api_unreachable(), MINUTE));
+        tokio::time::timeout(Duration::from_secs(1), step).await
+    };
+    assert_verdict(code, &[], Failed, "step 1 (line ");
+}
+
+#[test]
+fn invariants_are_watched_between_the_steps() {
+    let code = async |_: &Code| tokio::time::sleep(MINUTE).await;
+    assert_verdict(code, &[(5.0..10.0, ApiDown)], Passed, "");
+    assert_verdict(code, &[(5.0..30.0, ApiDown)], Failed, "(limit 15s)");
+    assert_verdict(code, &[(5.0..6.0, Interrupt)], Interrupted, "");
+}
+
+#[test]
+fn a_check_that_is_held_sees_a_fault_that_is_injected_meanwhile() {
+    let code = async |test: &Code| {
+        let hold = test.take(Written::hold(Check::node_ready("master2"), 2 * MINUTE));
+        let kill = async {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            test.take(Written::here(Fault::kill("master2"))).await
+        };
+        join(hold, kill).await
+    };
+    assert_verdict(code, &[], Failed, "hold master2 Ready");
+}
+
+#[test]
+fn a_step_that_cannot_work_breaks_the_test_and_injects_nothing() {
+    let twice = async |test: &Code| {
+        test.take(Written::here(Fault::kill(Target::OneMaster)))
+            .await?;
+        test.take(Written::here(Fault::kill(Target::Chosen))).await
+    };
+    assert_eq!(
+        assert_verdict(twice, &[], Broken, "step 2 (line ")
+            .faults
+            .len(),
+        1
+    );
+    let unknown = async |test: &Code| test.take(Written::here(Fault::kill("master9"))).await;
+    assert_verdict(unknown, &[], Broken, "engine/tests/rust.rs:");
+}
+
+#[test]
+fn a_loop_can_repeat_its_faults_and_their_names() {
+    let code = async |test: &Code| {
+        for _ in 0..3 {
+            test.take(Written::here(Fault::kill(
+                Target::NextMaster.named("victim"),
+            )))
+            .await?;
+            test.take(Written::here(Fault::start("victim"))).await?;
+            test.take(Written::expect(Check::node_ready("victim"), MINUTE))
+                .await?;
+        }
+        Some(())
+    };
+    let summary = assert_verdict(code, &[], Passed, "");
+    let mut machines: Vec<_> = summary
+        .faults
+        .iter()
+        .map(|fault| fault.machine.as_str())
+        .collect();
+    machines.dedup();
+    assert_eq!(machines, ["master1", "master2", "master3"]);
+}
+
+#[test]
+fn a_step_of_the_tests_own_must_succeed_in_time() {
+    let own = |time, result: Option<Result<(), &'static str>>| {
+        async move |test: &Code| {
+            test.own(time, result.map(|it| it.map_err(str::to_owned)))
+                .await
+        }
+    };
+    let soon = MINUTE / 2;
+    assert_verdict(own(soon, Some(Ok(()))), &[], Passed, "");
+    assert_verdict(
+        own(soon, Some(Err("no"))),
+        &[],
+        Failed,
+        "step 1 (line 7, a widget): no",
+    );
+    assert_verdict(own(soon, None), &[], Broken, "the test dropped this step");
+    let late = || own(2 * MINUTE, Some(Ok(())));
+    assert_verdict(late(), &[], Failed, "not done within 1m: no widget yet");
+    assert_verdict(
+        late(),
+        &[(10.0..50.0, Stall)],
+        Broken,
+        "did not let Quorate run",
+    );
+}
+
+#[test]
+fn a_failure_between_the_steps_gets_a_step_with_its_line() {
+    let code = async |test: &Code| {
+        test.0.send(Request::Fail {
+            reason: "panicked".to_owned(),
+            line: 9,
+        })
+    };
+    let summary = assert_verdict(
+        code,
+        &[],
+        Failed,
+        "step 1 (line 9, the test's own code): panicked",
+    );
+    assert_eq!(summary.failure.unwrap().instead, "panicked");
+}
+
+#[test]
+fn an_invalid_test_is_refused_with_its_line_of_code() {
+    let invalid = Declaration {
+        topology: Written::here("stacked-33"),
+        ..declaration()
+    };
+    let problems = invalid.load("rust", &LoadOptions::default()).unwrap_err();
+    let text = problems.render(Rendering::Plain);
+    assert!(text.contains("Written::here(\"stacked-33\")"), "{text}");
+    assert!(text.contains("`stacked-3`"), "{text}");
+}

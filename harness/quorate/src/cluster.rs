@@ -1,0 +1,371 @@
+//! The cluster as a test sees it. Each method asks the engine for one step.
+
+use std::net::Ipv4Addr;
+use std::panic::Location;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Client, Config};
+use quorate_engine::engine::{OwnStep, Request, Taken};
+use quorate_engine::run::Ready;
+use quorate_engine::scenario::Written;
+use quorate_engine::written::{Check, Fault, Procedure};
+use quorate_model::event::Verdict;
+use quorate_model::slowness::slowness;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::error::{Error, Result};
+use crate::panic;
+
+/// The time limit for one attempt of [`Cluster::eventually`]. A request to a dead master hangs.
+const ATTEMPT: Duration = Duration::from_secs(10);
+/// The pause between two attempts.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// A healthy cluster that Quorate observes. [`Test::run`](crate::Test::run) gives it to your code.
+///
+/// Each method that returns a future is one step, with its line in the report. The first step that
+/// does not pass ends the test, even if you ignore its error. You can await several steps at once:
+/// checks and your own steps run side by side, and faults and procedures take turns.
+///
+/// Clones are cheap, and can go to other tasks.
+///
+/// ```no_run
+/// use std::time::Duration;
+/// use quorate::{Check, Cluster, Fault, Target};
+///
+/// async fn lose_the_quorum(cluster: &Cluster) -> quorate::Result {
+///     let fault = cluster.inject(Fault::kill(Target::Majority)).await?;
+///     cluster.expect(Check::api_unreachable(), Duration::from_secs(60)).await?;
+///     fault.revert().await?;
+///     cluster.expect(Check::nodes_ready(), Duration::from_secs(180)).await
+/// }
+/// ```
+#[derive(Clone)]
+pub struct Cluster {
+    client: Client,
+    ready: Arc<Ready>,
+    requests: mpsc::UnboundedSender<Request>,
+}
+
+impl Cluster {
+    pub(crate) async fn connect(
+        ready: Ready,
+        requests: mpsc::UnboundedSender<Request>,
+    ) -> Result<Self> {
+        let kubeconfig = Kubeconfig::read_from(&ready.kubeconfig).map_err(Error::broken)?;
+        let options = KubeConfigOptions::default();
+        let config = Config::from_custom_kubeconfig(kubeconfig, &options).await;
+        let mut config = config.map_err(Error::broken)?;
+        config.default_namespace.clone_from(&ready.namespace);
+        // A proxy cannot reach the private network of the machines.
+        config.proxy_url = None;
+        let client = Client::try_from(config).map_err(Error::broken)?;
+        Ok(Self {
+            client,
+            ready: Arc::new(ready),
+            requests,
+        })
+    }
+
+    /// An administrator's client, with the defaults of kube-rs. Its default namespace is
+    /// [`namespace`](Self::namespace).
+    ///
+    /// It goes through the load balancer, so it feels every fault, like any other client. Expect
+    /// some requests to fail while a master is down.
+    pub fn client(&self) -> Client {
+        self.client.clone()
+    }
+
+    /// The namespace that Quorate has created for this test, and deletes afterwards.
+    ///
+    /// Objects in other namespaces, and those without one, stay for the next test.
+    pub fn namespace(&self) -> &str {
+        &self.ready.namespace
+    }
+
+    /// The administrator's kubeconfig, for programs such as `kubectl`, `helm` or your operator.
+    pub fn kubeconfig(&self) -> &Path {
+        &self.ready.kubeconfig
+    }
+
+    /// The address of a machine, such as `master1`, or `None` if there is no such machine.
+    pub fn address(&self, machine: &str) -> Option<Ipv4Addr> {
+        let mut machines = self.ready.topology.machines.values();
+        machines
+            .find(|it| it.name.as_str() == machine)
+            .map(|it| it.ip)
+    }
+
+    /// Injects a fault, and confirms that it has taken effect.
+    ///
+    /// The fault lasts until you [revert](Injected::revert) it, or until the test ends.
+    ///
+    /// # Errors
+    /// [`Verdict::Broken`] if the fault is invalid, conflicts with an active one, or has no effect.
+    #[track_caller]
+    pub fn inject(&self, fault: Fault) -> impl Future<Output = Result<Injected>> + Send + 'static {
+        let taken = self.take(Written::here(fault));
+        let cluster = self.clone();
+        async move {
+            let Taken { index, machines } = taken.await?;
+            let machines = machines.iter().map(ToString::to_string).collect();
+            Ok(Injected {
+                cluster,
+                step: index,
+                machines,
+            })
+        }
+    }
+
+    /// Waits until a check is true. In a scenario file, this is `expect`.
+    ///
+    /// # Errors
+    /// [`Verdict::Failed`] if the check is not true `within` this time. [`Verdict::Broken`] if
+    /// Quorate could not look.
+    #[track_caller]
+    pub fn expect(
+        &self,
+        check: Check,
+        within: Duration,
+    ) -> impl Future<Output = Result> + Send + 'static {
+        passed(self.take(Written::expect(check, within)))
+    }
+
+    /// Confirms that a check stays true for some time. In a scenario file, this is `hold`.
+    ///
+    /// # Errors
+    /// [`Verdict::Failed`] if the check is false at any moment. [`Verdict::Broken`] if Quorate
+    /// could not look.
+    #[track_caller]
+    pub fn hold(
+        &self,
+        check: Check,
+        time: Duration,
+    ) -> impl Future<Output = Result> + Send + 'static {
+        passed(self.take(Written::hold(check, time)))
+    }
+
+    /// Lets time pass. In a scenario file, this is `hold` without a check.
+    ///
+    /// # Errors
+    /// [`Verdict::Failed`] if an invariant is violated meanwhile.
+    #[track_caller]
+    pub fn wait(&self, time: Duration) -> impl Future<Output = Result> + Send + 'static {
+        passed(self.take(Written::wait(time)))
+    }
+
+    /// Runs a command on this host or on machines, or upgrades Kubernetes. In a scenario file, this
+    /// is `run` or `upgrade`.
+    ///
+    /// # Errors
+    /// [`Verdict::Failed`] if the command fails or exceeds its time limit. [`Verdict::Broken`] if it
+    /// cannot be started.
+    #[track_caller]
+    pub fn run(&self, procedure: Procedure) -> impl Future<Output = Result> + Send + 'static {
+        passed(self.take(Written::here(procedure)))
+    }
+
+    /// Runs your own code as a step: with a title in the report, and with a time limit.
+    ///
+    /// Use this or [`eventually`](Self::eventually) for everything that waits. Otherwise, a test
+    /// that waits in vain runs until nextest ends it, and the report cannot say what it waited for.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// use k8s_openapi::api::core::v1::Pod;
+    /// use kube::Api;
+    /// use kube::runtime::wait::{await_condition, conditions::is_pod_running};
+    ///
+    /// # async fn test(cluster: quorate::Cluster) -> quorate::Result {
+    /// let pods: Api<Pod> = Api::default_namespaced(cluster.client());
+    /// let running = async { Ok(await_condition(pods, "shop", is_pod_running()).await?) };
+    /// cluster.step("the shop runs", Duration::from_secs(60), running).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Verdict::Failed`] if the code returns an error, panics, or has not ended `within` this
+    /// time. [`Verdict::Broken`] if you drop the step before it has ended.
+    #[track_caller]
+    pub fn step<T, C>(
+        &self,
+        title: &str,
+        within: Duration,
+        code: C,
+    ) -> impl Future<Output = Result<T>> + use<T, C>
+    where
+        C: Future<Output = Result<T>>,
+    {
+        self.own_step(title, within, watch::channel(String::new()).1, code)
+    }
+
+    /// Repeats your own code until it succeeds, as a [`step`](Self::step).
+    ///
+    /// During a fault, requests fail or hang, and watches break. So this tries again half a second
+    /// after any error, and gives up an attempt after 10 seconds. A panic ends the test at once.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// use k8s_openapi::api::core::v1::ConfigMap;
+    /// use kube::Api;
+    ///
+    /// # async fn test(cluster: quorate::Cluster) -> quorate::Result {
+    /// let maps: Api<ConfigMap> = Api::default_namespaced(cluster.client());
+    /// let exists = async || Ok(maps.get("settings").await?);
+    /// let settings = cluster.eventually("the settings exist", Duration::from_secs(60), exists).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Verdict::Failed`] with the last error, if the code has not succeeded `within` this time.
+    #[track_caller]
+    pub fn eventually<T, C>(
+        &self,
+        title: &str,
+        within: Duration,
+        mut code: C,
+    ) -> impl Future<Output = Result<T>> + use<T, C>
+    where
+        C: AsyncFnMut() -> Result<T>,
+    {
+        let (report, progress) = watch::channel(String::new());
+        let attempts = async move {
+            loop {
+                let limit = ATTEMPT * slowness();
+                let error = match tokio::time::timeout(limit, code()).await {
+                    Ok(Ok(value)) => return Ok(value),
+                    Ok(Err(error)) => error.reason().to_owned(),
+                    Err(_) => format!("the last attempt did not end within {} s", limit.as_secs()),
+                };
+                if *report.borrow() != error {
+                    report.send_replace(error);
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        self.own_step(title, within, progress, attempts)
+    }
+
+    /// Runs the test's own code while the engine follows it. `progress` says what is still missing.
+    #[track_caller]
+    fn own_step<T, C>(
+        &self,
+        title: &str,
+        within: Duration,
+        progress: watch::Receiver<String>,
+        code: C,
+    ) -> impl Future<Output = Result<T>> + use<T, C>
+    where
+        C: Future<Output = Result<T>>,
+    {
+        let (end, ended) = oneshot::channel();
+        let step = OwnStep {
+            title: title.to_owned(),
+            within,
+            line: Location::caller().line(),
+            progress,
+            ended,
+        };
+        let passed = self.ask(move |reply| Request::Own { step, reply });
+        async move {
+            let mut passed = std::pin::pin!(passed);
+            let result = tokio::select! {
+                biased;
+                Err(over) = &mut passed => return Err(over),
+                result = panic::catch(code) => result,
+            };
+            let _ = end.send(
+                result
+                    .as_ref()
+                    .map(drop)
+                    .map_err(|error| error.reason().to_owned()),
+            );
+            passed.await.and(result)
+        }
+    }
+
+    fn take(&self, step: Written) -> impl Future<Output = Result<Taken>> + Send + use<> {
+        self.ask(move |reply| Request::Take { step, reply })
+    }
+
+    /// Sends a request when the future is first polled, and waits until its step has passed.
+    fn ask<R>(&self, request: R) -> impl Future<Output = Result<Taken>> + Send + use<R>
+    where
+        R: FnOnce(oneshot::Sender<Taken>) -> Request + Send,
+    {
+        let requests = self.requests.clone();
+        async move {
+            let (reply, taken) = oneshot::channel();
+            // If the run has ended, this drops `reply`.
+            let _ = requests.send(request(reply));
+            let over = |_| {
+                Error::new(
+                    Verdict::Interrupted,
+                    "the run has ended; its report says why",
+                )
+            };
+            taken.await.map_err(over)
+        }
+    }
+}
+
+impl std::fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Cluster")
+            .field("kubeconfig", &self.kubeconfig())
+            .finish_non_exhaustive()
+    }
+}
+
+async fn passed(step: impl Future<Output = Result<Taken>>) -> Result {
+    step.await.map(drop)
+}
+
+/// A fault that [`Cluster::inject`] has injected.
+///
+/// Dropping it changes nothing: Quorate reverts all faults when the test ends.
+///
+/// ```no_run
+/// # use quorate::{Fault, Target};
+/// # async fn test(cluster: quorate::Cluster) -> quorate::Result {
+/// let fault = cluster.inject(Fault::isolate(Target::EtcdLeader)).await?;
+/// println!("the leader was on {}", fault.machines()[0]);
+/// fault.revert().await
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct Injected {
+    cluster: Cluster,
+    step: usize,
+    machines: Vec<String>,
+}
+
+impl Injected {
+    /// The names of the machines that have the fault.
+    pub fn machines(&self) -> &[String] {
+        &self.machines
+    }
+
+    /// Reverts the fault, and confirms that. It does not wait until the cluster has recovered.
+    ///
+    /// This takes the step that a scenario file would have, such as `start` after `kill`. For
+    /// faults of the network and the disk, that is `restore`, which ends all such faults on these
+    /// machines. For a fault that ends by itself, such as `reboot`, this does nothing.
+    ///
+    /// # Errors
+    /// [`Verdict::Broken`] if the fault has already ended, or cannot be reverted.
+    #[track_caller]
+    pub fn revert(self) -> impl Future<Output = Result> + Send + 'static {
+        let at = Location::caller();
+        let of = self.step;
+        passed(
+            self.cluster
+                .ask(move |reply| Request::Revert { of, at, reply }),
+        )
+    }
+}

@@ -1,0 +1,106 @@
+//! The environment variables that choose how tests run. The command reads most of them too.
+
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use quorate_engine::run::Options;
+use quorate_engine::run::retention::{self, Retention};
+use quorate_engine::scenario::LoadOptions;
+use quorate_machines::artifact::Sources;
+use quorate_model::slowness;
+
+use crate::error::{Error, Result};
+
+/// What the environment says.
+#[derive(Debug)]
+pub(crate) struct Environment {
+    pub(crate) load: LoadOptions,
+    pub(crate) options: Options,
+    /// Whether the last test leaves its cluster for the next command.
+    pub(crate) keeps_cluster: bool,
+    /// The folder for a Markdown summary of each test.
+    pub(crate) summaries: Option<PathBuf>,
+    pub(crate) retention: Retention,
+}
+
+impl Environment {
+    pub(crate) fn read() -> Result<Self> {
+        slowness::check().map_err(Error::broken)?;
+        let load = LoadOptions {
+            network: variable("QUORATE_NETWORK")?,
+            kubernetes_version: variable("QUORATE_KUBERNETES_VERSION")?,
+            upgraded_from: None,
+            network_plugin: variable("QUORATE_NETWORK_PLUGIN")?,
+            cluster: variable("QUORATE_CLUSTER")?,
+        };
+        let sources = Sources {
+            kubernetes_from: list("QUORATE_KUBERNETES_FROM")?,
+            etcd_from: list("QUORATE_ETCD_FROM")?,
+            containerd_from: list("QUORATE_CONTAINERD_FROM")?,
+            coredns_from: list("QUORATE_COREDNS_FROM")?,
+            calico_from: list("QUORATE_CALICO_FROM")?,
+        };
+        let options = Options {
+            provider: variable("QUORATE_PROVIDER")?,
+            vm_box: variable("QUORATE_BOX")?,
+            sources,
+            seed: variable("QUORATE_SEED")?,
+            ..Options::default()
+        };
+        let retention = Retention {
+            age: parsed_or("QUORATE_KEEP_AGE", retention::AGE, retention::age)?,
+            size: parsed_or("QUORATE_KEEP_SIZE", retention::SIZE, retention::size)?,
+        };
+        Ok(Self {
+            load,
+            options,
+            keeps_cluster: parsed_or("QUORATE_REUSE", "0", switch)?,
+            summaries: variable("QUORATE_SUMMARIES")?,
+            retention,
+        })
+    }
+}
+
+fn variable<T: FromStr<Err: Display>>(name: &str) -> Result<Option<T>> {
+    parsed(name, str::parse)
+}
+
+/// The values of a variable that separates them with commas.
+fn list<T: FromStr<Err: Display>>(name: &str) -> Result<Vec<T>> {
+    let values = parsed(name, |text| text.split(',').map(str::parse).collect())?;
+    Ok(values.unwrap_or_default())
+}
+
+/// The value of a variable, unless it is empty or not set.
+fn parsed<T, E: Display>(
+    name: &str,
+    parse: impl FnOnce(&str) -> Result<T, E>,
+) -> Result<Option<T>> {
+    let Some(text) = std::env::var_os(name).filter(|text| !text.is_empty()) else {
+        return Ok(None);
+    };
+    let text = text.to_string_lossy();
+    let invalid = |error| Error::broken(format!("{name} is `{text}`: {error}"));
+    parse(&text).map(Some).map_err(invalid)
+}
+
+/// The value of a variable, or else of its default.
+fn parsed_or<T, E: Display>(
+    name: &str,
+    default: &str,
+    parse: fn(&str) -> Result<T, E>,
+) -> Result<T> {
+    match parsed(name, parse)? {
+        Some(value) => Ok(value),
+        None => parse(default).map_err(Error::broken),
+    }
+}
+
+fn switch(text: &str) -> Result<bool, &'static str> {
+    match text {
+        "1" | "true" => Ok(true),
+        "0" | "false" => Ok(false),
+        _ => Err("write `1` or `0`"),
+    }
+}

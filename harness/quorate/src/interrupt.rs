@@ -1,0 +1,70 @@
+//! Delays the end of the process after a signal, until all tests have reverted their faults.
+//!
+//! nextest sends SIGTERM to a test that takes too long, and passes on Ctrl-C.
+
+use std::io;
+use std::sync::{LazyLock, Mutex, PoisonError};
+
+use quorate_machines::process::Signals;
+use quorate_model::event::Verdict;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
+
+/// Cancelled by the first signal.
+static INTERRUPTED: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::new);
+/// The tests of this process that have yet to clean up.
+static RUNNING: LazyLock<TaskTracker> = LazyLock::new(TaskTracker::new);
+
+/// Registers a test. Returns what a signal cancels, and a token that keeps the process alive until
+/// it is dropped.
+pub(crate) fn register() -> io::Result<(CancellationToken, TaskTrackerToken)> {
+    static IS_LISTENING: Mutex<bool> = Mutex::new(false);
+    let token = RUNNING.token();
+    let mut is_listening = IS_LISTENING.lock().unwrap_or_else(PoisonError::into_inner);
+    if !*is_listening {
+        listen()?;
+        *is_listening = true;
+    }
+    Ok((INTERRUPTED.child_token(), token))
+}
+
+/// Handles signals from now on, on a thread that outlives the runtime of any test.
+fn listen() -> io::Result<()> {
+    let (started, has_started) = std::sync::mpsc::channel();
+    let handle = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        runtime.block_on(async {
+            let signals = Signals::listen()?;
+            let _ = started.send(());
+            exit_after(signals).await
+        })
+    };
+    let thread = std::thread::Builder::new()
+        .name("quorate-signals".to_owned())
+        .spawn(handle)?;
+    match has_started.recv() {
+        Ok(()) => Ok(()),
+        Err(_) => thread
+            .join()
+            .unwrap_or_else(|_| Err(io::Error::other("cannot handle signals"))),
+    }
+}
+
+/// Interrupts all tests at the first signal. Exits when they have ended, or at the third signal.
+async fn exit_after(mut signals: Signals) -> ! {
+    signals.next().await;
+    INTERRUPTED.cancel();
+    RUNNING.close();
+    let impatient = async {
+        signals.next().await;
+        signals.next().await;
+    };
+    tokio::select! {
+        () = RUNNING.wait() => {}
+        () = impatient => {}
+    }
+    std::process::exit(i32::from(Verdict::Interrupted.exit_code()))
+}

@@ -1,0 +1,226 @@
+//! A test from its turn to its report. This is the same for a Rust test and a scenario file.
+//!
+//! It runs on a thread of its own. So the cluster is observed while the test's code blocks, and
+//! faults are reverted after its runtime is gone.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::thread::JoinHandle;
+
+use quorate_engine::run::store::{Folder, Owner, PAGE};
+use quorate_engine::run::{Ending, Link, Session};
+use quorate_engine::scenario::{Loaded, Problems, Rendering, Scenario};
+use quorate_machines::paths;
+use quorate_model::event::Verdict;
+use quorate_model::output;
+use quorate_reports::report::terminal::Mode;
+use quorate_reports::series::{Conclusion, Series};
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use crate::environment::Environment;
+use crate::error::{Error, Result};
+use crate::interrupt;
+use crate::turn::Turn;
+
+/// A test that is ready to run.
+#[derive(Debug)]
+pub(crate) struct Job {
+    name: String,
+    scenario: Scenario,
+    environment: Environment,
+    /// The link to its code, if it is written in Rust.
+    pub(crate) link: Option<Link>,
+    /// Whether it needs a cluster of its own.
+    pub(crate) is_fresh: bool,
+    /// The baseline to compare it with.
+    pub(crate) baseline: Option<PathBuf>,
+}
+
+impl Job {
+    /// Fails if the test is invalid, before anything is touched.
+    pub(crate) fn new(
+        name: &str,
+        loaded: Result<Loaded, Problems>,
+        environment: Environment,
+    ) -> Result<Self> {
+        let invalid = |problems: Problems| {
+            Error::broken(format!(
+                "the test is invalid\n{}",
+                problems.render(Rendering::Plain)
+            ))
+        };
+        let Loaded { scenario, warnings } = loaded.map_err(invalid)?;
+        if !warnings.is_empty() {
+            say(&warnings.render(Rendering::Plain));
+        }
+        scenario.may_break_cluster().map_err(Error::broken)?;
+        Ok(Self {
+            name: name.to_owned(),
+            scenario,
+            environment,
+            link: None,
+            is_fresh: false,
+            baseline: None,
+        })
+    }
+
+    /// Starts its thread.
+    pub(crate) fn start(self) -> Result<Running> {
+        let (cancel, delays_exit) = interrupt::register().map_err(Error::broken)?;
+        let (end, ended) = oneshot::channel();
+        let cancelled = cancel.clone();
+        let work = move || {
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build();
+            let result = runtime
+                .map_err(Error::broken)
+                .and_then(|it| it.block_on(self.run(&cancelled)));
+            let _ = end.send(result);
+            drop(delays_exit);
+        };
+        let thread = std::thread::Builder::new()
+            .name("quorate".to_owned())
+            .stack_size(STACK)
+            .spawn(work);
+        Ok(Running {
+            cancel,
+            ended,
+            thread: Some(thread.map_err(Error::broken)?),
+        })
+    }
+
+    async fn run(mut self, cancel: &CancellationToken) -> Result {
+        let on_wait = || say("waiting until another test has finished with its cluster");
+        let turn = Turn::take(&paths::state(), cancel, on_wait).await;
+        let turn = turn.map_err(|error| {
+            Error::broken(format!("cannot lock {}: {error}", paths::state().display()))
+        })?;
+        let turn =
+            turn.ok_or_else(|| Error::new(Verdict::Interrupted, "before it was the test's turn"))?;
+
+        // Its faults may still be active. If this fails, `quorate clean` can try again.
+        if let Err(error) =
+            clean_up(Owner::Orphaned, "cleaning up after a test that was killed").await
+        {
+            say(&format!("warning: {}", error.reason()));
+        }
+        let ended = self.run_series(cancel).await;
+        let is_needed =
+            self.environment.keeps_cluster || turn.is_awaited().map_err(Error::broken)?;
+        let removed = if is_needed {
+            Ok(())
+        } else {
+            clean_up(
+                Owner::Left,
+                "no other test is waiting, so removing the cluster",
+            )
+            .await
+        };
+        if let Err(error) = self.environment.retention.apply() {
+            say(&format!("warning: cannot delete old runs: {error}"));
+        }
+        ended.and(removed)
+    }
+
+    /// Runs the scenario once, or as often as its baseline needs.
+    async fn run_series(&mut self, cancel: &CancellationToken) -> Result {
+        let mut series =
+            Series::new(&self.scenario.name, self.baseline.as_deref()).map_err(Error::broken)?;
+        for _ in 0..series.default_count().map_err(Error::broken)? {
+            if cancel.is_cancelled() {
+                return Err(Error::new(Verdict::Interrupted, "before the run began"));
+            }
+            let session = self.open(cancel)?;
+            if let Some(cluster) = series.run(session, None, Mode::Normal).await {
+                cluster.leave().map_err(Error::broken)?;
+            }
+        }
+        self.conclude(&series)
+    }
+
+    fn open(&mut self, cancel: &CancellationToken) -> Result<Session> {
+        let mut options = self.environment.options.clone();
+        options.test = Some(self.name.clone());
+        options.ending = match self.scenario.topology.attachment() {
+            Some(_) => Ending::Restore,
+            // A baseline never mixes new and reused clusters.
+            None if self.is_fresh || self.baseline.is_some() => Ending::Remove,
+            None => Ending::Leave,
+        };
+        options.reuse = options.ending == Ending::Leave;
+        let session = Session::open(self.scenario.clone(), options, cancel.child_token());
+        Ok(session.map_err(Error::broken)?.linked_to(self.link.take()))
+    }
+
+    /// Writes the reports, and turns the worst run into the result of the test.
+    fn conclude(&self, series: &Series) -> Result {
+        let mut summary = None;
+        if let Some(folder) = &self.environment.summaries {
+            std::fs::create_dir_all(folder).map_err(Error::broken)?;
+            summary = Some(folder.join(format!("{}.md", self.name.replace("::", "-"))));
+        }
+        let conclusion = series
+            .report(Mode::Normal, summary.as_deref(), None)
+            .map_err(Error::broken)?;
+        match conclusion {
+            Conclusion::Passed => Ok(()),
+            Conclusion::Regressed => Err(Error::new(
+                Verdict::Failed,
+                "worse than the baseline allows",
+            )),
+            Conclusion::NotPassed {
+                verdict,
+                reason,
+                folder,
+            } => Err(Error::new(verdict, reason).with_report(folder.join(PAGE))),
+        }
+    }
+}
+
+/// The size of the main thread's stack, on which the command runs the same futures.
+const STACK: usize = 8 << 20;
+
+/// Removes what earlier tests with this owner have left: machines, faults and objects.
+async fn clean_up(owner: Owner, message: &str) -> Result {
+    let mut result = Ok(());
+    for folder in Folder::all().map_err(Error::broken)? {
+        if folder.is_test() && folder.owner().is_ok_and(|it| it == owner) {
+            say(&format!("{message} (run {})", folder.run()));
+            let notes = folder.remove_orphan().await.map_err(Error::broken);
+            result = result.and(notes.map(|notes| notes.iter().for_each(|note| say(note))));
+        }
+    }
+    result
+}
+
+fn say(line: &str) {
+    let _ = writeln!(output::stderr(), "{line}");
+}
+
+/// The thread of a test. Dropping this interrupts the test, and blocks until it has cleaned up.
+#[derive(Debug)]
+pub(crate) struct Running {
+    cancel: CancellationToken,
+    ended: oneshot::Receiver<Result>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Running {
+    /// Waits for the result of the test.
+    pub(crate) async fn end(mut self) -> Result {
+        let ended = (&mut self.ended).await;
+        ended.unwrap_or_else(|_| Err(Error::broken("bug in Quorate: its thread has panicked")))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.cancel.cancel();
+        if let Some(thread) = self.thread.take() {
+            // `end` reports a panic.
+            let _ = thread.join();
+        }
+    }
+}

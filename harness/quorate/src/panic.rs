@@ -1,0 +1,65 @@
+//! Turns a panic of the test's code into an error that knows its line.
+
+use std::cell::Cell;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Once;
+
+use futures::FutureExt;
+use quorate_model::event::Verdict;
+
+use crate::error::{Error, Result};
+
+thread_local! {
+    /// The file, line and column of this thread's latest panic. Only a hook can learn them.
+    static LOCATION: Cell<Option<(String, u32, u32)>> = const { Cell::new(None) };
+}
+
+/// Awaits `code`. If it panics, the panic is printed as usual, and returned as an error.
+pub(crate) async fn catch<T>(code: impl Future<Output = Result<T>>) -> Result<T> {
+    note_locations();
+    let payload = match AssertUnwindSafe(code).catch_unwind().await {
+        Ok(ended) => return ended,
+        Err(payload) => payload,
+    };
+    let message = payload.downcast_ref::<String>().map(String::as_str);
+    let message = message
+        .or(payload.downcast_ref::<&str>().copied())
+        .unwrap_or("no message");
+    Err(match LOCATION.take() {
+        Some((file, line, column)) => {
+            let reason = format!("panicked at {file}:{line}:{column}: {message}");
+            Error::new(Verdict::Failed, reason).at(&file, line)
+        }
+        None => Error::new(Verdict::Failed, format!("panicked: {message}")),
+    })
+}
+
+fn note_locations() {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let usual = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            let location = panic
+                .location()
+                .map(|at| (at.file().to_owned(), at.line(), at.column()));
+            // The thread may be ending.
+            let _ = LOCATION.try_with(|latest| latest.set(location));
+            usual(panic);
+        }));
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_panic_becomes_an_error_with_its_line() {
+        let error = catch::<()>(async { panic!("{} widgets", 2) })
+            .await
+            .unwrap_err();
+        assert_eq!(error.line_in(file!()), Some(line!() - 1));
+        assert!(error.reason().ends_with(": 2 widgets"), "{error}");
+        assert_eq!(catch(async { Ok(1) }).await.unwrap(), 1);
+    }
+}

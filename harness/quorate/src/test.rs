@@ -1,0 +1,192 @@
+//! A failover test in Rust: what it declares, and how its code runs next to the engine.
+
+use std::panic::Location;
+use std::path::PathBuf;
+
+use quorate_engine::engine::Request;
+use quorate_engine::run::{Link, Ready};
+use quorate_engine::scenario::{Declaration, Written};
+use quorate_engine::written::{Fault, Invariant, Load, Procedure};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::cluster::Cluster;
+use crate::environment::Environment;
+use crate::error::Result;
+use crate::job::Job;
+use crate::panic;
+
+/// Begins a failover test on a cluster with this topology.
+///
+/// `topology` is the name of one that ships with Quorate, such as `stacked-3` or
+/// `stacked-3-workers`, or the path of your own file, relative to your package.
+///
+/// The [front page](crate) has an example.
+#[track_caller]
+pub fn test(topology: &str) -> Test {
+    let declaration = Declaration {
+        topology: Written::here(topology),
+        always: Vec::new(),
+        announced: Vec::new(),
+        finally: Vec::new(),
+        load: None,
+    };
+    Test {
+        declaration,
+        cluster_file: None,
+        is_fresh: false,
+    }
+}
+
+/// A failover test that has not run yet. [`test()`] creates one.
+///
+/// ```no_run
+/// use std::time::Duration;
+/// use quorate::{Fault, Invariant, Load};
+///
+/// # async fn test() -> quorate::Result {
+/// quorate::test("stacked-3")
+///     .always(Invariant::api_outage_below(Duration::from_secs(15)))
+///     .load(Load::writes_per_second(200))
+///     .run(async |cluster| {
+///         cluster.inject(Fault::reboot("master2")).await?;
+///         cluster.wait(Duration::from_secs(30)).await
+///     })
+///     .await
+/// # }
+/// ```
+#[derive(Debug, Clone)]
+#[must_use = "a test does nothing until you await `run`"]
+pub struct Test {
+    declaration: Declaration,
+    cluster_file: Option<PathBuf>,
+    is_fresh: bool,
+}
+
+impl Test {
+    /// Adds an invariant or a check that must hold from the first step to the end.
+    ///
+    /// If it is about an application that the test creates, it holds from the application's first
+    /// answer. That must come before the first fault.
+    #[track_caller]
+    pub fn always(mut self, invariant: impl Into<Invariant>) -> Self {
+        self.declaration
+            .always
+            .push(Written::here(invariant.into()));
+        self
+    }
+
+    /// Builds the cluster for a fault of etcd's disk, such as [`Fault::fill_disk`]. This does not
+    /// inject the fault. Other faults need no preparation.
+    #[track_caller]
+    pub fn prepare_for(mut self, fault: Fault) -> Self {
+        self.declaration.announced.push(Written::here(fault));
+        self
+    }
+
+    /// Builds the cluster with the Kubernetes version before an [upgrade](Procedure::upgrade). This
+    /// does not run the upgrade.
+    #[track_caller]
+    pub fn prepare_upgrade(mut self, upgrade: Procedure) -> Self {
+        self.declaration.announced.push(Written::here(upgrade));
+        self
+    }
+
+    /// Adds a command that runs at the end, after all faults were reverted. It runs even if the
+    /// test has failed or was interrupted.
+    #[track_caller]
+    pub fn finally(mut self, command: Procedure) -> Self {
+        self.declaration.finally.push(Written::here(command));
+        self
+    }
+
+    /// Keeps the cluster busy while the test runs.
+    #[track_caller]
+    pub fn load(mut self, load: Load) -> Self {
+        self.declaration.load = Some(Written::here(load));
+        self
+    }
+
+    /// Builds a cluster for this test alone, and removes it afterwards.
+    pub fn fresh(mut self) -> Self {
+        self.is_fresh = true;
+        self
+    }
+
+    /// Runs on your own cluster, described in the file that `quorate attach` has written. The
+    /// topology then says only how many machines the test needs.
+    ///
+    /// `QUORATE_CLUSTER` does the same for all other tests.
+    pub fn on_cluster(mut self, file: impl Into<PathBuf>) -> Self {
+        self.cluster_file = Some(file.into());
+        self
+    }
+
+    /// Waits for its turn, gets a healthy cluster, and runs your code on it. Needs a tokio runtime.
+    ///
+    /// The test passes if the code returns `Ok`, all its steps have passed, and all invariants have
+    /// held. If no fault is active at the end, the cluster must also be healthy again.
+    ///
+    /// Quorate stops your code as soon as the verdict is clear. Then it reverts all faults and
+    /// writes the report. It does the same after a panic, after SIGINT or SIGTERM, and if you drop
+    /// this future, which then blocks until that is done.
+    ///
+    /// # Errors
+    /// The verdict and its reason, unless the test has passed. A panic of your code is returned as
+    /// an error too.
+    pub async fn run<C: AsyncFnOnce(Cluster) -> Result>(self, code: C) -> Result {
+        let mut environment = Environment::read()?;
+        environment.load.cluster = self.cluster_file.or(environment.load.cluster);
+        let name = name_of_test::<C>();
+        let loaded = self.declaration.load(&name, &environment.load);
+        let (ready, is_ready) = oneshot::channel();
+        let (requests, received) = mpsc::unbounded_channel();
+        let mut job = Job::new(&name, loaded, environment)?;
+        job.link = Some(Link {
+            ready,
+            requests: received,
+        });
+        job.is_fresh = self.is_fresh;
+        let running = job.start()?;
+        // Without a healthy cluster, the code never runs.
+        if let Ok(ready) = is_ready.await {
+            drive(code, ready, &requests, self.declaration.topology.at).await?;
+        }
+        running.end().await
+    }
+}
+
+/// Runs the code of the test that begins `at`, and tells the engine how it has ended.
+async fn drive(
+    code: impl AsyncFnOnce(Cluster) -> Result,
+    ready: Ready,
+    requests: &mpsc::UnboundedSender<Request>,
+    at: &Location<'_>,
+) -> Result {
+    let cluster = Cluster::connect(ready, requests.clone()).await?;
+    let ended = tokio::select! {
+        biased;
+        () = requests.closed() => return Ok(()),
+        ended = panic::catch(async { code(cluster).await }) => ended,
+    };
+    // If the run has just ended, its verdict stands.
+    let _ = requests.send(match ended {
+        Ok(()) => Request::Pass,
+        Err(error) => Request::Fail {
+            reason: error.reason().to_owned(),
+            line: error.line_in(at.file()).unwrap_or(at.line()),
+        },
+    });
+    Ok(())
+}
+
+/// The name of the test that runs the closure `C`.
+fn name_of_test<C>() -> String {
+    // The test runner names a thread after its test, unless it uses the main thread.
+    if let Some(name) = std::thread::current().name().filter(|name| *name != "main") {
+        return name.to_owned();
+    }
+    let mut path = std::any::type_name::<C>().rsplit("::");
+    path.find(|part| !part.starts_with('{'))
+        .unwrap_or("test")
+        .to_owned()
+}

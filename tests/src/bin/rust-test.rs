@@ -1,0 +1,62 @@
+//! Rust tests that end in all possible ways. `tests/library.rs` starts them, each in a process of
+//! its own, with the arguments of `quorate run`. The "scenario" is the name of the test.
+
+#![allow(clippy::print_stderr)]
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Api;
+use kube::api::{ObjectMeta, PostParams};
+use quorate::{Check, Cluster, Fault, Invariant, Target};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    let name = std::env::args().nth(2).unwrap_or_default();
+    let test = quorate::test("stacked-3").always(Invariant::no_write_lost());
+    let ended = test.run(async |cluster| {
+        create_the_only_config_map(&cluster).await?;
+        let fault = cluster
+            .inject(Fault::block(Target::OneMaster, [10250]))
+            .await?;
+        match name.as_str() {
+            "passes" => {
+                // This blocks the test's runtime, but not the observers.
+                std::thread::sleep(Duration::from_secs(3));
+                fault.revert().await?;
+                cluster.expect(Check::etcd_healthy(), MINUTE).await
+            }
+            "panics" => panic!("no widget"),
+            _ => {
+                cluster
+                    .step("hang", 10 * MINUTE, std::future::pending())
+                    .await
+            }
+        }
+    });
+    match ended.await {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("Error: {error:?}");
+            error.verdict().exit_code().into()
+        }
+    }
+}
+
+/// Fails if the test sees the ConfigMap of an earlier one.
+async fn create_the_only_config_map(cluster: &Cluster) -> quorate::Result {
+    let maps: Api<ConfigMap> = Api::default_namespaced(cluster.client());
+    let metadata = ObjectMeta {
+        name: Some("only".to_owned()),
+        ..ObjectMeta::default()
+    };
+    let map = ConfigMap {
+        metadata,
+        ..ConfigMap::default()
+    };
+    maps.create(&PostParams::default(), &map).await?;
+    Ok(())
+}

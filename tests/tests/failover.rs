@@ -1,0 +1,93 @@
+//! Failover tests with assertions in plain kube-rs.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt};
+use quorate::{Check, Cluster, Fault, Invariant, Service};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[tokio::test]
+async fn the_cluster_recovers_when_a_master_loses_power() -> quorate::Result {
+    quorate::test("stacked-3")
+        .always(Invariant::api_outage_below(Duration::from_secs(15)))
+        .always(Invariant::no_write_lost())
+        .run(async |cluster| {
+            let fault = cluster.inject(Fault::kill("master2")).await?;
+            cluster
+                .expect(Check::node_not_ready("master2"), 2 * MINUTE)
+                .await?;
+            fault.revert().await?;
+            recovers(&cluster).await
+        })
+        .await
+}
+
+#[tokio::test]
+async fn the_cluster_recovers_when_an_etcd_member_stops() -> quorate::Result {
+    quorate::test("stacked-3")
+        .always(Invariant::api_outage_below(Duration::from_secs(15)))
+        .always(Invariant::no_write_lost())
+        .run(async |cluster| {
+            let fault = Fault::stop_service(Service::Etcd, "master2");
+            let fault = cluster.inject(fault).await?;
+            cluster
+                .hold(Check::node_ready("master1"), MINUTE / 2)
+                .await?;
+            fault.revert().await?;
+            recovers(&cluster).await
+        })
+        .await
+}
+
+async fn recovers(cluster: &Cluster) -> quorate::Result {
+    let nodes = async || all_nodes_are_ready(cluster.client()).await;
+    cluster
+        .eventually("all nodes Ready", 3 * MINUTE, nodes)
+        .await?;
+    let pods = async || each_master_has_one_pod(cluster.client()).await;
+    cluster
+        .eventually("one pod per master", 2 * MINUTE, pods)
+        .await
+}
+
+async fn all_nodes_are_ready(client: Client) -> quorate::Result {
+    let nodes: Api<Node> = Api::all(client);
+    for node in nodes.list(&ListParams::default()).await? {
+        let name = node.name_any();
+        let conditions = node.status.and_then(|status| status.conditions);
+        let ready = conditions
+            .into_iter()
+            .flatten()
+            .find(|it| it.type_ == "Ready");
+        if ready.is_none_or(|it| it.status != "True") {
+            return Err(format!("{name} is not Ready").into());
+        }
+    }
+    Ok(())
+}
+
+async fn each_master_has_one_pod(client: Client) -> quorate::Result {
+    let pods: Api<Pod> = Api::namespaced(client, "default");
+    let mut ready_on = Vec::new();
+    for pod in pods
+        .list(&ListParams::default().labels("name=sh-cgi"))
+        .await?
+    {
+        let conditions = pod.status.and_then(|status| status.conditions);
+        let ready = conditions
+            .into_iter()
+            .flatten()
+            .find(|it| it.type_ == "Ready");
+        if ready.is_some_and(|it| it.status == "True") {
+            ready_on.extend(pod.spec.and_then(|spec| spec.node_name));
+        }
+    }
+    ready_on.sort();
+    if ready_on != ["master1", "master2", "master3"] {
+        return Err(format!("the ready pods are on {ready_on:?}").into());
+    }
+    Ok(())
+}
