@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use quorate_engine::check::{Check, EtcdIs};
+use quorate_engine::check::EtcdIs;
 use quorate_engine::scenario::{Action, LoadOptions, Rendering, load, load_topology, validate};
 use quorate_model::model::Target;
 
@@ -197,12 +197,11 @@ fn etcd_members_and_targets(etcd_machines: &str) -> (Vec<String>, Vec<String>) {
     let Action::Fault(fault) = &scenario.steps[0].action else {
         panic!("{:?}", scenario.steps[0])
     };
-    let Action::Expect {
-        check: Check::Etcd(EtcdIs::Healthy { members: expected }),
-        ..
-    } = scenario.steps[1].action
-    else {
+    let Action::Expect { check, .. } = &scenario.steps[1].action else {
         panic!("{:?}", scenario.steps[1])
+    };
+    let Some(&EtcdIs::Healthy { members: expected }) = check.downcast() else {
+        panic!("{check:?}")
     };
     assert_eq!(expected, members.len());
     let Target::Machines(on) = &fault.on else {

@@ -20,10 +20,10 @@ pub(super) const LOGIN: Duration = Duration::from_secs(10);
 
 /// What `look.sh` prints about a machine: lines with a key and a value.
 #[derive(Debug)]
-pub(super) struct Facts(pub(super) String);
+pub(super) struct MachineInfo(pub(super) String);
 
 /// Logs in to all machines and looks around.
-pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Facts>, Error> {
+pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, MachineInfo>, Error> {
     let kubeconfigs = Layout::ALL.map(|layout| layout.kubeconfig);
     let each = fleet.machines().map(async |machine| {
         let session = fleet
@@ -33,7 +33,7 @@ pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Facts>
             .script(include_str!("look.sh"), &kubeconfigs)
             .output()
             .await?;
-        Ok::<_, Error>((machine.name.clone(), Facts(printed.stdout)))
+        Ok::<_, Error>((machine.name.clone(), MachineInfo(printed.stdout)))
     });
     let facts = futures::future::try_join_all(each).await.map_err(|error| {
         let fix = "start the machine, and check that you can log in to it; Quorate needs root or passwordless `sudo`";
@@ -43,13 +43,13 @@ pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, Facts>
 }
 
 /// The networks that all machines share.
-pub(super) fn shared(machines: &IndexMap<MachineName, Facts>) -> Vec<Ipv4Net> {
+pub(super) fn shared(machines: &IndexMap<MachineName, MachineInfo>) -> Vec<Ipv4Net> {
     let of_first = machines
         .values()
         .take(1)
-        .flat_map(Facts::addresses)
+        .flat_map(MachineInfo::addresses)
         .map(|address| address.trunc());
-    let is_on = |facts: &Facts, network: Ipv4Net| {
+    let is_on = |facts: &MachineInfo, network: Ipv4Net| {
         facts.addresses().any(|address| address.trunc() == network)
     };
     of_first
@@ -59,8 +59,8 @@ pub(super) fn shared(machines: &IndexMap<MachineName, Facts>) -> Vec<Ipv4Net> {
 
 /// The machines that have an address on a shared network, with that address.
 pub(super) fn reachable(
-    machines: &IndexMap<MachineName, Facts>,
-) -> impl Iterator<Item = (Ipv4Addr, &Facts)> {
+    machines: &IndexMap<MachineName, MachineInfo>,
+) -> impl Iterator<Item = (Ipv4Addr, &MachineInfo)> {
     let shared = shared(machines);
     machines.values().filter_map(move |facts| {
         let is_reachable =
@@ -69,7 +69,7 @@ pub(super) fn reachable(
     })
 }
 
-impl Facts {
+impl MachineInfo {
     fn all<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
         self.0
             .lines()

@@ -27,7 +27,7 @@ use crate::probe;
 use crate::problem::{Error, Problem};
 use crate::record::Recorder;
 pub(crate) use access::{api, credentials};
-use facts::{Facts, NAT};
+use facts::{MachineInfo, NAT};
 pub(crate) use file::{Found, FoundMachine};
 pub(crate) use lacks::{Needs, lacks};
 
@@ -45,7 +45,7 @@ pub async fn look(
         let layout = layout(&machines)?;
         let api_port = machines
             .values()
-            .find_map(Facts::api_port)
+            .find_map(MachineInfo::api_port)
             .unwrap_or(API_PORT);
         let access = Access::new(temp.path().to_owned(), api_port);
         let (nodes, api) = nodes(&fleet, &machines, layout, kubeconfig, &access).await?;
@@ -184,8 +184,8 @@ fn visited(attached: Attached, topology: &Topology, temp: &Path) -> std::io::Res
 }
 
 /// The distribution that the machines show traces of.
-fn layout(machines: &IndexMap<MachineName, Facts>) -> Result<&'static Layout, Problem> {
-    let found = machines.values().find_map(Facts::distribution);
+fn layout(machines: &IndexMap<MachineName, MachineInfo>) -> Result<&'static Layout, Problem> {
+    let found = machines.values().find_map(MachineInfo::distribution);
     let found = found.and_then(|name| Layout::ALL.into_iter().find(|layout| layout.name == name));
     found.ok_or_else(|| {
         let known = Layout::ALL.map(|layout| layout.name);
@@ -204,7 +204,7 @@ fn layout(machines: &IndexMap<MachineName, Facts>) -> Result<&'static Layout, Pr
 /// any master that answers.
 async fn nodes(
     fleet: &Fleet,
-    machines: &IndexMap<MachineName, Facts>,
+    machines: &IndexMap<MachineName, MachineInfo>,
     layout: &Layout,
     kubeconfig: Option<&Path>,
     access: &Access,
@@ -258,7 +258,10 @@ async fn nodes(
 
 /// The network that all machines share. The nodes report their addresses on it, unless these are
 /// behind NAT.
-fn network(machines: &IndexMap<MachineName, Facts>, nodes: &[Node]) -> Result<Ipv4Net, Problem> {
+fn network(
+    machines: &IndexMap<MachineName, MachineInfo>,
+    nodes: &[Node],
+) -> Result<Ipv4Net, Problem> {
     let shared: Vec<Ipv4Net> = facts::shared(machines);
     let internal: Vec<Ipv4Addr> = nodes
         .iter()
@@ -278,7 +281,7 @@ fn network(machines: &IndexMap<MachineName, Facts>, nodes: &[Node]) -> Result<Ip
 /// does.
 fn virtual_address(
     api: &str,
-    machines: &IndexMap<MachineName, Facts>,
+    machines: &IndexMap<MachineName, MachineInfo>,
 ) -> Option<(Ipv4Addr, &'static str)> {
     let address = address_in(api)?;
     let holder = machines
@@ -304,7 +307,7 @@ fn internal_ip(node: &Node) -> Option<Ipv4Addr> {
 async fn describe(
     fleet: &Fleet,
     machine: &MachineName,
-    facts: &Facts,
+    facts: &MachineInfo,
     nodes: &[Node],
     network: Ipv4Net,
     virtual_address: Option<Ipv4Addr>,

@@ -1,7 +1,7 @@
 use super::*;
 
-fn facts(text: &str) -> Facts {
-    Facts(text.to_owned())
+fn facts(text: &str) -> MachineInfo {
+    MachineInfo(text.to_owned())
 }
 
 #[test]

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    Check, Definition, Doubt, Facts, IN_A_STEP, Judgement, Key, Obstacle, evidence, key, targeted,
-};
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition, IN_A_STEP, targeted};
+use super::key::Key;
+use super::statement::Check;
+use super::{evidence, key};
 use crate::history::{History, Request, between};
-use crate::model::{Role, Service, Target, Topology};
+use crate::model::{Doubt, Judgement, Obstacle, Role, Service, Target, Topology};
 use crate::syntax::table::{Field, Words};
 use crate::syntax::target::{self, Scope};
+use crate::written;
 
 /// The API counts as unreachable after this many failed requests in a row, all sent since the step
 /// began. That takes two seconds.
@@ -58,13 +62,13 @@ pub(super) static KEY: Key = Key {
     decode: |given, problems| {
         let state = given.word("api", &STATES, problems);
         let on = given.machines("on", key::MASTERS, problems);
-        Some(Check::Api(state?(on, given.scope)))
+        Some(Check::new(state?(on, given.scope)))
     },
 };
 
 /// The state of the API.
 #[derive(Debug, Clone, PartialEq)]
-pub enum ApiIs {
+pub(crate) enum ApiIs {
     /// It answers through the balancer.
     Reachable,
     /// It does not answer through the balancer.
@@ -80,32 +84,32 @@ pub enum ApiIs {
 }
 
 impl Definition for ApiIs {
-    fn facts(&self) -> Facts<'_> {
+    fn spec(&self) -> CheckSpec<'_> {
         const REACHABLE: &str = "the API reachable through the balancer";
         let direct = |on, words: String| {
             let needs = Some(Service::KubeApiserver);
-            Facts {
+            CheckSpec {
                 on: Some(on),
                 roles: key::MASTERS,
                 needs,
-                ..Facts::new(words)
+                ..CheckSpec::new(words)
             }
         };
         match self {
-            Self::Reachable => Facts {
+            Self::Reachable => CheckSpec {
                 needs: Some(Service::Haproxy),
-                ..Facts::new(REACHABLE)
+                ..CheckSpec::new(REACHABLE)
             },
-            Self::Unreachable => Facts {
+            Self::Unreachable => CheckSpec {
                 negated: Some(REACHABLE),
-                ..Facts::new("the API unreachable through the balancer")
+                ..CheckSpec::new("the API unreachable through the balancer")
             },
-            Self::Balanced { on } => Facts {
+            Self::Balanced { on } => CheckSpec {
                 instead_of_always: Some(IN_A_STEP),
                 ..direct(on, format!("the API balanced over {on}"))
             },
             Self::Ready { on, ready: true } => direct(on, format!("the API server on {on} ready")),
-            Self::Ready { on, ready: false } => Facts {
+            Self::Ready { on, ready: false } => CheckSpec {
                 needs: None,
                 ..direct(
                     on,
@@ -318,9 +322,6 @@ fn sent_since(history: &History, since: f64) -> impl DoubleEndedIterator<Item = 
     between(&history.requests, since, f64::INFINITY)
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Check {
     /// The API answers through the balancer.
     ///
@@ -363,5 +364,24 @@ impl written::Check {
     /// YAML: `{ api: balanced, on: master2 }`
     pub fn api_balanced_on(masters: impl Into<written::Target>) -> Self {
         Self(json!({ "api": "balanced", "on": masters.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Check;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::api_reachable(),
+            Check::api_reachable_on("master2"),
+            Check::api_unreachable(),
+            Check::api_unreachable_on("master2"),
+            Check::api_balanced(),
+            Check::api_balanced_on("master2"),
+        ];
+        assert_documented(include_str!("api.rs"), &values);
     }
 }

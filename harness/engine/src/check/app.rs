@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use http::Uri;
 
-use super::Replicated;
+use super::replicas::Replicated;
 use crate::event::Pod;
 use crate::fault;
 use crate::history::{History, Request};

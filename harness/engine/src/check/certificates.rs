@@ -8,12 +8,15 @@ use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
-use super::{Check, Definition, Doubt, Facts, Judgement, Key, Obstacle, TestContext, Tested};
+use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::key::Key;
+use super::statement::Check;
 use crate::event::Silence;
-use crate::model::{Machine, Service};
+use crate::model::{Doubt, Judgement, Machine, Obstacle, Service};
 use crate::probe::{Route, chain};
 use crate::syntax::duration;
 use crate::syntax::table::{Field, Words};
+use crate::written;
 
 static VALID: Words<()> = Words {
     what: "`valid`",
@@ -39,29 +42,29 @@ pub(super) static KEY: Key = Key {
             .unwrap_or(0);
         given
             .word("certificates", &VALID, problems)
-            .map(|()| Check::CertificatesValid(CertificatesValid { days }))
+            .map(|()| Check::new(CertificatesValid { days }))
     },
 };
 
 /// All certificates stay valid.
 #[derive(Debug, Clone, PartialEq)]
-pub struct CertificatesValid {
+pub(crate) struct CertificatesValid {
     /// For at least this many days. With 0, they must only be valid now.
     pub days: u32,
 }
 
 #[async_trait(?Send)]
 impl Definition for CertificatesValid {
-    fn facts(&self) -> Facts<'_> {
+    fn spec(&self) -> CheckSpec<'_> {
         let time = if self.days == 0 {
             String::new()
         } else {
             format!(" for {}d", self.days)
         };
-        Facts {
+        CheckSpec {
             needs: Some(Service::KubeApiserver),
             is_tested: true,
-            ..Facts::new(format!("all certificates valid{time}"))
+            ..CheckSpec::new(format!("all certificates valid{time}"))
         }
     }
 
@@ -155,8 +158,6 @@ fn timestamp(seconds: u64) -> Timestamp {
         .unwrap_or(Timestamp::MAX)
 }
 
-use crate::written;
-
 impl written::Check {
     /// All API servers and etcd members serve certificates that are valid now.
     ///
@@ -246,5 +247,17 @@ mod tests {
     #[test]
     fn a_certificate_that_never_expires_has_the_last_date() {
         assert_eq!(timestamp(253_402_300_799), Timestamp::MAX);
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::scenario::written_tests::assert_documented;
+        use crate::written::Check;
+
+        let values = [
+            Check::certificates_valid(),
+            Check::certificates_valid_for_days(300),
+        ];
+        assert_documented(include_str!("certificates.rs"), &values);
     }
 }

@@ -9,12 +9,15 @@ use kube::api::{DeleteParams, GetParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value as Json, json};
 
-use super::{Check, Definition, Facts, Judgement, Key, TestContext, Tested};
+use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::key::Key;
+use super::statement::Check;
 use crate::history::History;
-use crate::model::{Machine, Service};
+use crate::model::{Judgement, Machine, Service};
 use crate::probe::{NAMESPACE, NoAnswer, within};
 use crate::process::slowness;
 use crate::syntax::table::{Field, Words};
+use crate::written;
 
 /// How long working controllers may take to react on a busy host.
 const REACTION: Duration = Duration::from_secs(5);
@@ -25,9 +28,9 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// The time between two requests. A watch would depend on the same watch caches as the controllers.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-static WORKING: Words<Check> = Words {
+static WORKING: Words<ControllersWorking> = Words {
     what: "`working`",
-    words: &[("working", Check::ControllersWorking)],
+    words: &[("working", ControllersWorking)],
 };
 
 pub(super) static KEY: Key = Key {
@@ -36,18 +39,24 @@ pub(super) static KEY: Key = Key {
         "A new Service gets its Endpoints from the controller manager",
         || WORKING.schema(),
     )],
-    decode: |given, problems| given.word("controllers", &WORKING, problems),
+    decode: |given, problems| {
+        given
+            .word("controllers", &WORKING, problems)
+            .map(Check::new)
+    },
 };
 
-pub(super) struct Working;
+/// The controllers create Endpoints for a new Service.
+#[derive(Debug, Clone)]
+pub(crate) struct ControllersWorking;
 
 #[async_trait(?Send)]
-impl Definition for Working {
-    fn facts(&self) -> Facts<'_> {
-        Facts {
+impl Definition for ControllersWorking {
+    fn spec(&self) -> CheckSpec<'_> {
+        CheckSpec {
             needs: Some(Service::Haproxy),
             is_tested: true,
-            ..Facts::new("controllers working")
+            ..CheckSpec::new("controllers working")
         }
     }
 
@@ -149,8 +158,6 @@ fn ignored(history: &History, stale: &[String]) -> String {
     }
 }
 
-use crate::written;
-
 impl written::Check {
     /// A new Service gets its Endpoints from the controller manager within 5 s.
     ///
@@ -179,5 +186,14 @@ mod tests {
         assert_eq!(ignored(&history, &[]), ignores);
         let stale = format!("{ignores}; the watch cache of the API server is stale on master2");
         assert_eq!(ignored(&history, &["master2".to_owned()]), stale);
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::scenario::written_tests::assert_documented;
+        use crate::written::Check;
+
+        let values = [Check::controllers_working()];
+        assert_documented(include_str!("controllers.rs"), &values);
     }
 }

@@ -1,13 +1,19 @@
 //! Whether a DaemonSet has one Running and Ready pod on each machine where it should, and none
 //! elsewhere.
 
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition};
+use super::key::Key;
 use super::names::{DAEMON_SETS, LEASES, NODES, PODS};
-use super::{Check, Definition, Doubt, Facts, Judgement, Key, key, pods};
+use super::statement::Check;
+use super::{key, pods};
 use crate::event::Pod;
 use crate::history::History;
-use crate::model::{NetworkPlugin, Placement, Service, Topology};
+use crate::model::{Doubt, Judgement, NetworkPlugin, Placement, Service, Topology};
 use crate::syntax::name;
 use crate::syntax::table::{Field, Words};
+use crate::written;
 
 static PLACEMENTS: Words<Placement> = Words {
     what: "a pod placement",
@@ -30,7 +36,7 @@ pub(super) static KEY: Key = Key {
     decode: |given, problems| {
         let name = given.object("daemonset", "DaemonSet", problems);
         let pods = given.word("pods", &PLACEMENTS, problems);
-        Some(Check::DaemonSet(DaemonSet {
+        Some(Check::new(DaemonSet {
             name: name?,
             pods: pods?,
         }))
@@ -50,7 +56,7 @@ pub struct DaemonSet {
 pub(crate) fn calico_check(topology: &Topology) -> Option<Check> {
     let plugin = &topology.recipe()?.kubernetes.network_plugin;
     (*plugin != NetworkPlugin::Bridge).then(|| {
-        Check::DaemonSet(DaemonSet {
+        Check::new(DaemonSet {
             name: "kube-system/calico-node".to_owned(),
             pods: Placement::OnePerNode,
         })
@@ -58,7 +64,7 @@ pub(crate) fn calico_check(topology: &Topology) -> Option<Check> {
 }
 
 impl Definition for DaemonSet {
-    fn facts(&self) -> Facts<'_> {
+    fn spec(&self) -> CheckSpec<'_> {
         let (kind, roles) = match self.pods {
             Placement::OnePerMaster => ("master", key::MASTERS),
             Placement::OnePerNode => ("node", key::NODES),
@@ -68,12 +74,12 @@ impl Definition for DaemonSet {
             Some(Service::Kubelet),
         );
         let words = format!("one pod of {} on every {kind}", self.name);
-        Facts {
+        CheckSpec {
             roles,
             needs,
             workload,
             watches: &[DAEMON_SETS, PODS, NODES, LEASES],
-            ..Facts::new(words)
+            ..CheckSpec::new(words)
         }
     }
 
@@ -106,9 +112,6 @@ impl Definition for DaemonSet {
     }
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Check {
     /// A DaemonSet has one Running and Ready pod on each master, and none elsewhere. Write
     /// `NAMESPACE/NAME` for one outside the `default` namespace.
@@ -124,5 +127,20 @@ impl written::Check {
     /// YAML: `{ daemonset: sh-cgi, pods: one-per-node }`
     pub fn daemonset_on_every_node(name: impl Into<String>) -> Self {
         Self(json!({ "daemonset": name.into(), "pods": Placement::OnePerNode }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Check;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::daemonset_on_every_master("sh-cgi"),
+            Check::daemonset_on_every_node("sh-cgi"),
+        ];
+        assert_documented(include_str!("daemonset.rs"), &values);
     }
 }

@@ -1,34 +1,36 @@
 //! What the module of a check says about it.
 
+use std::any::Any;
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use serde_json::Value as Json;
 use tokio_util::sync::CancellationToken;
 
-use super::{Doubt, Judgement, Obstacle, evidence};
+use super::evidence;
 use crate::cluster::Access;
 use crate::history::History;
 use crate::machine::Fleet;
-use crate::model::{Role, Service, Target, Topology};
+use crate::model::{Doubt, Judgement, MachineName, Obstacle, Role, Service, Target, Topology};
 use crate::probe::Observers;
 
 /// All that is particular to a check.
 #[async_trait(?Send)]
-pub(super) trait Definition {
+pub(crate) trait Definition: Any + Debug + Send + Sync {
     /// What it says and needs.
-    fn facts(&self) -> Facts<'_>;
+    fn spec(&self) -> CheckSpec<'_>;
 
     /// Judges the check by what the observers have seen. Only what was seen since `since`, in
     /// seconds of the run, counts as current. Without this, the latest test decides. It is
-    /// called only when the `watches` of its facts are current, and `on` selects a machine.
+    /// called only when the `watches` in its spec are current, and `on` selects a machine.
     ///
     /// Get all observations through [`evidence`]. It fails with a doubt if they do not count.
     fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
-        latest_test(&self.facts().words, history, since)
+        latest_test(&self.spec().words, history, since)
     }
 
-    /// Tests the cluster, if its facts say `is_tested`. This is repeated as long as a step or an
+    /// Tests the cluster, if its spec says `is_tested`. This is repeated as long as a step or an
     /// invariant needs it. An error of the test itself is never [`Judgement::False`].
     async fn test(&self, _: &TestContext<'_>) -> Tested {
         (
@@ -49,7 +51,7 @@ pub(crate) type Tested = (Judgement, Json);
 
 /// What is known about a check without a cluster.
 #[derive(Default)]
-pub(crate) struct Facts<'a> {
+pub(crate) struct CheckSpec<'a> {
     /// What it says, for example `all nodes Ready`. Results of tests are stored under these words,
     /// so they contain all parameters.
     pub words: String,
@@ -73,7 +75,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_tested: bool,
 }
 
-impl Facts<'_> {
+impl CheckSpec<'_> {
     /// A check that says this.
     pub(super) fn new(words: impl Into<String>) -> Self {
         Self {
@@ -84,7 +86,7 @@ impl Facts<'_> {
 }
 
 /// What tests can use.
-pub struct TestContext<'a> {
+pub(crate) struct TestContext<'a> {
     pub topology: &'a Topology,
     /// The machines.
     pub fleet: &'a Arc<Fleet>,
@@ -107,4 +109,28 @@ pub(super) fn latest_test(check: &str, history: &History, since: f64) -> Result<
         since,
     )
     .map(|test| test.judgement.clone())
+}
+
+/// What to do with an invariant that makes sense only after something has happened.
+pub(super) const IN_A_STEP: &str = "move it into a step with `expect` or `hold`";
+
+/// The machines that a target currently selects, or all nodes if there is no target.
+pub(super) fn targeted<'a>(
+    target: Option<&'a Target>,
+    topology: &'a Topology,
+    history: &'a History,
+) -> Vec<&'a str> {
+    match target {
+        None => topology
+            .nodes()
+            .map(|machine| machine.name.as_str())
+            .collect(),
+        Some(Target::Machines(machines)) => machines.iter().map(MachineName::as_str).collect(),
+        Some(Target::Part { .. }) => history.chosen(None).iter().map(String::as_str).collect(),
+        Some(Target::Chosen(name)) => history
+            .chosen(name.as_deref())
+            .iter()
+            .map(String::as_str)
+            .collect(),
+    }
 }

@@ -6,10 +6,13 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use serde_json::json;
 
-use super::{Check, Definition, Doubt, Facts, Judgement, Key, Obstacle, TestContext, Tested};
-use crate::model::{MachineName, Workload};
+use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::key::Key;
+use super::statement::Check;
+use crate::model::{Doubt, Judgement, MachineName, Obstacle, Workload};
 use crate::probe::pod::{SCRIPT, attempt, doubt};
 use crate::syntax::table::{Field, Words};
+use crate::written;
 
 /// A Service that every cluster has.
 const SERVICE: &str = "kubernetes.default.svc";
@@ -19,9 +22,9 @@ const LOOKUPS: usize = 8;
 /// The time limit for a test, which waits up to four seconds for each answer.
 const TIMEOUT: Duration = Duration::from_secs(12);
 
-static RESOLVES: Words<Check> = Words {
+static RESOLVES: Words<DnsResolves> = Words {
     what: "`resolves`",
-    words: &[("resolves", Check::DnsResolves)],
+    words: &[("resolves", DnsResolves)],
 };
 
 pub(super) static KEY: Key = Key {
@@ -30,17 +33,19 @@ pub(super) static KEY: Key = Key {
         "Pods on every running node can look up the name of a Service",
         || RESOLVES.schema(),
     )],
-    decode: |given, problems| given.word("dns", &RESOLVES, problems),
+    decode: |given, problems| given.word("dns", &RESOLVES, problems).map(Check::new),
 };
 
-pub(super) struct Resolves;
+/// Pods on every running node can look up the name of a Service.
+#[derive(Debug, Clone)]
+pub(crate) struct DnsResolves;
 
 #[async_trait(?Send)]
-impl Definition for Resolves {
-    fn facts(&self) -> Facts<'_> {
-        Facts {
+impl Definition for DnsResolves {
+    fn spec(&self) -> CheckSpec<'_> {
+        CheckSpec {
             is_tested: true,
-            ..Facts::new("DNS working on all running nodes")
+            ..CheckSpec::new("DNS working on all running nodes")
         }
     }
 
@@ -125,8 +130,6 @@ fn judge_lookups(machine: &MachineName, output: &str) -> Judgement {
     }
 }
 
-use crate::written;
-
 impl written::Check {
     /// Pods on every running node can look up the name of a Service.
     ///
@@ -175,5 +178,14 @@ mod tests {
                 "lookups that nobody tried have not failed"
             );
         }
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::scenario::written_tests::assert_documented;
+        use crate::written::Check;
+
+        let values = [Check::dns_resolves()];
+        assert_documented(include_str!("dns.rs"), &values);
     }
 }

@@ -2,13 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, Definition, Doubt, Facts, Given, Judgement, Key, Obstacle, evidence};
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition};
+use super::evidence;
+use super::key::{Given, Key};
+use super::statement::Check;
 use crate::event::{Etcd, Silence};
 use crate::history::History;
 use crate::member::named;
-use crate::model::{Service, Topology};
+use crate::model::{Doubt, Judgement, Obstacle, Service, Topology};
 use crate::syntax::problem::Problems;
 use crate::syntax::table::{Field, Words, number, number_schema};
+use crate::written;
 
 /// The states, given the expected number of members.
 static STATES: Words<fn(usize) -> EtcdIs> = Words {
@@ -59,7 +65,7 @@ fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
             .error(&node.place, "`members` works only with `etcd: healthy`")
             .fix("remove `members`");
     }
-    Some(Check::Etcd(state))
+    Some(Check::new(state))
 }
 
 /// The state of etcd.
@@ -77,23 +83,23 @@ pub enum EtcdIs {
 }
 
 impl Definition for EtcdIs {
-    fn facts(&self) -> Facts<'_> {
+    fn spec(&self) -> CheckSpec<'_> {
         match self {
             Self::Healthy { members } => {
                 let s = if *members == 1 { "" } else { "s" };
                 let words = format!("etcd healthy with {members} member{s}");
-                Facts {
+                CheckSpec {
                     needs: Some(Service::Etcd),
-                    ..Facts::new(words)
+                    ..CheckSpec::new(words)
                 }
             }
-            Self::Leaderless => Facts {
+            Self::Leaderless => CheckSpec {
                 negated: Some("etcd with a leader"),
-                ..Facts::new("etcd without a leader")
+                ..CheckSpec::new("etcd without a leader")
             },
-            Self::Alarmed => Facts {
+            Self::Alarmed => CheckSpec {
                 negated: Some("no etcd alarm"),
-                ..Facts::new("an etcd alarm")
+                ..CheckSpec::new("an etcd alarm")
             },
         }
     }
@@ -327,9 +333,6 @@ fn alarmed(all: &[(&str, Member<'_>)]) -> Result<Judgement, Doubt> {
     Err(doubts.into_iter().reduce(Doubt::and).unwrap_or_else(silent))
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Check {
     /// All etcd members serve, raise no alarm, follow the same leader and hold the same data.
     ///
@@ -358,5 +361,22 @@ impl written::Check {
     /// YAML: `etcd: alarmed`
     pub fn etcd_alarmed() -> Self {
         Self(json!({ "etcd": "alarmed" }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Check;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::etcd_healthy(),
+            Check::etcd_healthy_with_members(2),
+            Check::etcd_leaderless(),
+            Check::etcd_alarmed(),
+        ];
+        assert_documented(include_str!("etcd.rs"), &values);
     }
 }

@@ -1,9 +1,8 @@
 //! Which observations count as evidence: those that were made since the step began, by an observer
 //! that still reports.
 
-use super::{Doubt, Obstacle};
 use crate::history::{History, Request, Seen, between};
-use crate::model::App;
+use crate::model::{App, Doubt, Obstacle};
 use crate::process::slowness;
 
 /// For how many seconds an answer of a server counts. Clients send a request every second or more

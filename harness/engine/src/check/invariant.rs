@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use super::{Check, api, app, key, names, writes};
+use super::statement::Check;
+use super::{api, app, names, registry, writes};
 use crate::history::SHORTEST_OUTAGE;
 use crate::model::App;
 use crate::probe::ANSWER_TIMEOUT;
@@ -16,6 +17,7 @@ use crate::syntax::table::{Field, Fields, Table, Words, list};
 use crate::syntax::target::{self, Scope};
 use crate::syntax::yaml::Node;
 use crate::syntax::{name, share};
+use crate::written;
 
 /// An invariant with its line in the scenario.
 #[derive(Debug, Clone)]
@@ -43,6 +45,25 @@ pub enum Invariant {
     WatchNoneRepeated,
     /// A check is always true, and is evaluated at least once.
     Stays(Check),
+}
+
+/// How an invariant is violated.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Violation {
+    /// What is wrong.
+    pub message: String,
+    /// When this began, in seconds of the run, if that is known: the time of the first bad
+    /// request, or the start of the gap.
+    pub began: Option<f64>,
+}
+
+impl From<String> for Violation {
+    fn from(message: String) -> Self {
+        Self {
+            message,
+            began: None,
+        }
+    }
 }
 
 /// What clients do all the time.
@@ -267,8 +288,8 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     let is_check = |value: &Node| value.scalar().is_some_and(is_state);
     let has_limits = |key: &&Field| node.get(key.name).is_some_and(|value| !is_check(value));
     let Some(key) = LIMITS.iter().find(has_limits) else {
-        let check = key::decode(&key::INVARIANT, node, scope, problems)?;
-        if let Some(instead) = check.facts().instead_of_always {
+        let check = registry::decode(&registry::INVARIANT, node, scope, problems)?;
+        if let Some(instead) = check.spec().instead_of_always {
             problems
                 .error(&node.place, "this check cannot be an invariant")
                 .fix(instead);
@@ -372,7 +393,7 @@ fn decode_limit(
 
 pub(crate) fn schema() -> Json {
     let limits = LIMITS.iter().map(|key| mapping(key).schema());
-    let all: Vec<_> = limits.chain([key::INVARIANT.schema()]).collect();
+    let all: Vec<_> = limits.chain([registry::INVARIANT.schema()]).collect();
     json!({ "type": "array", "items": { "anyOf": all } })
 }
 
@@ -472,8 +493,6 @@ impl fmt::Display for Invariant {
         }
     }
 }
-
-use crate::written;
 
 impl written::Invariant {
     /// Every outage of the API is shorter than this. The lowest limit is 500 ms.
@@ -583,7 +602,7 @@ impl written::Invariant {
 impl written::Traffic {
     /// Four requests a second to the API through the balancer, each over a new connection.
     ///
-    /// YAML: `api: { … }`
+    /// YAML: `api: { outage-below: 10s }`
     pub fn api() -> Self {
         Self(json!({ "api": {} }))
     }
@@ -591,7 +610,7 @@ impl written::Traffic {
     /// One request a second to the API through the balancer. All share one connection until it
     /// fails, like those of a kubelet. They cannot come from a pod.
     ///
-    /// YAML: `api: { connection: reused, … }`
+    /// YAML: `api: { connection: reused, outage-below: 10s }`
     pub fn api_over_reused_connection() -> Self {
         Self(json!({ "api": { "connection": "reused" } }))
     }
@@ -599,21 +618,21 @@ impl written::Traffic {
     /// Four HTTP requests a second to an application. It must answer with a status below 400. The
     /// name of a machine stands for its address.
     ///
-    /// YAML: `http: { url: "http://master1:30080/", … }`
+    /// YAML: `http: { url: "http://master1:30080/", outage-below: 10s }`
     pub fn http(url: impl Into<String>) -> Self {
         Self(json!({ "http": { "url": url.into() } }))
     }
 
     /// Four TCP connections a second to a host and port.
     ///
-    /// YAML: `tcp: { address: "master1:5432", … }`
+    /// YAML: `tcp: { address: "master1:5432", outage-below: 10s }`
     pub fn tcp(address: impl Into<String>) -> Self {
         Self(json!({ "tcp": { "address": address.into() } }))
     }
 
     /// Four DNS lookups a second.
     ///
-    /// YAML: `lookup: { name: shop.example.com, … }`
+    /// YAML: `lookup: { name: shop.example.com, outage-below: 10s }`
     pub fn lookup(name: impl Into<String>) -> Self {
         Self(json!({ "lookup": { "name": name.into() } }))
     }
@@ -621,8 +640,53 @@ impl written::Traffic {
     /// Sends the requests from a pod on this node instead of from this host. Requests to the API
     /// then go through the Service `kubernetes`. None are sent while the node is off.
     ///
-    /// YAML: `from: worker1`
+    /// YAML: `api: { from: worker1, outage-below: 10s }`
     pub fn in_pod_on(self, node: impl Into<String>) -> Self {
         Self(written::with_parameter(self.0, "from", node.into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::{Invariant, Traffic};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Invariant::api_outage_below(Duration::from_secs(15)),
+            Invariant::api_error_share_below(5.0),
+            Invariant::api_latency_p99_below(Duration::from_secs(2)),
+            Invariant::outage_below(
+                Traffic::http("http://master1:30080/"),
+                Duration::from_secs(10),
+            ),
+            Invariant::error_share_below(Traffic::http("http://master1:30080/"), 5.0),
+            Invariant::latency_p99_below(
+                Traffic::api_over_reused_connection(),
+                Duration::from_secs(2),
+            ),
+            Invariant::no_write_lost(),
+            Invariant::write_pause_below(Duration::from_secs(10)),
+            Invariant::write_latency_p99_below(Duration::from_millis(500)),
+            Invariant::watch_misses_nothing(),
+            Invariant::watch_repeats_nothing(),
+            Invariant::watch_gap_below(Duration::from_secs(30)),
+            Invariant::outage_below(Traffic::api(), Duration::from_secs(10)),
+            Invariant::outage_below(
+                Traffic::api_over_reused_connection(),
+                Duration::from_secs(10),
+            ),
+            Invariant::outage_below(
+                Traffic::http("http://master1:30080/"),
+                Duration::from_secs(10),
+            ),
+            Invariant::outage_below(Traffic::tcp("master1:5432"), Duration::from_secs(10)),
+            Invariant::outage_below(Traffic::lookup("shop.example.com"), Duration::from_secs(10)),
+            Invariant::outage_below(Traffic::api().in_pod_on("worker1"), Duration::from_secs(10)),
+        ];
+        assert_documented(include_str!("invariant.rs"), &values);
     }
 }

@@ -5,11 +5,10 @@ use jiff::Timestamp;
 
 use super::evidence::is_older;
 use super::names::LEASES;
-use super::{Doubt, Judgement, Obstacle};
 use crate::event::{Pod, Ready};
 use crate::fault::VerbExt;
 use crate::history::History;
-use crate::model::{Role, Service, Topology};
+use crate::model::{Doubt, Judgement, Obstacle, Role, Service, Topology};
 use crate::process::slowness;
 
 /// After this many seconds without a renewal of its lease, a kubelet counts as silent. It renews
@@ -127,7 +126,7 @@ fn has_renewed(
 fn obstacle(machine: &str, alive: f64, topology: &Topology, history: &History) -> Obstacle {
     let mut disabled = path(machine, topology)
         .flat_map(|it| history.active_faults(it))
-        .flat_map(|it| it.verb.facts().disables);
+        .flat_map(|it| it.verb.spec().disables);
     let is_disabled =
         disabled.any(|service| matches!(service, Service::Kubelet | Service::Haproxy));
     // Only a watch that works can show that a renewal is missing. One that fails shows that the API
@@ -146,7 +145,7 @@ fn obstacle(machine: &str, alive: f64, topology: &Topology, history: &History) -
 /// Since when a kubelet cannot see its containers. It then repeats what it knew before.
 fn blind_since(machine: &str, history: &History) -> Option<f64> {
     let mut active = history.active_faults(machine);
-    let stopped = active.find(|fault| fault.verb.facts().disables == [Service::Containerd]);
+    let stopped = active.find(|fault| fault.verb.spec().disables == [Service::Containerd]);
     let not_ready = || {
         history
             .nodes

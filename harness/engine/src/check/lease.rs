@@ -1,11 +1,16 @@
 //! Whether another machine has taken over a component of the control plane.
 
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition, IN_A_STEP};
+use super::key::Key;
 use super::names::COMPONENT_LEASES;
-use super::{Check, Definition, Doubt, Facts, IN_A_STEP, Judgement, Key, Obstacle};
+use super::statement::Check;
 use crate::fault::VerbExt;
 use crate::history::History;
-use crate::model::{Service, Topology};
+use crate::model::{Doubt, Judgement, Obstacle, Service, Topology};
 use crate::syntax::table::{Field, Words};
+use crate::written;
 
 static COMPONENTS: Words<Service> = Words {
     what: "a component with a lease",
@@ -35,7 +40,7 @@ pub(super) static KEY: Key = Key {
     decode: |given, problems| {
         let component = given.word("lease", &COMPONENTS, problems);
         given.word("is", &MOVED, problems)?;
-        Some(Check::LeaseMoved(LeaseMoved {
+        Some(Check::new(LeaseMoved {
             component: component?,
         }))
     },
@@ -43,17 +48,17 @@ pub(super) static KEY: Key = Key {
 
 /// The lease of a component has moved to another machine since the latest fault.
 #[derive(Debug, Clone, PartialEq)]
-pub struct LeaseMoved {
+pub(crate) struct LeaseMoved {
     pub component: Service,
 }
 
 impl Definition for LeaseMoved {
-    fn facts(&self) -> Facts<'_> {
+    fn spec(&self) -> CheckSpec<'_> {
         let words = format!("the lease of {} moved", self.component);
-        Facts {
+        CheckSpec {
             instead_of_always: Some(IN_A_STEP),
             watches: &[COMPONENT_LEASES],
-            ..Facts::new(words)
+            ..CheckSpec::new(words)
         }
     }
 
@@ -80,9 +85,6 @@ impl Definition for LeaseMoved {
     }
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Check {
     /// The lease of the scheduler has moved to another machine since the latest fault. This cannot
     /// be an invariant.
@@ -98,5 +100,20 @@ impl written::Check {
     /// YAML: `{ lease: kube-controller-manager, is: moved }`
     pub fn controller_manager_lease_moved() -> Self {
         Self(json!({ "lease": Service::KubeControllerManager, "is": "moved" }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Check;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::scheduler_lease_moved(),
+            Check::controller_manager_lease_moved(),
+        ];
+        assert_documented(include_str!("lease.rs"), &values);
     }
 }

@@ -4,8 +4,10 @@
 use std::time::Duration;
 
 use super::evidence::{ANSWER, is_older};
-use super::{Doubt, Invariant, Obstacle, Share, Traffic, api, app, stream, writes};
+use super::invariant::{Invariant, Share, Traffic, Violation};
+use super::{api, app, stream, writes};
 use crate::history::{BlindSpot, History, Outage, Request, between, percentile};
+use crate::model::{Doubt, Obstacle};
 use crate::process::slowness;
 use crate::syntax::duration::format_duration;
 
@@ -15,25 +17,6 @@ pub(crate) const TOLERANCE: Duration = Duration::from_secs(30);
 
 /// A share or a percentile needs this many requests.
 const ENOUGH: usize = 40;
-
-/// How an invariant is violated.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Violation {
-    /// What is wrong.
-    pub message: String,
-    /// When this began, in seconds of the run, if that is known: the time of the first bad
-    /// request, or the start of the gap.
-    pub began: Option<f64>,
-}
-
-impl From<String> for Violation {
-    fn from(message: String) -> Self {
-        Self {
-            message,
-            began: None,
-        }
-    }
-}
 
 /// All times are in seconds since the run started. The limits apply from `since` on. Checks have no
 /// limit: see [`super::judge`].

@@ -1,17 +1,23 @@
 //! Whether nodes are Ready, as far as their kubelets can have confirmed it.
 
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition, targeted};
+use super::key::Key;
 use super::names::{LEASES, NODES};
-use super::{Check, Definition, Doubt, Facts, Judgement, Key, key, kubelet, targeted};
+use super::statement::Check;
+use super::{key, kubelet};
 use crate::event::Ready;
 use crate::history::History;
 use crate::model::named::named;
-use crate::model::{Service, Target, Topology};
+use crate::model::{Doubt, Judgement, Service, Target, Topology};
 use crate::syntax::table::{Field, Words};
 use crate::syntax::target;
+use crate::written;
 
-static READY: Words<Node> = Words {
+static READY: Words<NodesAre> = Words {
     what: "`ready`",
-    words: &[("ready", Node::ALL_READY)],
+    words: &[("ready", NodesAre::ALL_READY)],
 };
 static STATES: Words<NodeState> = Words {
     what: "a node state",
@@ -24,7 +30,7 @@ pub(super) static ALL: Key = Key {
         "All masters and workers are Ready",
         || READY.schema(),
     )],
-    decode: |given, problems| given.word("nodes", &READY, problems).map(Check::Node),
+    decode: |given, problems| given.word("nodes", &READY, problems).map(Check::new),
 };
 
 pub(super) static SOME: Key = Key {
@@ -43,7 +49,7 @@ pub(super) static SOME: Key = Key {
     decode: |given, problems| {
         let node = given.machines("node", key::NODES, problems);
         let is = given.word("is", &STATES, problems);
-        Some(Check::Node(Node {
+        Some(Check::new(NodesAre {
             node: Some(node?),
             is: is?,
         }))
@@ -52,7 +58,7 @@ pub(super) static SOME: Key = Key {
 
 /// Nodes are in a state.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Node {
+pub struct NodesAre {
     /// The node, or the chosen nodes; all by default.
     pub node: Option<Target>,
     pub is: NodeState,
@@ -68,7 +74,7 @@ named! {
     }
 }
 
-impl Node {
+impl NodesAre {
     /// All nodes are Ready.
     pub(crate) const ALL_READY: Self = Self {
         node: None,
@@ -76,8 +82,8 @@ impl Node {
     };
 }
 
-impl Definition for Node {
-    fn facts(&self) -> Facts<'_> {
+impl Definition for NodesAre {
+    fn spec(&self) -> CheckSpec<'_> {
         let (state, needs) = match self.is {
             NodeState::Ready => ("Ready", Some(Service::Kubelet)),
             NodeState::NotReady => ("NotReady", None),
@@ -86,12 +92,12 @@ impl Definition for Node {
             Some(node) => format!("{node} {state}"),
             None => format!("all nodes {state}"),
         };
-        Facts {
+        CheckSpec {
             on: self.node.as_ref(),
             roles: key::NODES,
             needs,
             watches: &[NODES, LEASES],
-            ..Facts::new(words)
+            ..CheckSpec::new(words)
         }
     }
 
@@ -134,9 +140,6 @@ fn has_state(name: &str, state: NodeState, topology: &Topology, history: &Histor
     }
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Check {
     /// All masters and workers are Ready.
     ///
@@ -157,5 +160,21 @@ impl written::Check {
     /// YAML: `{ node: master2, is: not-ready }`
     pub fn node_not_ready(node: impl Into<written::Target>) -> Self {
         Self(json!({ "node": node.into(), "is": NodeState::NotReady }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Check;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::nodes_ready(),
+            Check::node_ready("master2"),
+            Check::node_not_ready("master2"),
+        ];
+        assert_documented(include_str!("nodes.rs"), &values);
     }
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use super::kubelet;
 use super::kubelet::Unconfirmed;
-use super::{Judgement, kubelet};
 use crate::event::Pod;
 use crate::history::History;
-use crate::model::Topology;
+use crate::model::{Judgement, Topology};
 
 /// Judges pods that should run on some machines. `missing` is what is wrong besides.
 pub(super) fn run_on(

@@ -6,13 +6,16 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use serde_json::json;
 
+use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::key::Key;
 use super::names::PODS;
-use super::{Check, Definition, Facts, Judgement, Key, Obstacle, TestContext, Tested};
+use super::statement::Check;
 use crate::history::History;
-use crate::model::{MachineName, Topology};
+use crate::model::{Judgement, MachineName, Obstacle, Topology};
 use crate::probe::pod::doubt;
 use crate::syntax::name;
 use crate::syntax::table::{Field, Words, number, number_schema};
+use crate::written;
 
 /// The time limit for the script, which waits two seconds for each answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,13 +49,13 @@ pub(super) static KEY: Key = Key {
             })
             .unwrap_or(PORT);
         given.word("pods", &CONNECTED, problems)?;
-        Some(Check::PodsConnected(PodsConnected { of: of?, port }))
+        Some(Check::new(PodsConnected { of: of?, port }))
     },
 };
 
 /// The pods of a DaemonSet on different machines reach each other.
 #[derive(Debug, Clone, PartialEq)]
-pub struct PodsConnected {
+pub(crate) struct PodsConnected {
     /// The DaemonSet: `NAME`, or `NAMESPACE/NAME` outside of `default`.
     pub of: String,
     pub port: u16,
@@ -67,17 +70,17 @@ struct PodAddress {
 
 #[async_trait(?Send)]
 impl Definition for PodsConnected {
-    fn facts(&self) -> Facts<'_> {
+    fn spec(&self) -> CheckSpec<'_> {
         let port = if self.port == PORT {
             String::new()
         } else {
             format!(" on port {}", self.port)
         };
         let words = format!("the pods of {} connected{port}", self.of);
-        Facts {
+        CheckSpec {
             workload: Some(("DaemonSet", self.of.as_str())),
             is_tested: true,
-            ..Facts::new(words)
+            ..CheckSpec::new(words)
         }
     }
 
@@ -197,8 +200,6 @@ fn reached(from: &MachineName, to: &PodAddress, output: &str) -> Judgement {
     }
 }
 
-use crate::written;
-
 impl written::Check {
     /// All running pods of a DaemonSet reach each other across machines, over HTTP on port 8080.
     /// Write `NAMESPACE/NAME` for one outside the `default` namespace.
@@ -303,5 +304,17 @@ mod tests {
             Judgement::False(failed.to_owned())
         );
         assert!(matches!(reached("10.244.2.5 \n"), Judgement::Unknown(_)));
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::scenario::written_tests::assert_documented;
+        use crate::written::Check;
+
+        let values = [
+            Check::pods_connected("sh-cgi"),
+            Check::pods_connected_on_port("sh-cgi", 80),
+        ];
+        assert_documented(include_str!("reach.rs"), &values);
     }
 }

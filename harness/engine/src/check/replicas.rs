@@ -1,15 +1,21 @@
 //! Whether a Deployment or a StatefulSet has all its pods, Running and Ready, on the given machines
 //! and nowhere else.
 
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition, targeted};
+use super::key::{Given, Key};
 use super::names::{LEASES, NODES, PODS};
-use super::{Check, Definition, Doubt, Facts, Given, Judgement, Key, key, pods, targeted};
+use super::statement::Check;
+use super::{key, pods};
 use crate::event::{Pod, Ready};
 use crate::history::History;
 use crate::model::named::named;
-use crate::model::{Machine, Target, Topology};
+use crate::model::{Doubt, Judgement, Machine, Target, Topology};
 use crate::syntax::problem::Problems;
 use crate::syntax::table::{Field, number, number_schema};
 use crate::syntax::{name, target};
+use crate::written;
 
 /// From this percentage of dead nodes on, and from three dead nodes on, Kubernetes evicts no pods.
 /// Source: pkg/controller/nodelifecycle/node_lifecycle_controller.go of Kubernetes.
@@ -56,7 +62,7 @@ fn decode(kind: Replicated, given: &Given<'_>, problems: &mut Problems) -> Optio
         number(node, 1, 1000, problems)
     });
     let on = given.machines("on", key::NODES, problems);
-    Some(Check::Replicas(Replicas {
+    Some(Check::new(Replicas {
         kind,
         name: name?,
         pods: pods?,
@@ -66,7 +72,7 @@ fn decode(kind: Replicated, given: &Given<'_>, problems: &mut Problems) -> Optio
 
 /// A workload has a number of pods, and all of them are on the given machines, if any.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Replicas {
+pub(crate) struct Replicas {
     pub kind: Replicated,
     /// Its name: `NAME`, or `NAMESPACE/NAME` outside of `default`.
     pub name: String,
@@ -86,13 +92,13 @@ named! {
 
 impl Replicated {
     /// The owner of its pods in events. A DaemonSet has only its name there.
-    pub fn owner(self, name: &str) -> String {
+    pub(crate) fn owner(self, name: &str) -> String {
         format!("{}/{name}", self.as_str().to_lowercase())
     }
 }
 
 impl Definition for Replicas {
-    fn facts(&self) -> Facts<'_> {
+    fn spec(&self) -> CheckSpec<'_> {
         let Self {
             kind,
             name,
@@ -105,12 +111,12 @@ impl Definition for Replicas {
             if *pods == 1 { "pod" } else { "pods" }
         );
         let workload = Some((kind.as_str(), name.as_str()));
-        Facts {
+        CheckSpec {
             on: on.as_ref(),
             roles: key::NODES,
             workload,
             watches: &[PODS, NODES, LEASES],
-            ..Facts::new(words)
+            ..CheckSpec::new(words)
         }
     }
 
@@ -176,9 +182,6 @@ impl Definition for Replicas {
     }
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Check {
     /// A Deployment has exactly this many Running and Ready pods, from 1 to 1000. Write
     /// `NAMESPACE/NAME` for one outside the `default` namespace.
@@ -216,5 +219,22 @@ impl written::Check {
         on: impl Into<written::Target>,
     ) -> Self {
         Self(json!({ "statefulset": name.into(), "pods": pods, "on": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::{Check, Target};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::deployment_ready("web", 4),
+            Check::deployment_ready_on("web", 4, Target::Workers),
+            Check::statefulset_ready("db", 4),
+            Check::statefulset_ready_on("db", 4, Target::Workers),
+        ];
+        assert_documented(include_str!("replicas.rs"), &values);
     }
 }

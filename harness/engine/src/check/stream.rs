@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::Violation;
+use super::invariant::Violation;
 use crate::history::History;
 use crate::syntax::duration::format_duration;
 

@@ -7,11 +7,10 @@ use jiff::SignedDuration;
 
 use super::invariant::Traffic;
 use super::nodes::NodeState;
-use super::{
-    ApiIs, EtcdIs, Judgement, LeaseMoved, Node, Obstacle, Replicas, WritesAre, details, judge,
-    names,
-};
-use crate::check::{Check, Invariant, Replicated};
+use super::replicas::Replicas;
+use super::writes::WritesAre;
+use super::{ApiIs, EtcdIs, Judgement, LeaseMoved, NodesAre, Obstacle, details, judge, names};
+use crate::check::{Check, Invariant, Replicated, VirtualAddressHeld};
 use crate::event::{Pod, Ready, What};
 use crate::fault::{Direction, Peers, Verb};
 use crate::model::{MachineName, Part, Service, State, Target};
@@ -24,7 +23,9 @@ pub(super) mod story;
 
 use story::{MASTERS, PODS, Story, began, final_violation, name, topology, violation};
 
-const ALL_READY: Check = Check::Node(Node::ALL_READY);
+fn all_ready() -> Check {
+    Check::new(NodesAre::ALL_READY)
+}
 const STOP_KUBELET: Verb = Verb::StopService {
     service: Service::Kubelet,
 };
@@ -34,7 +35,7 @@ const BLOCK: fn() -> Verb = || Verb::Block {
 };
 
 fn is(node: &str, is: NodeState) -> Check {
-    Check::Node(Node {
+    Check::new(NodesAre {
         node: Some(Target::Machines(vec![name(node)])),
         is,
     })
@@ -44,10 +45,10 @@ fn is(node: &str, is: NodeState) -> Check {
 fn a_healthy_cluster_passes_every_health_check() {
     let story = Story::healthy().sample(11.0, 11.1, true);
     for check in [
-        ALL_READY,
+        all_ready(),
         PODS(),
-        Check::Etcd(EtcdIs::Healthy { members: 3 }),
-        Check::Api(ApiIs::Reachable),
+        Check::new(EtcdIs::Healthy { members: 3 }),
+        Check::new(ApiIs::Reachable),
     ] {
         story.holds(&check, 10.0);
     }
@@ -57,15 +58,15 @@ fn a_healthy_cluster_passes_every_health_check() {
 fn checks_of_an_empty_history_do_not_hold() {
     let story = Story::default();
     for check in [
-        ALL_READY,
+        all_ready(),
         PODS(),
-        Check::Etcd(EtcdIs::Healthy { members: 3 }),
-        Check::Api(ApiIs::Reachable),
+        Check::new(EtcdIs::Healthy { members: 3 }),
+        Check::new(ApiIs::Reachable),
     ] {
         story.misses(&check, 0.0, &["since the step began"]);
     }
     story.misses(
-        &Check::Api(ApiIs::Unreachable),
+        &Check::new(ApiIs::Unreachable),
         0.0,
         &["no request to the API has finished since the step began"],
     );
@@ -74,10 +75,14 @@ fn checks_of_an_empty_history_do_not_hold() {
 #[test]
 fn what_was_listed_before_the_step_does_not_count() {
     let story = Story::healthy();
-    story.misses(&ALL_READY, 10.5, &["has not listed nodes", "no answer yet"]);
+    story.misses(
+        &all_ready(),
+        10.5,
+        &["has not listed nodes", "no answer yet"],
+    );
     story.misses(&PODS(), 10.5, &["has not listed daemonsets"]);
     story.misses(
-        &Check::Etcd(EtcdIs::Healthy { members: 3 }),
+        &Check::new(EtcdIs::Healthy { members: 3 }),
         10.5,
         &["the etcd member on master1 has not been checked"],
     );
@@ -85,11 +90,11 @@ fn what_was_listed_before_the_step_does_not_count() {
         .clone()
         .cut(11.0, names::NODES, "connection reset")
         .misses(
-            &ALL_READY,
+            &all_ready(),
             10.5,
             &["has not listed nodes", "connection reset"],
         );
-    story.listed(11.0).holds(&ALL_READY, 10.5);
+    story.listed(11.0).holds(&all_ready(), 10.5);
 }
 
 #[test]
@@ -99,7 +104,7 @@ fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
         .listed(21.0);
     let unheard =
         "nobody has heard from master2 since 9.0 s, but the API still reports it as Ready";
-    killed.unknown(&ALL_READY, 20.5, unheard);
+    killed.unknown(&all_ready(), 20.5, unheard);
     killed.unknown(&is("master2", NodeState::Ready), 20.5, unheard);
     killed.unknown(&is("master2", NodeState::NotReady), 20.5, unheard);
     killed.holds(&is("master1", NodeState::Ready), 20.5);
@@ -110,21 +115,23 @@ fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
     let started = started
         .fault(30.0, 34.0, Verb::Start, "master2")
         .listed(35.0);
-    started.unknown(&ALL_READY, 34.0, unheard);
+    started.unknown(&all_ready(), 34.0, unheard);
     // A lease renewed before the start can only come from a request that was in flight when the
     // machine was killed.
     started.clone().lease(35.5, "master2", 29.9).unknown(
-        &ALL_READY,
+        &all_ready(),
         34.0,
         "from master2 since 29.9 s",
     );
     // kubelet may renew its lease before the start is confirmed.
-    started.lease(35.5, "master2", 33.0).holds(&ALL_READY, 34.0);
+    started
+        .lease(35.5, "master2", 33.0)
+        .holds(&all_ready(), 34.0);
 }
 
 #[test]
 fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lease_renewal() {
-    let invariant = Invariant::Stays(ALL_READY);
+    let invariant = Invariant::Stays(all_ready());
     let violation = |story: &Story| violation(&invariant, &topology(), &story.0, 10.0);
     let blocked = Story::healthy()
         .fault(20.0, 20.5, BLOCK(), "master1")
@@ -134,15 +141,9 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
         None,
         "it is not known yet whether master1 is Ready"
     );
-    assert_eq!(
-        judge(
-            &Check::Not(Box::new(ALL_READY)),
-            &topology(),
-            &blocked.0,
-            20.5
-        ),
-        { judge(&ALL_READY, &topology(), &blocked.0, 20.5) }
-    );
+    assert_eq!(judge(&!all_ready(), &topology(), &blocked.0, 20.5), {
+        judge(&all_ready(), &topology(), &blocked.0, 20.5)
+    });
     assert_eq!(
         violation(&blocked.clone().lease(25.0, "master1", 24.0)),
         None
@@ -157,11 +158,13 @@ fn a_stopped_kubelet_is_detected_by_its_lease() {
         .fault(20.0, 20.5, STOP_KUBELET, "master3")
         .listed(21.0);
     stopped.clone().lease(21.0, "master3", 20.4).unknown(
-        &ALL_READY,
+        &all_ready(),
         20.5,
         "from master3 since 20.4 s",
     );
-    stopped.lease(21.0, "master3", 20.6).holds(&ALL_READY, 20.5);
+    stopped
+        .lease(21.0, "master3", 20.6)
+        .holds(&all_ready(), 20.5);
 }
 
 #[test]
@@ -174,7 +177,7 @@ fn a_node_is_not_ready_when_its_condition_says_so() {
             .listed(60.0);
         story.holds(&check, 60.0);
         story.misses(
-            &ALL_READY,
+            &all_ready(),
             60.0,
             &["master2 has been NotReady since 60.0 s (NodeStatusUnknown)"],
         );
@@ -183,7 +186,11 @@ fn a_node_is_not_ready_when_its_condition_says_so() {
         .node(60.0, "master2", Ready::Absent)
         .listed(60.0);
     gone.misses(&check, 60.0, &["master2 is not a node of the cluster"]);
-    gone.misses(&ALL_READY, 60.0, &["master2 is not a node of the cluster"]);
+    gone.misses(
+        &all_ready(),
+        60.0,
+        &["master2 is not a node of the cluster"],
+    );
 }
 
 #[test]
@@ -192,7 +199,7 @@ fn the_reason_names_all_nodes_that_are_not_ready() {
         Story::healthy()
             .node(11.0, "master1", Ready::False)
             .node(11.0, "master3", Ready::Unknown);
-    story.misses(&ALL_READY, 10.0, &["master1", "; master3"]);
+    story.misses(&all_ready(), 10.0, &["master1", "; master3"]);
 }
 
 #[test]
@@ -311,7 +318,7 @@ fn pods_of_other_daemonsets_do_not_count() {
 
 #[test]
 fn etcd_is_healthy_when_all_members_agree() {
-    let check = Check::Etcd(EtcdIs::Healthy { members: 3 });
+    let check = Check::new(EtcdIs::Healthy { members: 3 });
     let cases = [
         (
             Story::healthy().etcd(11.0, "master3", Ok(("2", 3))),
@@ -330,7 +337,7 @@ fn etcd_is_healthy_when_all_members_agree() {
         story.misses(&check, 10.0, &[reason]);
     }
     Story::healthy().misses(
-        &Check::Etcd(EtcdIs::Healthy { members: 2 }),
+        &Check::new(EtcdIs::Healthy { members: 2 }),
         10.0,
         &["knows 3 members, not 2"],
     );
@@ -340,17 +347,17 @@ fn etcd_is_healthy_when_all_members_agree() {
 fn the_latest_request_since_the_step_began_decides_whether_the_api_is_reachable() {
     let story = Story::default().sample(9.0, 12.0, true);
     story.misses(
-        &Check::Api(ApiIs::Reachable),
+        &Check::new(ApiIs::Reachable),
         10.0,
         &["no request to the API has finished"],
     );
     story
         .clone()
         .sample(11.0, 12.5, true)
-        .holds(&Check::Api(ApiIs::Reachable), 10.0);
+        .holds(&Check::new(ApiIs::Reachable), 10.0);
     let failing = story.sample(11.0, 12.5, true).sample(12.0, 13.0, false);
     failing.misses(
-        &Check::Api(ApiIs::Reachable),
+        &Check::new(ApiIs::Reachable),
         10.0,
         &["does not answer through the balancer: connection refused"],
     );
@@ -367,20 +374,20 @@ fn if_one_api_server_hangs_the_details_name_it_and_the_servers_that_answered() {
     let story = story
         .served(105.81, 4.0, "master3", false)
         .served(106.05, 4.0, "master3", false);
-    let told = details(&Check::Api(ApiIs::Reachable), &topology(), &story.0, 105.8).unwrap();
+    let told = details(&Check::new(ApiIs::Reachable), &topology(), &story.0, 105.8).unwrap();
     assert_eq!(
         told,
         "2 of 5 requests since 105.8 s failed (2 at master3); master1, master2 answered the others; the API server on \
         master3 has not been ready since 107.9 s: no answer within 2s"
     );
     let silent = Story::default().sample(10.0, 10.1, false);
-    let told = details(&Check::Api(ApiIs::Reachable), &topology(), &silent.0, 10.0).unwrap();
+    let told = details(&Check::new(ApiIs::Reachable), &topology(), &silent.0, 10.0).unwrap();
     assert_eq!(
         told,
         "1 of 1 requests since 10.0 s failed (1 reached no server)"
     );
     assert_eq!(
-        details(&Check::Api(ApiIs::Reachable), &topology(), &silent.0, 10.2),
+        details(&Check::new(ApiIs::Reachable), &topology(), &silent.0, 10.2),
         None
     );
 }
@@ -396,19 +403,19 @@ fn the_api_is_unreachable_after_two_seconds_of_failed_requests() {
         );
     }
     story.misses(
-        &Check::Api(ApiIs::Unreachable),
+        &Check::new(ApiIs::Unreachable),
         10.0,
         &["only the last 7 requests"],
     );
     let story = story.sample(11.75, 11.8, false);
-    story.holds(&Check::Api(ApiIs::Unreachable), 10.0);
+    story.holds(&Check::new(ApiIs::Unreachable), 10.0);
     story.misses(
-        &Check::Api(ApiIs::Unreachable),
+        &Check::new(ApiIs::Unreachable),
         10.1,
         &["only the last 7 requests"],
     );
     story.sample(12.0, 12.1, true).misses(
-        &Check::Api(ApiIs::Unreachable),
+        &Check::new(ApiIs::Unreachable),
         10.0,
         &["the last request succeeded"],
     );
@@ -444,30 +451,30 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
 
 #[test]
 fn the_negation_of_an_unknown_check_is_unknown() {
-    let contrary = |check| Check::Not(Box::new(check));
+    let contrary = |check: Check| !check;
     let story = Story::healthy();
     let judged = |check, since| judge(&contrary(check), &topology(), &story.0, since);
     assert!(
-        matches!(judged(ALL_READY, 10.0), Judgement::False(reason) if reason.contains("all nodes Ready"))
+        matches!(judged(all_ready(), 10.0), Judgement::False(reason) if reason.contains("all nodes Ready"))
     );
-    assert!(matches!(judged(ALL_READY, 10.5), Judgement::Unknown(_)));
+    assert!(matches!(judged(all_ready(), 10.5), Judgement::Unknown(_)));
     assert!(matches!(
-        judged(Check::Etcd(EtcdIs::Healthy { members: 3 }), 10.5),
+        judged(Check::new(EtcdIs::Healthy { members: 3 }), 10.5),
         Judgement::Unknown(_)
     ));
     assert!(matches!(
-        judged(Check::Api(ApiIs::Reachable), 0.0),
+        judged(Check::new(ApiIs::Reachable), 0.0),
         Judgement::Unknown(_)
     ));
     assert_eq!(
-        judged(Check::Etcd(EtcdIs::Healthy { members: 2 }), 10.0),
+        judged(Check::new(EtcdIs::Healthy { members: 2 }), 10.0),
         Judgement::True
     );
 }
 
 #[test]
 fn chosen_nodes_are_those_that_were_chosen_last() {
-    let check = Check::Node(Node {
+    let check = Check::new(NodesAre {
         node: Some(Target::Chosen(None)),
         is: NodeState::Ready,
     });
@@ -490,7 +497,7 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
     wrong.misses(&check, 10.0, &["master2 has been NotReady"]);
     choose(wrong, None, &["master1"]).holds(&check, 10.0);
 
-    let victim = Check::Node(Node {
+    let victim = Check::new(NodesAre {
         node: Some(Target::Chosen(Some("victim".into()))),
         is: NodeState::Ready,
     });
@@ -522,7 +529,7 @@ fn web() -> (Story, Check) {
     let on = Some(Target::Machines(vec![name("master1"), name("master2")]));
     (
         story,
-        Check::Replicas(Replicas {
+        Check::new(Replicas {
             kind: Replicated::Deployment,
             name: "web".into(),
             pods: 4,
@@ -535,7 +542,7 @@ fn web() -> (Story, Check) {
 fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
     let (story, check) = web();
     story.holds(&check, 10.0);
-    let Check::Replicas(web) = check.clone() else {
+    let Some(web) = check.downcast::<Replicas>().cloned() else {
         panic!("{check:?}")
     };
     let on_master2 = Replicas {
@@ -543,11 +550,11 @@ fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
         ..web.clone()
     };
     story.misses(
-        &Check::Replicas(on_master2),
+        &Check::new(on_master2),
         10.0,
         &["web-a is on master1, where it should not be"],
     );
-    let five = Check::Replicas(Replicas { pods: 5, ..web });
+    let five = Check::new(Replicas { pods: 5, ..web });
     story.misses(&five, 10.0, &["the Deployment `web` has 4 pods, not 5"]);
     story.misses(&check, 10.5, &["has not listed pods"]);
     // Pods of a DaemonSet with the same name do not count.
@@ -560,7 +567,7 @@ fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
 fn a_failed_check_says_when_kubernetes_replaces_pods_of_dead_nodes() {
     let (story, deployment) = web();
     let story = story.owned_pod("statefulset/db", 10.0, "db-0", Some("master1"), 8.0);
-    let database = Check::Replicas(Replicas {
+    let database = Check::new(Replicas {
         kind: Replicated::StatefulSet,
         name: "db".into(),
         pods: 1,
@@ -598,7 +605,7 @@ fn exactly_one_running_machine_must_have_the_virtual_address() {
         &LoadOptions::default(),
     )
     .unwrap();
-    let judged = |story: Story| judge(&Check::VirtualAddressHeld, &topology, &story.0, 12.0);
+    let judged = |story: Story| judge(&Check::new(VirtualAddressHeld), &topology, &story.0, 12.0);
     let said = |story: Story, machine: &str, held| {
         story.add(
             12.0,
@@ -633,7 +640,7 @@ fn exactly_one_running_machine_must_have_the_virtual_address() {
 #[test]
 fn terminating_pods_on_a_lost_machine_do_not_count() {
     let (story, _) = web();
-    let on_master2 = Check::Replicas(Replicas {
+    let on_master2 = Check::new(Replicas {
         kind: Replicated::Deployment,
         name: "web".into(),
         pods: 4,
@@ -703,11 +710,7 @@ fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
             "nobody has heard from sh-cgi-master2 on master2 since 9.0 s",
         );
         for check in [web.clone(), PODS()] {
-            story.unknown(
-                &Check::Not(Box::new(check.clone())),
-                11.0,
-                "nobody has heard from",
-            );
+            story.unknown(&!check.clone(), 11.0, "nobody has heard from");
             assert_eq!(
                 violation(&Invariant::Stays(check), &topology(), &story.0, 10.0),
                 None
@@ -723,7 +726,7 @@ fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
             false,
             false,
         );
-        noticed.holds(&Check::Not(Box::new(PODS())), 11.0);
+        noticed.holds(&!PODS(), 11.0);
     }
 }
 
@@ -738,7 +741,7 @@ fn pods_count_again_when_their_kubelet_has_reported_how_they_changed() {
     );
     restored.unknown(&web, 10.0, UNHEARD);
     let back = restored.leases(17.0);
-    back.holds(&ALL_READY, 10.0);
+    back.holds(&all_ready(), 10.0);
     back.unknown(&web, 10.0, UNHEARD);
     back.clone().leases(27.0).holds(&web, 10.0);
     // Only the kubelet can have reported that pods have started since then.
@@ -788,7 +791,7 @@ fn a_fault_on_the_balancer_cuts_off_all_kubelets() {
         .fault(10.5, 11.0, partition, "balancer")
         .listed(12.0);
     story.unknown(
-        &ALL_READY,
+        &all_ready(),
         11.0,
         "nobody has heard from master1 since 9.0 s",
     );
@@ -796,11 +799,11 @@ fn a_fault_on_the_balancer_cuts_off_all_kubelets() {
         .lease(13.0, "master1", 13.0)
         .lease(13.0, "master2", 13.0);
     story.unknown(
-        &ALL_READY,
+        &all_ready(),
         11.0,
         "nobody has heard from master3 since 9.0 s",
     );
-    story.leases(14.0).holds(&ALL_READY, 11.0);
+    story.leases(14.0).holds(&all_ready(), 11.0);
 }
 
 #[test]
@@ -814,11 +817,11 @@ fn a_procedure_may_have_silenced_kubelets() {
         )
         .listed(12.0);
     story.unknown(
-        &ALL_READY,
+        &all_ready(),
         11.0,
         "nobody has heard from master3 since 9.0 s",
     );
-    story.leases(13.0).holds(&ALL_READY, 11.0);
+    story.leases(13.0).holds(&all_ready(), 11.0);
 }
 
 #[test]
@@ -827,7 +830,7 @@ fn a_kubelet_that_no_step_has_silenced_counts_for_twenty_seconds() {
         .lease(28.0, "master1", 28.0)
         .lease(28.0, "master2", 28.0);
     for (check, whom) in [
-        (ALL_READY, "master3"),
+        (all_ready(), "master3"),
         (PODS(), "sh-cgi-master3 on master3"),
     ] {
         story.clone().listed(29.0).holds(&check, 10.0);
@@ -849,17 +852,17 @@ fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
             .fault(10.5, 11.0, skew, "master2")
             .listed(12.0);
         skewed.unknown(
-            &ALL_READY,
+            &all_ready(),
             11.0,
             "nobody has heard from master2 since 9.0 s",
         );
         let renewed = skewed.lease(14.0, "master2", 13.9 + by as f64);
-        renewed.holds(&ALL_READY, 11.0);
+        renewed.holds(&all_ready(), 11.0);
         let stopped = renewed
             .fault(15.0, 15.5, STOP_KUBELET, "master2")
             .listed(16.0);
         stopped.unknown(
-            &ALL_READY,
+            &all_ready(),
             15.5,
             "nobody has heard from master2 since 13.9 s",
         );

@@ -1,13 +1,19 @@
 //! Whether exactly one machine has the virtual address of the API.
 
-use super::{Check, Definition, Doubt, Facts, Judgement, Key, evidence};
-use crate::history::History;
-use crate::model::Topology;
-use crate::syntax::table::{Field, Words};
+use serde_json::json;
 
-static HELD: Words<Check> = Words {
+use super::definition::{CheckSpec, Definition};
+use super::evidence;
+use super::key::Key;
+use super::statement::Check;
+use crate::history::History;
+use crate::model::{Doubt, Judgement, Topology};
+use crate::syntax::table::{Field, Words};
+use crate::written;
+
+static HELD: Words<VirtualAddressHeld> = Words {
     what: "`held`",
-    words: &[("held", Check::VirtualAddressHeld)],
+    words: &[("held", VirtualAddressHeld)],
 };
 
 pub(super) static KEY: Key = Key {
@@ -16,18 +22,24 @@ pub(super) static KEY: Key = Key {
         "Exactly one machine has the virtual address of the API",
         || HELD.schema(),
     )],
-    decode: |given, problems| given.word("virtual-address", &HELD, problems),
+    decode: |given, problems| {
+        given
+            .word("virtual-address", &HELD, problems)
+            .map(Check::new)
+    },
 };
 
-pub(super) struct Held;
+/// Exactly one machine has the virtual address of the API.
+#[derive(Debug, Clone)]
+pub(crate) struct VirtualAddressHeld;
 
-impl Definition for Held {
-    fn facts(&self) -> Facts<'_> {
+impl Definition for VirtualAddressHeld {
+    fn spec(&self) -> CheckSpec<'_> {
         let instead =
             "write `api: { outage-below: 15s }`, because the address needs some time to move";
-        Facts {
+        CheckSpec {
             instead_of_always: Some(instead),
-            ..Facts::new("the virtual address on exactly one machine")
+            ..CheckSpec::new("the virtual address on exactly one machine")
         }
     }
 
@@ -73,14 +85,23 @@ impl Definition for Held {
     }
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Check {
     /// Exactly one machine has the virtual address of the API.
     ///
     /// YAML: `virtual-address: held`
     pub fn virtual_address_held() -> Self {
         Self(json!({ "virtual-address": "held" }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Check;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [Check::virtual_address_held()];
+        assert_documented(include_str!("virtual_address.rs"), &values);
     }
 }

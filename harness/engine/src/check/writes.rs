@@ -2,17 +2,17 @@
 //! there.
 
 use async_trait::async_trait;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
-use super::definition::latest_test;
-use super::{
-    Check, Definition, Doubt, Facts, IN_A_STEP, Judgement, Key, Obstacle, TestContext, Tested,
-    evidence,
-};
+use super::definition::{CheckSpec, Definition, IN_A_STEP, TestContext, Tested, latest_test};
+use super::evidence;
+use super::key::Key;
+use super::statement::Check;
 use crate::event::WritesAudit;
 use crate::history::History;
-use crate::model::{Service, Topology};
+use crate::model::{Doubt, Judgement, Obstacle, Service, Topology};
 use crate::syntax::table::{Field, Words};
+use crate::written;
 
 /// After this many seconds without an acknowledgement, writes count as stopped.
 const STOPPED: f64 = 2.0;
@@ -35,12 +35,12 @@ pub(super) static KEY: Key = Key {
              since the step began. `present`: all acknowledged writes can be read back",
         || STATES.schema(),
     )],
-    decode: |given, problems| given.word("writes", &STATES, problems).map(Check::Writes),
+    decode: |given, problems| given.word("writes", &STATES, problems).map(Check::new),
 };
 
 /// The state of the writes through the balancer.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum WritesAre {
+pub(crate) enum WritesAre {
     /// The latest one was acknowledged.
     Acknowledged,
     /// None has been acknowledged since the step began.
@@ -51,23 +51,23 @@ pub enum WritesAre {
 
 #[async_trait(?Send)]
 impl Definition for WritesAre {
-    fn facts(&self) -> Facts<'_> {
+    fn spec(&self) -> CheckSpec<'_> {
         match self {
-            Self::Acknowledged => Facts {
+            Self::Acknowledged => CheckSpec {
                 needs: Some(Service::Haproxy),
-                ..Facts::new("writes to the API acknowledged")
+                ..CheckSpec::new("writes to the API acknowledged")
             },
-            Self::Stopped => Facts {
+            Self::Stopped => CheckSpec {
                 negated: Some("some write to the API acknowledged"),
                 instead_of_always: Some(IN_A_STEP),
-                ..Facts::new("no write to the API acknowledged")
+                ..CheckSpec::new("no write to the API acknowledged")
             },
             Self::Present => {
                 let instead_of_always = Some("write `writes: { none-lost: true }`");
-                Facts {
+                CheckSpec {
                     instead_of_always,
                     is_tested: true,
-                    ..Facts::new("all acknowledged writes to the API present")
+                    ..CheckSpec::new("all acknowledged writes to the API present")
                 }
             }
         }
@@ -77,7 +77,7 @@ impl Definition for WritesAre {
         match self {
             Self::Acknowledged => acknowledged(history, since),
             Self::Stopped => stopped(history, since),
-            Self::Present => latest_test(&self.facts().words, history, since),
+            Self::Present => latest_test(&self.spec().words, history, since),
         }
     }
 
@@ -171,9 +171,6 @@ fn wrong(audit: &WritesAudit) -> Option<String> {
     (!wrong.is_empty()).then(|| format!("{} ({})", wrong.join("; "), examples.join(", ")))
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Check {
     /// Quorate's latest write to the API succeeded.
     ///
@@ -220,5 +217,18 @@ mod tests {
         assert!(matches!(judged(0, 0), Judgement::Unknown(_)));
         assert_eq!(judged(2, 0), Judgement::True);
         assert!(matches!(judged(2, 1), Judgement::False(_)));
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::scenario::written_tests::assert_documented;
+        use crate::written::Check;
+
+        let values = [
+            Check::writes_acknowledged(),
+            Check::writes_stopped(),
+            Check::writes_present(),
+        ];
+        assert_documented(include_str!("writes.rs"), &values);
     }
 }

@@ -237,7 +237,7 @@ fn component_leader(service: Service, history: &History, since: f64) -> Option<S
     // The lease still names a holder that has stopped, until it expires.
     let has_stopped = history
         .active_faults(holder)
-        .any(|fault| fault.verb.facts().disables.contains(&service));
+        .any(|fault| fault.verb.spec().disables.contains(&service));
     (!has_stopped).then(|| holder.clone())
 }
 

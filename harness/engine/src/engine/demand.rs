@@ -23,7 +23,7 @@ impl Engine<'_> {
     ) -> T {
         let cancel = self.cancel.child_token();
         let _cancels_when_dropped = cancel.clone().drop_guard();
-        let tested = checks.iter().filter(|check| check.facts().is_tested);
+        let tested = checks.iter().filter(|check| check.spec().is_tested);
         let tests = async {
             join_all(tested.map(|check| self.keep_testing(check, &cancel))).await;
             std::future::pending().await

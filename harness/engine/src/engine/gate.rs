@@ -7,7 +7,7 @@ use futures::future::{join, join_all, try_join, try_join_all};
 
 use super::failure::{Failure, Result, broken, end};
 use super::{Engine, Inspection};
-use crate::check::{ApiIs, Check, EtcdIs, Node};
+use crate::check::{ApiIs, Check, ControllersWorking, EtcdIs, NodesAre, VirtualAddressHeld};
 use crate::event::Phase;
 use crate::process::slowness;
 use crate::record::Span;
@@ -39,13 +39,13 @@ pub(super) async fn pass(engine: &Engine<'_>, phase: Phase) -> Result<()> {
     let basics = [
         (
             "check etcd",
-            Check::Etcd(EtcdIs::Healthy {
+            Check::new(EtcdIs::Healthy {
                 members: topology.members().count(),
             }),
         ),
-        ("check the API", Check::Api(ApiIs::Reachable)),
-        ("check the nodes", Check::Node(Node::ALL_READY)),
-        ("check the controllers", Check::ControllersWorking),
+        ("check the API", Check::new(ApiIs::Reachable)),
+        ("check the nodes", Check::new(NodesAre::ALL_READY)),
+        ("check the controllers", Check::new(ControllersWorking)),
     ];
     // The nodes and controllers of a cluster also fail when its etcd does. So all checks end, and
     // the cause comes first.
@@ -65,7 +65,7 @@ pub(super) async fn pass(engine: &Engine<'_>, phase: Phase) -> Result<()> {
     // In a cluster that somebody else built, the address may belong to a machine that Quorate does
     // not know.
     let address = topology.recipe().and_then(|recipe| recipe.virtual_address);
-    let address = address.map(|_| ("check the virtual address", Check::VirtualAddressHeld));
+    let address = address.map(|_| ("check the virtual address", Check::new(VirtualAddressHeld)));
     let checks = try_join_all(
         calico
             .iter()

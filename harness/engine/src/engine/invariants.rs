@@ -70,7 +70,7 @@ impl Engine<'_> {
     fn may_come_later(&self, invariant: &Invariant) -> bool {
         let is_application = match (invariant.check(), invariant.app()) {
             (Some(check), _) => check
-                .facts()
+                .spec()
                 .workload
                 .is_some_and(|(kind, name)| !self.scenario.topology.has_object(kind, name)),
             (None, app) => {

@@ -246,7 +246,7 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
         // The plan knows only machines. If nothing was chosen, the check itself says so.
         let names_choice = step
             .check()
-            .is_some_and(|it| matches!(it.facts().on, Some(Target::Chosen(_))));
+            .is_some_and(|it| matches!(it.spec().on, Some(Target::Chosen(_))));
         let admit = async {
             if names_choice {
                 Ok(())

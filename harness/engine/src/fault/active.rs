@@ -5,8 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::{FaultError, Verb, VerbExt, conflict, inverse, reverts};
-use crate::model::MachineName;
+use super::error::FaultError;
+use super::registry::VerbExt;
+use super::rules::{conflict, inverse, reverts};
+use super::tools::OtherFaults;
+use crate::model::{MachineName, Verb};
 
 /// Active faults, in the order in which they were injected. Plans, which may not know the machines
 /// yet, have other names for them.
@@ -101,24 +104,6 @@ impl Active {
             .extend(machines.map(|machine| (machine.clone(), (Instant::now(), acts))));
     }
 
-    /// A step is about to act on a machine.
-    pub(super) fn begin(&self, machine: &MachineName, verb: &Verb) -> Result<(), FaultError> {
-        let mut known = self.known();
-        // Nobody could revert it if Quorate were killed now.
-        if known.faults.add(machine.clone(), verb)
-            && let Err(error) = self.save(&known)
-        {
-            known.faults.0.pop();
-            return Err(FaultError::Refused(format!(
-                "cannot record the fault before it is injected: {error}"
-            )));
-        }
-        known
-            .touched
-            .insert(machine.clone(), (Instant::now(), true));
-        Ok(())
-    }
-
     /// A step has given up before it changed a machine.
     pub(super) fn give_up(&self, machine: &MachineName, verb: &Verb) {
         self.touch([machine].into_iter(), false);
@@ -149,16 +134,6 @@ impl Active {
         reverted
     }
 
-    /// One fault of a machine was reverted.
-    pub(super) fn forget(&self, machine: &MachineName, verb: &Verb) {
-        let mut known = self.known();
-        known
-            .faults
-            .0
-            .retain(|(on, fault)| on != machine || fault != verb);
-        self.save_reverted(&known);
-    }
-
     /// The active faults in words, in the order in which they were injected.
     #[cfg(test)]
     pub(super) fn described(&self) -> Vec<String> {
@@ -166,7 +141,7 @@ impl Active {
             .faults
             .0
             .iter()
-            .map(|(machine, verb)| format!("`{}`", super::describe(verb, machine)))
+            .map(|(machine, verb)| format!("`{}`", super::rules::describe(verb, machine)))
             .collect()
     }
 
@@ -205,11 +180,6 @@ impl Active {
         self.any(machine, |_| true)
     }
 
-    /// Whether an active fault makes the machine's etcd member unavailable to the others.
-    pub(super) fn lacks_etcd(&self, machine: &MachineName) -> bool {
-        self.any(machine, |fault| fault.facts().takes_etcd())
-    }
-
     /// The machines with an active fault that have power.
     pub(super) fn leased(&self) -> BTreeSet<MachineName> {
         let known = self.known();
@@ -235,11 +205,6 @@ impl Active {
             .collect()
     }
 
-    /// Whether the etcd member of a machine is wiped.
-    pub(super) fn wiped(&self, machine: &MachineName) -> bool {
-        self.any(machine, |fault| *fault == Verb::Wipe)
-    }
-
     /// The steps that revert all active faults, latest fault first, without duplicates. Machines
     /// with a wiped member come last, because etcd accepts a new member only if all others are
     /// running.
@@ -262,6 +227,42 @@ impl Active {
 
     fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl OtherFaults for Active {
+    fn lacks_etcd(&self, machine: &MachineName) -> bool {
+        self.any(machine, |fault| fault.spec().takes_etcd())
+    }
+
+    fn wiped(&self, machine: &MachineName) -> bool {
+        self.any(machine, |fault| *fault == Verb::Wipe)
+    }
+
+    fn begin(&self, machine: &MachineName, verb: &Verb) -> Result<(), FaultError> {
+        let mut known = self.known();
+        // Nobody could revert it if Quorate were killed now.
+        if known.faults.add(machine.clone(), verb)
+            && let Err(error) = self.save(&known)
+        {
+            known.faults.0.pop();
+            return Err(FaultError::Refused(format!(
+                "cannot record the fault before it is injected: {error}"
+            )));
+        }
+        known
+            .touched
+            .insert(machine.clone(), (Instant::now(), true));
+        Ok(())
+    }
+
+    fn forget(&self, machine: &MachineName, verb: &Verb) {
+        let mut known = self.known();
+        known
+            .faults
+            .0
+            .retain(|(on, fault)| on != machine || fault != verb);
+        self.save_reverted(&known);
     }
 }
 

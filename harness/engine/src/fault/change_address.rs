@@ -1,28 +1,32 @@
 //! `change-address`: the machine has another address on the private network, as after a restart
 //! with DHCP.
 
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
 use super::key::Key;
-use super::{Facts, Script, Verb, args};
 use crate::machine::capability::Capability;
-use crate::model::Service;
+use crate::model::{Service, Verb};
+use crate::written;
 
 pub(super) static KEY: Key = Key::machines(
     "change-address: master2",
     "Give machines another address on the private network",
     Verb::ChangeAddress,
+    |verb| (*verb == Verb::ChangeAddress).then(spec),
 );
 
-pub(super) fn facts() -> Facts {
-    Facts {
+fn spec() -> FaultSpec {
+    FaultSpec {
         disables: Service::all(),
         // Quorate must reach the machine on another network.
         requires: Some(Capability::Cable),
         programs: &["ping"],
-        script: Some(Box::new(|context, machine| {
-            let own = context.address(machine);
+        script: Some(Box::new(|tools, machine| {
+            let own = tools.address(machine);
             // Several machines may look for a free address at once.
             let last = 250
-                - context
+                - tools
                     .fleet
                     .machines()
                     .position(|other| other.name == *machine)
@@ -30,16 +34,13 @@ pub(super) fn facts() -> Facts {
                     % 20;
             Script {
                 text: include_str!("change-address.sh"),
-                inject: [args(&[&"change", &own, &last]), context.others(machine)].concat(),
+                inject: [args(&[&"change", &own, &last]), tools.others(machine)].concat(),
                 undo: args(&[&"restore", &own]),
             }
         })),
-        ..Facts::on_machine(&KEY, "replaces the address of the network interface")
+        ..FaultSpec::on_machine(KEY.name(), "replaces the address of the network interface")
     }
 }
-
-use crate::written;
-use serde_json::json;
 
 impl written::Fault {
     /// Gives machines another address on the private network. [`restore`](Self::restore) reverts
@@ -48,5 +49,17 @@ impl written::Fault {
     /// YAML: `change-address: master2`
     pub fn change_address(on: impl Into<written::Target>) -> Self {
         Self(json!({ "change-address": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Fault;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [Fault::change_address("master2")];
+        assert_documented(include_str!("change_address.rs"), &values);
     }
 }

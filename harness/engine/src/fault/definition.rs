@@ -2,16 +2,17 @@
 
 use std::fmt::Display;
 
+use futures::future::LocalBoxFuture;
 use jiff::Timestamp;
 
-use super::key::Key;
-use super::{FaultContext, Verb};
+use super::error::Result;
+use super::tools::FaultTools;
 use crate::machine::capability::Capability;
-use crate::model::{MachineName, Service};
+use crate::model::{MachineName, Service, Verb};
 
 /// What Quorate knows about a fault.
 #[derive(Default)]
-pub struct Facts {
+pub struct FaultSpec {
     /// Its name in scenario files.
     pub name: &'static str,
     /// What it acts on within the machine: a service, a unit, a program or a certificate.
@@ -40,13 +41,30 @@ pub struct Facts {
     pub programs: &'static [&'static str],
     /// What to do instead in a cluster that kubeadm has not built, if it works only with kubeadm.
     pub(crate) without_kubeadm: Option<&'static str>,
-    /// The script that injects it into a machine and reverts it. Faults without one have their own
-    /// functions for that.
+    /// The script that injects it into a machine and reverts it. Without one, `inject` and
+    /// `restore` do that.
     pub(super) script: Option<Prepare>,
+    /// Injects it into a machine.
+    pub(super) inject: Option<Act>,
+    /// Reverts it on a machine, as a part of `restore`.
+    pub(super) restore: Option<Act>,
+    /// Fails if the rest of the cluster lacks what the revert needs. It runs before the fault is
+    /// injected, and changes nothing.
+    pub(super) look: Option<Look>,
+    /// Whether a step cannot act on the machine while this fault is active, for a reason that the
+    /// other fields do not give.
+    pub(super) excludes: Option<fn(&Verb) -> bool>,
 }
 
+/// Acts on a machine, and reads back what it has done.
+type Act =
+    for<'a> fn(&'a FaultTools<'a>, &'a MachineName, &'a Verb) -> LocalBoxFuture<'a, Result<Done>>;
+
+/// Looks at the cluster before a fault is injected into these machines.
+type Look = for<'a> fn(&'a FaultTools<'a>, &'a [MachineName]) -> LocalBoxFuture<'a, Result<()>>;
+
 /// Prepares the script for a machine.
-type Prepare = Box<dyn Fn(&FaultContext<'_>, &MachineName) -> Script + Send + Sync>;
+type Prepare = Box<dyn Fn(&FaultTools<'_>, &MachineName) -> Script + Send + Sync>;
 
 /// What a fault changes in a cluster until it is reverted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,17 +75,17 @@ pub struct Changes {
     pub(crate) ends_itself: bool,
 }
 
-impl Facts {
+impl FaultSpec {
     /// A fault that is over as soon as it has happened, or a step that reverts others.
-    pub(super) fn brief(key: &'static Key) -> Self {
+    pub(super) fn brief(name: &'static str) -> Self {
         Self {
-            name: key.name(),
+            name,
             ..Self::default()
         }
     }
 
     /// A fault that lasts until `restore`, or until its script reverts it on the machine.
-    pub(super) fn on_machine(key: &'static Key, how: &'static str) -> Self {
+    pub(super) fn on_machine(name: &'static str, how: &'static str) -> Self {
         let changes = Some(Changes {
             how,
             ends_itself: true,
@@ -75,12 +93,12 @@ impl Facts {
         Self {
             inverse: Some(Verb::Restore),
             changes,
-            ..Self::brief(key)
+            ..Self::brief(name)
         }
     }
 
     /// A fault that lasts until `restore`. Only Quorate can revert it.
-    pub(super) fn from_outside(key: &'static Key, how: &'static str) -> Self {
+    pub(super) fn from_outside(name: &'static str, how: &'static str) -> Self {
         let changes = Some(Changes {
             how,
             ends_itself: false,
@@ -88,7 +106,7 @@ impl Facts {
         Self {
             inverse: Some(Verb::Restore),
             changes,
-            ..Self::brief(key)
+            ..Self::brief(name)
         }
     }
 

@@ -1,15 +1,17 @@
 //! `fill-disk` and `slow-disk`: the file system that holds etcd's data is full, or etcd writes to
 //! its disk no faster than a limit.
 
-use super::key::{Given, Key, ON, Value};
-use super::{Facts, Script, Verb, args, etcd};
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::etcd;
+use super::key::{Given, Key, ON, Shape};
 use crate::machine::capability::Capability;
-use crate::model::ETCD_DISK;
-use crate::model::Service;
-use crate::syntax::format_size;
+use crate::model::{ETCD_DISK, Service, Verb};
 use crate::syntax::problem::Problems;
-use crate::syntax::size;
 use crate::syntax::table::Field;
+use crate::syntax::{format_size, size};
+use crate::written;
 
 /// etcd takes two logs of 64 MB as soon as it starts, so this much is never free.
 const NEVER_FREE: u64 = ETCD_DISK / 4 * 3;
@@ -31,7 +33,11 @@ pub(super) static FILL: Key = Key {
             size::schema,
         ),
     ],
-    value: Value::Mapping(decode_fill),
+    value: Shape::Mapping(decode_fill),
+    spec: |verb| match verb {
+        Verb::FillDisk { leave } => Some(fill(*leave)),
+        _ => None,
+    },
 };
 pub(super) static SLOW: Key = Key {
     field: Field::required(
@@ -48,7 +54,11 @@ pub(super) static SLOW: Key = Key {
             size::schema,
         ),
     ],
-    value: Value::Mapping(decode_slow),
+    value: Shape::Mapping(decode_slow),
+    spec: |verb| match verb {
+        Verb::SlowDisk { rate } => Some(slow(*rate)),
+        _ => None,
+    },
 };
 
 fn decode_fill(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
@@ -86,8 +96,8 @@ fn decode_slow(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     Some(Verb::SlowDisk { rate })
 }
 
-pub(super) fn fill(leave: u64) -> Facts {
-    Facts {
+fn fill(leave: u64) -> FaultSpec {
+    FaultSpec {
         details: if leave > 0 {
             format!(" leaving {}", format_size(leave))
         } else {
@@ -100,34 +110,36 @@ pub(super) fn fill(leave: u64) -> Facts {
         requires: Some(Capability::SeparateDisk),
         programs: &["ps", "fallocate"],
         without_kubeadm: Some(etcd::CUT_OFF),
-        script: Some(Box::new(move |context, _| Script {
+        script: Some(Box::new(move |tools, _| Script {
             text: include_str!("fill-disk.sh"),
-            inject: args(&[&context.layout.manifests, &"fill", &leave]),
-            undo: args(&[&context.layout.manifests, &"free"]),
+            inject: args(&[&tools.layout.manifests, &"fill", &leave]),
+            undo: args(&[&tools.layout.manifests, &"free"]),
         })),
-        ..Facts::on_machine(&FILL, "creates the file `quorate-fill` beside etcd's data")
+        // That fault measures the disk with a file.
+        excludes: Some(|next| matches!(next, Verb::SlowDisk { .. })),
+        ..FaultSpec::on_machine(
+            FILL.name(),
+            "creates the file `quorate-fill` beside etcd's data",
+        )
     }
 }
 
-pub(super) fn slow(rate: u64) -> Facts {
-    Facts {
+fn slow(rate: u64) -> FaultSpec {
+    FaultSpec {
         details: format!(" to {}/s", format_size(rate)),
         acts_on: Some(Service::Etcd),
         needs: &[Service::Etcd],
         requires: Some(Capability::DiskRate),
         programs: &["findmnt"],
         without_kubeadm: Some(etcd::CUT_OFF),
-        script: Some(Box::new(move |context, _| Script {
+        script: Some(Box::new(move |tools, _| Script {
             text: include_str!("slow-disk.sh"),
-            inject: args(&[&context.layout.manifests, &"add", &rate]),
-            undo: args(&[&context.layout.manifests, &"remove"]),
+            inject: args(&[&tools.layout.manifests, &"add", &rate]),
+            undo: args(&[&tools.layout.manifests, &"remove"]),
         })),
-        ..Facts::on_machine(&SLOW, "limits the control group of etcd's container")
+        ..FaultSpec::on_machine(SLOW.name(), "limits the control group of etcd's container")
     }
 }
-
-use crate::written;
-use serde_json::json;
 
 impl written::Fault {
     /// Fills the file system that holds etcd's data. [`restore`](Self::restore) reverts it.
@@ -151,5 +163,21 @@ impl written::Fault {
     /// YAML: `slow-disk: { on: master2, rate: 1MiB }`
     pub fn slow_disk(on: impl Into<written::Target>, bytes_per_second: u64) -> Self {
         Self(json!({ "slow-disk": { "on": on.into(), "rate": format_size(bytes_per_second) } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Fault;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::fill_disk("master2"),
+            Fault::fill_disk_leaving("master2", 1 << 20),
+            Fault::slow_disk("master2", 1 << 20),
+        ];
+        assert_documented(include_str!("disk.rs"), &values);
     }
 }

@@ -1,11 +1,14 @@
 //! `eat-memory`: the machine has hardly any memory left.
 
-use super::key::{Given, Key, ON, Value};
-use super::{Facts, Script, Verb, args};
-use crate::syntax::format_size;
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Given, Key, ON, Shape};
+use crate::model::Verb;
 use crate::syntax::problem::Problems;
-use crate::syntax::size;
 use crate::syntax::table::Field;
+use crate::syntax::{format_size, size};
+use crate::written;
 
 /// With less, Quorate may be unable to log in and revert the fault.
 const LEAST: u64 = 64 << 20;
@@ -25,7 +28,11 @@ pub(super) static KEY: Key = Key {
             size::schema,
         ),
     ],
-    value: Value::Mapping(decode),
+    value: Shape::Mapping(decode),
+    spec: |verb| match verb {
+        Verb::EatMemory { leave } => Some(spec(*leave)),
+        _ => None,
+    },
 };
 
 fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
@@ -44,8 +51,8 @@ fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     Some(Verb::EatMemory { leave })
 }
 
-pub(super) fn facts(leave: u64) -> Facts {
-    Facts {
+fn spec(leave: u64) -> FaultSpec {
+    FaultSpec {
         details: format!(" leaving {}", format_size(leave)),
         risks_etcd: true,
         programs: &["memory-limit"],
@@ -54,15 +61,12 @@ pub(super) fn facts(leave: u64) -> Facts {
             inject: args(&[&"eat", &leave]),
             undo: args(&[&"free"]),
         })),
-        ..Facts::on_machine(
-            &KEY,
+        ..FaultSpec::on_machine(
+            KEY.name(),
             "fills the memory with a file in `/run/quorate/memory`",
         )
     }
 }
-
-use crate::written;
-use serde_json::json;
 
 impl written::Fault {
     /// Uses up the memory of machines until only `leave_bytes` are available. That must be at least
@@ -222,5 +226,14 @@ mod tests {
             );
             assert_nothing_is_left(&machine);
         }
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::scenario::written_tests::assert_documented;
+        use crate::written::Fault;
+
+        let values = [Fault::eat_memory("master2", 100 << 20)];
+        assert_documented(include_str!("eat_memory.rs"), &values);
     }
 }

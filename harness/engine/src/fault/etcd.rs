@@ -8,8 +8,10 @@ use futures::future::join_all;
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
+use super::definition::args;
+use super::error::{FaultError, Result};
 use super::service::STATIC_POD;
-use super::{FaultContext, FaultError, Result, args};
+use super::tools::FaultTools;
 use crate::model::{MachineName, Service};
 use crate::problem::Error;
 
@@ -26,46 +28,41 @@ pub(super) const CUT_OFF: &str = "cut the member off with `partition` or `block`
 
 /// The value of an option of a member.
 pub(super) async fn option(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     machine: &MachineName,
     name: &str,
 ) -> Result<String> {
-    context
+    tools
         .script(
             machine,
             "option",
             r#"etcd_option "$@""#,
-            &args(&[&context.layout.manifests, &name]),
+            &args(&[&tools.layout.manifests, &name]),
         )
         .await
 }
 
 /// Starts or stops a member, or starts it with a manifest that `sed` changes.
 pub(super) async fn control(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     machine: &MachineName,
     verb: &str,
     change: &[&dyn Display],
 ) -> Result<String> {
     let args = [
-        args(&[&verb, &Service::Etcd, &context.layout.manifests]),
+        args(&[&verb, &Service::Etcd, &tools.layout.manifests]),
         args(change),
     ]
     .concat();
-    context
-        .script(machine, "static pod", STATIC_POD, &args)
-        .await
+    tools.script(machine, "static pod", STATIC_POD, &args).await
 }
 
 /// Starts a member with its original manifest, unless something else has done so, and waits until
 /// it serves. Returns the proof.
-pub(super) async fn start_again(
-    context: &FaultContext<'_>,
-    machine: &MachineName,
-) -> Result<String> {
-    match control(context, machine, "start", &[]).await {
+pub(super) async fn start_again(tools: &FaultTools<'_>, machine: &MachineName) -> Result<String> {
+    match control(tools, machine, "start", &[]).await {
         Ok(started) | Err(FaultError::Gone(started)) => {
-            serves(context, machine).await.map(|()| started)
+            serves(tools, machine).await.map(|()| started)
         }
         Err(error) => Err(error),
     }
@@ -73,16 +70,13 @@ pub(super) async fn start_again(
 
 /// Sends a request to the member on a machine.
 pub(super) async fn ask(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     machine: &MachineName,
     path: &str,
     body: Json,
 ) -> Result<Json> {
     let request = async {
-        let connector = context
-            .access
-            .etcd_connector(context.address(machine))
-            .await?;
+        let connector = tools.access.etcd_connector(tools.address(machine)).await?;
         let mut connection = connector.connect().await?;
         let (status, answer) = connection
             .post(&format!("/v3/{path}"), body.to_string().into())
@@ -93,7 +87,7 @@ pub(super) async fn ask(
             false => Err(answer["message"].as_str().unwrap_or(status.as_str()).into()),
         }
     };
-    let answered: Result<Json, Error> = match context
+    let answered: Result<Json, Error> = match tools
         .cancel
         .run_until_cancelled(tokio::time::timeout(REQUEST, request))
         .await
@@ -110,8 +104,8 @@ pub(super) async fn ask(
 pub(super) const VALUE: usize = 1 << 20;
 
 /// The size of a member's database in bytes.
-pub(super) async fn size(context: &FaultContext<'_>, machine: &MachineName) -> Result<u64> {
-    let status = ask(context, machine, "maintenance/status", json!({})).await?;
+pub(super) async fn size(tools: &FaultTools<'_>, machine: &MachineName) -> Result<u64> {
+    let status = ask(tools, machine, "maintenance/status", json!({})).await?;
     Ok(status["dbSize"]
         .as_str()
         .and_then(|size| size.parse().ok())
@@ -120,14 +114,14 @@ pub(super) async fn size(context: &FaultContext<'_>, machine: &MachineName) -> R
 
 /// Writes keys until the database has this size.
 pub(crate) async fn grow(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     machine: &MachineName,
     to: u64,
     report: impl Fn(u64),
 ) -> Result<()> {
     let value = base64(vec![0; VALUE]);
     loop {
-        let size = size(context, machine).await?;
+        let size = size(tools, machine).await?;
         report(size.min(to));
         if size >= to {
             return Ok(());
@@ -135,7 +129,7 @@ pub(crate) async fn grow(
         for number in size / VALUE as u64..to.div_ceil(VALUE as u64).min(size / VALUE as u64 + 32) {
             let key = base64(format!("/quorate/load/{number}"));
             ask(
-                context,
+                tools,
                 machine,
                 "kv/put",
                 json!({ "key": key, "value": value }),
@@ -147,7 +141,7 @@ pub(crate) async fn grow(
 
 /// Repeats an attempt until it has a result.
 pub(super) async fn insist<T, F: Future<Output = Result<Option<T>>>>(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     attempt: impl Fn() -> F,
 ) -> Result<T> {
     let end = Instant::now() + PATIENCE;
@@ -157,7 +151,7 @@ pub(super) async fn insist<T, F: Future<Output = Result<Option<T>>>>(
             Ok(None) => FaultError::Other("etcd does not reach the expected state".into()),
             Err(error) => error,
         };
-        if context.cancel.is_cancelled() || Instant::now() > end {
+        if tools.cancel.is_cancelled() || Instant::now() > end {
             return Err(problem);
         }
         tokio::time::sleep(PAUSE).await;
@@ -165,10 +159,10 @@ pub(super) async fn insist<T, F: Future<Output = Result<Option<T>>>>(
 }
 
 /// Waits until a member answers reads that need a quorum.
-pub(super) async fn serves(context: &FaultContext<'_>, machine: &MachineName) -> Result<()> {
+pub(super) async fn serves(tools: &FaultTools<'_>, machine: &MachineName) -> Result<()> {
     let key = json!({ "key": base64("health") });
-    insist(context, || async {
-        ask(context, machine, "kv/range", key.clone())
+    insist(tools, || async {
+        ask(tools, machine, "kv/range", key.clone())
             .await
             .map(|_| Some(()))
     })
@@ -178,13 +172,13 @@ pub(super) async fn serves(context: &FaultContext<'_>, machine: &MachineName) ->
 /// Fails unless the members on these machines answer reads that need a quorum right now. `fault` is
 /// the one that needs them.
 pub(super) async fn expect_serving(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     machines: &[&MachineName],
     fault: &str,
 ) -> Result<()> {
     let is_serving = async |machine| {
         let served =
-            tokio::time::timeout(context.fleet.timeout(ELECTION), serves(context, machine)).await;
+            tokio::time::timeout(tools.fleet.timeout(ELECTION), serves(tools, machine)).await;
         served.is_ok_and(|served| served.is_ok())
     };
     let answers = join_all(machines.iter().copied().map(is_serving)).await;
@@ -203,17 +197,17 @@ pub(super) async fn expect_serving(
 }
 
 /// The machines whose members no active fault has taken away.
-pub(super) fn undisturbed<'a>(context: &FaultContext<'a>) -> Vec<&'a MachineName> {
-    let members = context.fleet.members().map(|machine| &machine.name);
+pub(super) fn undisturbed<'a>(tools: &FaultTools<'a>) -> Vec<&'a MachineName> {
+    let members = tools.fleet.members().map(|machine| &machine.name);
     members
-        .filter(|machine| !context.active.lacks_etcd(machine))
+        .filter(|machine| !tools.active.lacks_etcd(machine))
         .collect()
 }
 
 /// The alarms that members have raised, as etcd lists them.
-pub(super) async fn alarms(context: &FaultContext<'_>, machine: &MachineName) -> Result<Vec<Json>> {
+pub(super) async fn alarms(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Vec<Json>> {
     let mut answer = ask(
-        context,
+        tools,
         machine,
         "maintenance/alarm",
         json!({ "action": "GET" }),

@@ -1,10 +1,16 @@
 //! `expire`: a certificate of the control plane has expired.
 
-use super::key::{Given, Key, ON, Value};
-use super::{Facts, FaultContext, Result, Script, Verb, args, etcd};
-use crate::model::{Certificate, MachineName, Role, Service};
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::error::Result;
+use super::etcd;
+use super::key::{Given, Key, ON, Shape};
+use super::tools::FaultTools;
+use crate::model::{Certificate, MachineName, Role, Service, Verb};
 use crate::syntax::problem::Problems;
 use crate::syntax::table::{Field, Words};
+use crate::written;
 
 static CERTIFICATE: Words<Certificate> = Words {
     what: "a certificate",
@@ -27,7 +33,11 @@ pub(super) static KEY: Key = Key {
             || CERTIFICATE.schema(),
         ),
     ],
-    value: Value::Mapping(decode),
+    value: Shape::Mapping(decode),
+    spec: |verb| match verb {
+        Verb::Expire { certificate } => Some(spec(*certificate)),
+        _ => None,
+    },
 };
 
 fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
@@ -48,29 +58,22 @@ fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
 }
 
 /// Checks that the API servers can start again, which they do only if their etcd works.
-pub(super) async fn look(
-    context: &FaultContext<'_>,
-    certificate: Certificate,
-    on: &[MachineName],
-) -> Result<()> {
-    if certificate.user() == Service::Etcd {
-        return Ok(());
-    }
-    let is_stacked = context
+async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
+    let is_stacked = tools
         .fleet
         .members()
         .any(|member| on.contains(&member.name));
     let needed = if is_stacked {
         on.iter().collect()
     } else {
-        etcd::undisturbed(context)
+        etcd::undisturbed(tools)
     };
-    etcd::expect_serving(context, &needed, KEY.name()).await
+    etcd::expect_serving(tools, &needed, KEY.name()).await
 }
 
-pub(super) fn facts(certificate: Certificate) -> Facts {
+fn spec(certificate: Certificate) -> FaultSpec {
     let user = certificate.user();
-    Facts {
+    FaultSpec {
         subject: Some(certificate.to_string()),
         risks_etcd: user == Service::Etcd,
         acts_on: Some(user),
@@ -85,24 +88,28 @@ pub(super) fn facts(certificate: Certificate) -> Facts {
         },
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
         programs: &["openssl"],
+        // Only an API server needs etcd to start again.
+        look: match user {
+            Service::Etcd => None,
+            _ => Some(|tools, on| Box::pin(look(tools, on))),
+        },
         without_kubeadm: Some("replace the certificate in a `run` step"),
-        script: Some(Box::new(move |context, machine| {
-            let own = context.address(machine);
+        script: Some(Box::new(move |tools, machine| {
+            let own = tools.address(machine);
             Script {
                 text: include_str!("expire.sh"),
                 inject: args(&[&"expire", &certificate, &own]),
                 undo: args(&[&"renew", &certificate, &own]),
             }
         })),
-        ..Facts::on_machine(
-            &KEY,
+        // The program could not start with two certificates that have expired.
+        excludes: Some(|next| matches!(next, Verb::Expire { .. })),
+        ..FaultSpec::on_machine(
+            KEY.name(),
             "replaces the certificate, and restarts the program that uses it",
         )
     }
 }
-
-use crate::written;
-use serde_json::json;
 
 impl written::Fault {
     /// Replaces a certificate of the control plane with one that has expired, and restarts the
@@ -111,5 +118,18 @@ impl written::Fault {
     /// YAML: `expire: { certificate: apiserver, on: master2 }`
     pub fn expire(certificate: Certificate, on: impl Into<written::Target>) -> Self {
         Self(json!({ "expire": { "certificate": certificate, "on": on.into() } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::model::Certificate;
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Fault;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [Fault::expire(Certificate::Apiserver, "master2")];
+        assert_documented(include_str!("expire.rs"), &values);
     }
 }

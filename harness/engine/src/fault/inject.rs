@@ -1,77 +1,21 @@
 //! Injects and reverts faults.
 
-use std::net::Ipv4Addr;
-use std::time::Duration;
-
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
 use super::active::Active;
-use super::definition::{Done, Facts};
-use super::key::Key;
-use super::{Verb, VerbExt, describe, expire, fill_etcd, isolate, network, power, wipe};
+use super::definition::Done;
+use super::error::{FaultError, Result};
+use super::network;
+use super::registry::VerbExt;
+use super::rules::describe;
+use super::tools::{FaultTools, LIMIT, OtherFaults};
 use crate::cluster::Access;
 use crate::event::What;
-use crate::machine::{Fleet, MachineError};
-use crate::model::{Layout, MachineName};
-use crate::process::ProcessError;
+use crate::machine::Fleet;
+use crate::model::{Layout, MachineName, Verb};
 use crate::record::Recorder;
 use crate::syntax::duration::format_duration;
-
-/// How long a step may take to inject or revert a fault. A kubelet that waits for its own API
-/// server may take more than two minutes to start the etcd member that this API server needs.
-pub(crate) const LIMIT: Duration = Duration::from_secs(360);
-/// How long a fault's script may run, so that its own error is seen.
-const SCRIPT: Duration = Duration::from_secs(LIMIT.as_secs() - 30);
-/// Functions for all scripts.
-pub(super) const COMMON: &str = include_str!("common.sh");
-/// The exit code of a script that has reverted a fault, or had nothing to revert, because the fault
-/// was gone.
-const GONE: i32 = 3;
-/// The exit code of a script that has changed nothing, because it cannot inject the fault.
-const REFUSED: i32 = 4;
-
-pub(super) static RESTORE: Key = Key::machines(
-    "restore: master2",
-    "Revert all faults that no other step reverts",
-    Verb::Restore,
-);
-
-/// Why a fault could not be injected or reverted. Each of these breaks a run: nothing is known
-/// about the cluster.
-#[derive(Debug, thiserror::Error)]
-pub enum FaultError {
-    /// The machine or its provider refused.
-    #[error(transparent)]
-    Machine(#[from] MachineError),
-    /// The fault was refused before it changed anything.
-    #[error("{0}")]
-    Refused(String),
-    /// The fault was no longer there when it was reverted: something else has ended it. The machine
-    /// is as it was.
-    #[error("{0}")]
-    Gone(String),
-    /// Any other reason.
-    #[error("{0}")]
-    Other(String),
-}
-
-impl FaultError {
-    /// Marks an error that happened before the fault changed anything, so that the fault is not
-    /// reverted.
-    pub(super) fn refused(self) -> Self {
-        Self::Refused(self.to_string())
-    }
-
-    /// Marks an error that happened after the fault changed something, so that the fault is
-    /// reverted.
-    pub(super) fn halfway(self) -> Self {
-        Self::Other(self.to_string())
-    }
-}
-
-/// The result of work on a fault.
-pub(super) type Result<T, E = FaultError> = std::result::Result<T, E>;
 
 /// Separates what was done from the problem that something else had ended the fault before.
 fn or_gone(result: Result<Done>) -> Result<(Done, Result<()>)> {
@@ -130,23 +74,15 @@ impl FaultContext<'_> {
                 )));
             }
         }
-        self.look(verb, on).await.map_err(FaultError::refused)?;
+        if let Some(look) = verb.spec().look {
+            look(&self.tools(), on).await.map_err(FaultError::refused)?;
+        }
         // Every machine finishes, even if another one refuses. Otherwise nobody would know whether
         // it was changed.
         let results =
             futures::future::join_all(on.iter().map(|machine| self.inject_into(machine, verb)))
                 .await;
         results.into_iter().collect()
-    }
-
-    /// Fails if the rest of the cluster lacks what the revert of a fault needs. Changes nothing.
-    async fn look(&self, verb: &Verb, on: &[MachineName]) -> Result<()> {
-        match verb {
-            Verb::Wipe => wipe::look(self, on).await,
-            Verb::FillEtcd => fill_etcd::look(self, on).await,
-            Verb::Expire { certificate } => expire::look(self, *certificate, on).await,
-            _ => Ok(()),
-        }
     }
 
     async fn inject_into(&self, machine: &MachineName, verb: &Verb) -> Result<()> {
@@ -210,32 +146,18 @@ impl FaultContext<'_> {
 
     /// Injects a fault into a machine, or reverts it as a part of `restore`.
     async fn act(&self, machine: &MachineName, verb: &Verb, restores: bool) -> Result<Done> {
-        let Facts {
-            name,
-            changes,
-            script,
-            ..
-        } = verb.facts();
-        let Some(script) = script.map(|prepare| prepare(self, machine)) else {
-            return match verb {
-                Verb::Isolate => isolate::plug(self, machine, restores).await,
-                Verb::FillEtcd if restores => fill_etcd::restore(self, machine).await,
-                Verb::FillEtcd => fill_etcd::inject(self, machine).await,
-                Verb::Wipe if restores => wipe::restore(self, machine).await,
-                Verb::Wipe => wipe::inject(self, machine).await,
-                Verb::Kill
-                | Verb::Stop
-                | Verb::Start
-                | Verb::Reboot
-                | Verb::Crash
-                | Verb::Pause
-                | Verb::Resume => power::switch(self, machine, verb).await,
-                _ => Err(FaultError::Refused(format!(
-                    "`{name}` has no script, and no function here"
-                ))),
-            };
+        let spec = verb.spec();
+        let name = verb.as_str();
+        let tools = self.tools();
+        let Some(prepare) = spec.script else {
+            let function = if restores { spec.restore } else { spec.inject };
+            let function = function.ok_or_else(|| {
+                FaultError::Refused(format!("`{name}` has no script, and no function here"))
+            })?;
+            return function(&tools, machine, verb).await;
         };
-        if !restores && changes.is_some_and(|changes| changes.ends_itself) {
+        let script = prepare(&tools, machine);
+        if !restores && spec.changes.is_some_and(|changes| changes.ends_itself) {
             self.take_lease(machine, verb, &script)
                 .await
                 .map_err(FaultError::refused)?;
@@ -248,8 +170,20 @@ impl FaultContext<'_> {
         };
         Ok(Done {
             begun,
-            proof: self.script(machine, name, script.text, args).await?,
+            proof: tools.script(machine, name, script.text, args).await?,
         })
+    }
+
+    /// What the modules of the faults can use.
+    pub(crate) fn tools(&self) -> FaultTools<'_> {
+        FaultTools {
+            fleet: self.fleet,
+            access: self.access,
+            cancel: self.cancel,
+            step: self.step,
+            active: self.active,
+            layout: self.layout,
+        }
     }
 
     /// Brings machines back to what they were, whatever has happened to their faults, the latest
@@ -289,57 +223,6 @@ impl FaultContext<'_> {
         ended
     }
 
-    /// Runs a script on a machine and returns its output, which proves the fault.
-    pub(super) async fn script(
-        &self,
-        machine: &MachineName,
-        name: &str,
-        script: &str,
-        args: &[String],
-    ) -> Result<String> {
-        let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        let label = [&[name], args.as_slice()].concat().join(" ");
-        // A script goes on after its connection has ended, so the next one waits for it.
-        let script = format!("exec 9< /run && flock 9\n{COMMON}{script}");
-        let ssh = self
-            .fleet
-            .ssh(machine)
-            .map_err(|error| FaultError::from(error).refused())?;
-        let command = ssh
-            .script(&script, &args)
-            .label(label)
-            .deadline(self.fleet.timeout(SCRIPT));
-        let output = command.run_async(self.cancel).await.map_err(|error| {
-            let (code, reason) = match &error {
-                ProcessError::Status { status, tail, .. } => {
-                    (status.code(), tail.last().cloned().unwrap_or_default())
-                }
-                _ => (None, String::new()),
-            };
-            match code {
-                Some(GONE) => FaultError::Gone(reason),
-                Some(REFUSED) if reason.is_empty() => {
-                    FaultError::Refused(format!("{machine}: {error}"))
-                }
-                Some(REFUSED) => FaultError::Refused(format!("{machine}: {reason}")),
-                _ => FaultError::Other(format!("{machine}: {error}")),
-            }
-        })?;
-        Ok(output.stdout.trim().to_owned())
-    }
-
-    /// A machine's address on the private network.
-    pub(super) fn address(&self, machine: &MachineName) -> Ipv4Addr {
-        let found = self.fleet.machines().find(|other| other.name == *machine);
-        found.map_or(Ipv4Addr::UNSPECIFIED, |machine| machine.ip)
-    }
-
-    /// The addresses of all other machines.
-    pub(super) fn others(&self, machine: &MachineName) -> Vec<String> {
-        let others = self.fleet.machines().filter(|other| other.name != *machine);
-        others.map(|other| other.ip.to_string()).collect()
-    }
-
     pub(super) fn record(
         &self,
         machine: &MachineName,
@@ -357,20 +240,6 @@ impl FaultContext<'_> {
             begun,
             proof,
         });
-    }
-}
-
-use crate::written;
-use serde_json::json;
-
-impl written::Fault {
-    /// Ends the faults on these machines, such as [`partition`](Self::partition) or
-    /// [`fill_disk`](Self::fill_disk), the latest first. It does not start machines, services or
-    /// units.
-    ///
-    /// YAML: `restore: master2`
-    pub fn restore(on: impl Into<written::Target>) -> Self {
-        Self(json!({ "restore": on.into() }))
     }
 }
 

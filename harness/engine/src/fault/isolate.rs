@@ -1,39 +1,42 @@
 //! `isolate`: the provider unplugs the machine's cable to the private network.
 
 use jiff::Timestamp;
+use serde_json::json;
 
+use super::definition::{Done, FaultSpec, args};
+use super::error::{FaultError, Result};
 use super::key::Key;
-use super::{Done, Facts, FaultContext, FaultError, Result, Verb, args};
+use super::tools::FaultTools;
 use crate::machine::capability::Capability;
-use crate::model::{MachineName, Service};
+use crate::model::{MachineName, Service, Verb};
+use crate::written;
 
 pub(super) static KEY: Key = Key::machines(
     "isolate: master2",
     "Unplug machines from the private network",
     Verb::Isolate,
+    |verb| (*verb == Verb::Isolate).then(spec),
 );
 
-pub(super) fn facts() -> Facts {
-    Facts {
+fn spec() -> FaultSpec {
+    FaultSpec {
         disables: Service::all(),
         requires: Some(Capability::Cable),
-        ..Facts::from_outside(
-            &KEY,
+        inject: Some(|tools, machine, _| Box::pin(plug(tools, machine, false))),
+        restore: Some(|tools, machine, _| Box::pin(plug(tools, machine, true))),
+        ..FaultSpec::from_outside(
+            KEY.name(),
             "unplugs the private network through the machine's provider",
         )
     }
 }
 
 /// Unplugs the cable, or plugs it in again.
-pub(super) async fn plug(
-    context: &FaultContext<'_>,
-    machine: &MachineName,
-    up: bool,
-) -> Result<Done> {
+async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result<Done> {
     let begun = Timestamp::now();
-    let before = context
+    let before = tools
         .fleet
-        .link(machine, context.cancel)
+        .link(machine, tools.cancel)
         .await
         .map_err(|error| FaultError::from(error).refused())?;
     if before.up == up {
@@ -45,16 +48,16 @@ pub(super) async fn plug(
             )),
         });
     }
-    context.fleet.set_link(machine, up).await?;
-    let link = context.fleet.link(machine, context.cancel).await?;
+    tools.fleet.set_link(machine, up).await?;
+    let link = tools.fleet.link(machine, tools.cancel).await?;
     if link.up != up {
         return Err(FaultError::Other(format!(
             "`isolate` had no effect on {machine}: {}",
             link.proof
         )));
     }
-    let wanted = args(&[&context.address(machine), &u8::from(up)]);
-    let carrier = context
+    let wanted = args(&[&tools.address(machine), &u8::from(up)]);
+    let carrier = tools
         .script(machine, "carrier", include_str!("carrier.sh"), &wanted)
         .await
         .map_err(FaultError::halfway)?;
@@ -64,14 +67,23 @@ pub(super) async fn plug(
     })
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Fault {
     /// Unplugs machines from the private network. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `isolate: master2`
     pub fn isolate(on: impl Into<written::Target>) -> Self {
         Self(json!({ "isolate": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Fault;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [Fault::isolate("master2")];
+        assert_documented(include_str!("isolate.rs"), &values);
     }
 }

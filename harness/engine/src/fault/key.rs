@@ -2,8 +2,8 @@
 
 use serde_json::Value as Json;
 
-use super::{Fault, KEYS, Verb, VerbExt};
-use crate::model::{MachineName, Service, Target};
+use super::definition::FaultSpec;
+use crate::model::{MachineName, Service, Target, Verb};
 use crate::syntax::problem::{Problems, listed};
 use crate::syntax::source::Place;
 use crate::syntax::table::{Field, Fields, Table};
@@ -16,17 +16,21 @@ pub(crate) struct Key {
     /// What a mapping of parameters is, in messages.
     pub(super) what: &'static str,
     pub(super) fields: &'static [Field],
-    pub(super) value: Value,
+    pub(super) value: Shape,
+    pub(super) spec: Specify,
 }
 
 /// The value of a step's key.
-pub(super) enum Value {
+pub(super) enum Shape {
     /// Machines: `kill: master2`.
     Machines(Verb),
     /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`. The fault's
     /// own module reads these.
     Mapping(Decode),
 }
+
+/// What Quorate knows about a verb, if it is the verb of this step.
+pub(super) type Specify = fn(&Verb) -> Option<FaultSpec>;
 
 /// Reads the parameters of a fault.
 pub(super) type Decode = fn(&Given<'_>, &mut Problems) -> Option<Verb>;
@@ -39,26 +43,20 @@ pub(super) struct Given<'a> {
     pub(super) scope: &'a Scope,
 }
 
-/// Reads the value of a step that injects or reverts a fault.
-pub(crate) fn decode(
-    key: &str,
-    value: &Node,
-    scope: &Scope,
-    problems: &mut Problems,
-) -> Option<Fault> {
-    KEYS.iter()
-        .find(|known| known.name() == key)?
-        .decode(value, scope, problems)
-}
-
 impl Key {
     /// A step without parameters.
-    pub(super) const fn machines(example: &'static str, doc: &'static str, verb: Verb) -> Self {
+    pub(super) const fn machines(
+        example: &'static str,
+        doc: &'static str,
+        verb: Verb,
+        spec: Specify,
+    ) -> Self {
         Self {
             field: Field::required(example, doc, target::schema),
             what: "",
             fields: &[],
-            value: Value::Machines(verb),
+            value: Shape::Machines(verb),
+            spec,
         }
     }
 
@@ -93,14 +91,14 @@ impl Key {
         node: &Node,
         scope: &Scope,
         problems: &mut Problems,
-    ) -> Option<Fault> {
+    ) -> Option<(Verb, Target)> {
         let (verb, on, place) = match &self.value {
-            Value::Machines(verb) => (
+            Shape::Machines(verb) => (
                 Some(verb.clone()),
                 target::decode(node, scope, problems),
                 &node.place,
             ),
-            Value::Mapping(decode) => {
+            Shape::Mapping(decode) => {
                 let fields = self.parameters().open(node, problems)?;
                 let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
                 let given = Given {
@@ -116,11 +114,18 @@ impl Key {
                 )
             }
         };
-        let (verb, on) = (verb?, on?);
-        let service = verb.facts().acts_on;
+        let mut verb = verb?;
+        let on = on?;
+        let spec = (self.spec)(&verb).expect("a key knows the verbs that it reads");
+        if let Verb::Other(other) = &mut verb {
+            other.subject = spec.subject;
+            other.details = spec.details;
+            other.lasts = spec.inverse.is_some();
+        }
+        let service = spec.acts_on;
         service
             .is_none_or(|service| runs(service, &on, scope, place, problems))
-            .then_some(Fault { verb, on })
+            .then_some((verb, on))
     }
 }
 

@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use super::inject::COMMON;
-use super::{FaultContext, FaultError, Result, Script, Verb, VerbExt};
-use crate::model::MachineName;
+use super::definition::Script;
+use super::error::{FaultError, Result};
+use super::inject::FaultContext;
+use super::registry::VerbExt;
+use super::tools::COMMON;
+use crate::model::{MachineName, Verb};
 
 /// How long a fault goes on without Quorate.
 pub const LEASE: Duration = Duration::from_secs(300);
@@ -84,7 +87,7 @@ impl FaultContext<'_> {
 fn name(verb: &Verb) -> String {
     [
         verb.as_str(),
-        verb.facts().subject.as_deref().unwrap_or_default(),
+        verb.spec().subject.as_deref().unwrap_or_default(),
     ]
     .join("-")
 }

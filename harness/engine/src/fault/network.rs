@@ -3,13 +3,14 @@
 
 use serde_json::json;
 
-use super::key::{Given, Key, ON, Value};
-use super::{Facts, Script, Verb, args};
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Given, Key, ON, Shape};
 use crate::machine::Fleet;
-use crate::model::{Direction, MachineName, Peers, Role, Target};
+use crate::model::{Direction, MachineName, Peers, Role, Target, Verb};
 use crate::syntax::problem::Problems;
 use crate::syntax::table::{Field, Words, list, number, number_schema};
 use crate::syntax::target;
+use crate::written;
 
 /// Drops packets in the machine.
 const SCRIPT: &str = include_str!("network.sh");
@@ -46,7 +47,11 @@ pub(super) static PARTITION: Key = Key {
             || DIRECTION.schema(),
         ),
     ],
-    value: Value::Mapping(decode_partition),
+    value: Shape::Mapping(decode_partition),
+    spec: |verb| match verb {
+        Verb::Partition { from, direction } => Some(partition(from, *direction)),
+        _ => None,
+    },
 };
 
 pub(super) static BLOCK: Key = Key {
@@ -69,7 +74,11 @@ pub(super) static BLOCK: Key = Key {
             || DIRECTION.schema(),
         ),
     ],
-    value: Value::Mapping(decode_block),
+    value: Shape::Mapping(decode_block),
+    spec: |verb| match verb {
+        Verb::Block { ports, direction } => Some(block(ports, *direction)),
+        _ => None,
+    },
 };
 
 fn decode_partition(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
@@ -146,52 +155,50 @@ pub(super) fn resolved(verb: &Verb, fleet: &Fleet, on: &[MachineName]) -> Verb {
     }
 }
 
-pub(super) fn partition(from: &Peers, direction: Direction) -> Facts {
+fn partition(from: &Peers, direction: Direction) -> FaultSpec {
     let (peers, named) = match from {
         Peers::Others => ("all others".to_owned(), Vec::new()),
         Peers::OtherMasters => ("the other masters".to_owned(), Vec::new()),
         Peers::Machines(machines) => (MachineName::list(machines), machines.clone()),
         Peers::Choice(choice) => (choice.to_string(), Vec::new()),
     };
-    Facts {
+    FaultSpec {
         details: format!(" from {peers}{}", direction.details()),
         risks_etcd: true,
         programs: &["iptables", "ping"],
-        script: Some(Box::new(move |context, machine| {
-            let addresses = named.iter().map(|peer| context.address(peer));
-            let peers = addresses.chain(context.fleet.virtual_address_of(&named));
+        script: Some(Box::new(move |tools, machine| {
+            let addresses = named.iter().map(|peer| tools.address(peer));
+            let peers = addresses.chain(tools.fleet.virtual_address_of(&named));
             let peers: Vec<String> = peers.map(|address| address.to_string()).collect();
-            let own = context.address(machine);
+            let own = tools.address(machine);
             Script {
                 text: SCRIPT,
                 inject: [args(&[&"partition", &own, &direction]), peers.clone()].concat(),
                 undo: [args(&[&"restore", &own, &"partition"]), peers].concat(),
             }
         })),
-        ..Facts::on_machine(&PARTITION, DROPS)
+        ..FaultSpec::on_machine(PARTITION.name(), DROPS)
     }
 }
 
-pub(super) fn block(ports: &[u16], direction: Direction) -> Facts {
+fn block(ports: &[u16], direction: Direction) -> FaultSpec {
     let words: Vec<String> = ports.iter().map(ToString::to_string).collect();
     let noun = if ports.len() == 1 { "port" } else { "ports" };
-    Facts {
+    FaultSpec {
         details: format!(" on {noun} {}{}", words.join(", "), direction.details()),
         risks_etcd: ports.contains(&ETCD_PEERS),
         programs: &["iptables"],
-        script: Some(Box::new(move |context, machine| {
-            let own = context.address(machine);
+        script: Some(Box::new(move |tools, machine| {
+            let own = tools.address(machine);
             Script {
                 text: SCRIPT,
                 inject: [args(&[&"block", &own, &direction]), words.clone()].concat(),
                 undo: args(&[&"restore", &own, &"block"]),
             }
         })),
-        ..Facts::on_machine(&BLOCK, DROPS)
+        ..FaultSpec::on_machine(BLOCK.name(), DROPS)
     }
 }
-
-use crate::written;
 
 impl written::Fault {
     /// Drops all packets between the machines `on` and the machines `from`.
@@ -254,5 +261,24 @@ impl written::Fault {
 
     fn only(self, direction: Direction) -> Self {
         Self(written::with_parameter(self.0, "direction", direction))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::{Fault, Peers};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::partition("master1", Peers::Others),
+            Fault::partition_incoming("master1", Peers::Others),
+            Fault::partition_outgoing("master1", Peers::Others),
+            Fault::block("master2", [2379, 2380]),
+            Fault::block_incoming("master2", [2379, 2380]),
+            Fault::block_outgoing("master2", [2379, 2380]),
+        ];
+        assert_documented(include_str!("network.rs"), &values);
     }
 }

@@ -5,44 +5,62 @@
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
+use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
+use super::definition::{Done, FaultSpec};
+use super::error::{FaultError, Result};
 use super::key::Key;
-use super::{Done, Facts, FaultContext, FaultError, Result, Verb, VerbExt};
+use super::registry::VerbExt;
+use super::tools::FaultTools;
 use crate::machine::MachineError;
 use crate::machine::capability::Capability;
 use crate::machine::power::{Observed, State};
-use crate::model::{MachineName, Service};
+use crate::model::{MachineName, Service, Verb};
 use crate::process::ProcessError;
+use crate::written;
 
-pub(super) static KILL: Key =
-    Key::machines("kill: master2", "Cut the power to machines", Verb::Kill);
-pub(super) static STOP: Key =
-    Key::machines("stop: master2", "Shut machines down cleanly", Verb::Stop);
+pub(super) static KILL: Key = Key::machines(
+    "kill: master2",
+    "Cut the power to machines",
+    Verb::Kill,
+    spec,
+);
+pub(super) static STOP: Key = Key::machines(
+    "stop: master2",
+    "Shut machines down cleanly",
+    Verb::Stop,
+    spec,
+);
 pub(super) static START: Key = Key::machines(
     "start: master2",
     "Power machines on after `kill` or `stop`",
     Verb::Start,
+    spec,
 );
 pub(super) static REBOOT: Key = Key::machines(
     "reboot: master2",
     "Shut machines down cleanly and power them on again",
     Verb::Reboot,
+    spec,
 );
 pub(super) static CRASH: Key = Key::machines(
     "crash: master2",
     "Restart machines at once, as after a crash: nothing is shut down, and files may be incomplete",
     Verb::Crash,
+    spec,
 );
 pub(super) static PAUSE: Key = Key::machines(
     "pause: master2",
     "Freeze machines: nothing in them runs",
     Verb::Pause,
+    spec,
 );
 pub(super) static RESUME: Key = Key::machines(
     "resume: master2",
     "Let paused machines continue",
     Verb::Resume,
+    spec,
 );
 
 /// How long a machine may take to change its state after it was switched.
@@ -51,52 +69,50 @@ const SETTLE: Duration = Duration::from_secs(30);
 const GONE_AFTER: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(250);
 
-pub(super) fn facts(verb: &Verb) -> Facts {
-    let off = |key| {
+fn spec(verb: &Verb) -> Option<FaultSpec> {
+    let off = |key: &Key| {
         let how = "switches the machine off through its provider or your own commands";
-        Facts {
+        FaultSpec {
             inverse: Some(Verb::Start),
             disables: Service::all(),
-            ..Facts::from_outside(key, how)
+            ..FaultSpec::from_outside(key.name(), how)
         }
     };
-    let (requires, facts) = match verb {
+    let (requires, spec) = match verb {
         Verb::Kill => (Capability::Power, off(&KILL)),
         Verb::Stop => (Capability::Power, off(&STOP)),
         Verb::Pause => {
-            let lasting = Facts::from_outside(
-                &PAUSE,
+            let lasting = FaultSpec::from_outside(
+                PAUSE.name(),
                 "freezes the machine through its provider; `resume` corrects its clock",
             );
             (
                 Capability::Pause,
-                Facts {
+                FaultSpec {
                     inverse: Some(Verb::Resume),
                     disables: Service::all(),
                     ..lasting
                 },
             )
         }
-        Verb::Resume => (Capability::Pause, Facts::brief(&RESUME)),
-        Verb::Reboot => (Capability::Restart, Facts::brief(&REBOOT)),
-        Verb::Crash => (Capability::Restart, Facts::brief(&CRASH)),
-        _ => (Capability::Power, Facts::brief(&START)),
+        Verb::Resume => (Capability::Pause, FaultSpec::brief(RESUME.name())),
+        Verb::Reboot => (Capability::Restart, FaultSpec::brief(REBOOT.name())),
+        Verb::Crash => (Capability::Restart, FaultSpec::brief(CRASH.name())),
+        Verb::Start => (Capability::Power, FaultSpec::brief(START.name())),
+        _ => return None,
     };
-    Facts {
+    Some(FaultSpec {
         requires: Some(requires),
-        ..facts
-    }
+        inject: Some(|tools, machine, verb| Box::pin(switch(tools, machine, verb))),
+        ..spec
+    })
 }
 
 /// Switches a machine as the verb says, and waits until it is in the new state.
-pub(super) async fn switch(
-    context: &FaultContext<'_>,
-    machine: &MachineName,
-    verb: &Verb,
-) -> Result<Done> {
+async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
     let restarts = matches!(verb, Verb::Reboot | Verb::Crash);
-    if restarts && !context.fleet.can([machine], Capability::Power).await {
-        return restart_from_inside(context, machine, verb).await;
+    if restarts && !tools.fleet.can([machine], Capability::Power).await {
+        return restart_from_inside(tools, machine, verb).await;
     }
     let (from, to) = match verb {
         Verb::Start => (State::Stopped, State::Running),
@@ -105,15 +121,15 @@ pub(super) async fn switch(
         Verb::Reboot | Verb::Crash => (State::Running, State::Running),
         _ => (State::Running, State::Stopped),
     };
-    let before = match (verb, context.step) {
-        (Verb::Start, None) => state_after_shutdown(context, machine).await?,
-        _ => context
+    let before = match (verb, tools.step) {
+        (Verb::Start, None) => state_after_shutdown(tools, machine).await?,
+        _ => tools
             .fleet
-            .state(machine, context.cancel)
+            .state(machine, tools.cancel)
             .await
             .map_err(|error| FaultError::from(error).refused())?,
     };
-    if before.state == to && context.step.is_none() {
+    if before.state == to && tools.step.is_none() {
         return Err(FaultError::Gone(format!("{machine} was already {to}")));
     }
     if before.state != from {
@@ -125,26 +141,26 @@ pub(super) async fn switch(
     let begun = Timestamp::now();
     if restarts {
         // If this ends halfway, the machine is off.
-        context.active.begin(machine, &Verb::Kill)?;
+        tools.active.begin(machine, &Verb::Kill)?;
     }
-    let switched = tell_provider(context, machine, verb).await;
+    let switched = tell_provider(tools, machine, verb).await;
     if restarts && switched.is_ok() {
-        context.active.forget(machine, &Verb::Kill);
+        tools.active.forget(machine, &Verb::Kill);
     }
     // What failed or was interrupted may have happened halfway.
     let uncancelled = CancellationToken::new();
     let cancel = if switched.is_ok() {
-        context.cancel
+        tools.cancel
     } else {
         &uncancelled
     };
-    let observed = settled(context, machine, to, cancel).await;
+    let observed = settled(tools, machine, to, cancel).await;
     if let Some(observed) = observed
         .as_ref()
         .ok()
         .filter(|observed| observed.proof != before.proof)
     {
-        context.fleet.record_state(machine, observed.clone());
+        tools.fleet.record_state(machine, observed.clone());
     }
     switched?;
     let Observed { state, proof, .. } = observed?;
@@ -159,11 +175,11 @@ pub(super) async fn switch(
 }
 
 async fn tell_provider(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     machine: &MachineName,
     verb: &Verb,
 ) -> Result<(), MachineError> {
-    let (fleet, cancel) = (context.fleet, context.cancel);
+    let (fleet, cancel) = (tools.fleet, tools.cancel);
     match verb {
         Verb::Start => fleet.start(machine, cancel).await,
         Verb::Reboot => {
@@ -182,16 +198,13 @@ async fn tell_provider(
 }
 
 /// The state of a machine that a killed run may have told to shut down. It may still be doing so.
-async fn state_after_shutdown(
-    context: &FaultContext<'_>,
-    machine: &MachineName,
-) -> Result<Observed> {
+async fn state_after_shutdown(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Observed> {
     loop {
-        let observed = context.fleet.state(machine, context.cancel).await?;
+        let observed = tools.fleet.state(machine, tools.cancel).await?;
         let stays = async {
             // On a running machine, this only connects.
-            context.fleet.start(machine, context.cancel).await.is_ok()
-                && context
+            tools.fleet.start(machine, tools.cancel).await.is_ok()
+                && tools
                     .script(
                         machine,
                         "is it shutting down",
@@ -210,14 +223,14 @@ async fn state_after_shutdown(
 
 /// The state of a machine, once it is the wanted one. The user's own commands may return before.
 async fn settled(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     machine: &MachineName,
     wanted: State,
     cancel: &CancellationToken,
 ) -> Result<Observed, MachineError> {
     let end = Instant::now() + SETTLE;
     loop {
-        let observed = context.fleet.state(machine, cancel).await?;
+        let observed = tools.fleet.state(machine, cancel).await?;
         if observed.state == wanted || Instant::now() > end {
             return Ok(observed);
         }
@@ -226,26 +239,24 @@ async fn settled(
 }
 
 async fn restart_from_inside(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     machine: &MachineName,
     verb: &Verb,
 ) -> Result<Done> {
     // In a container, only the first process is new.
     let read = r#"echo "boot $(cat /proc/sys/kernel/random/boot_id), first process $(cut -d ' ' -f 22 /proc/1/stat)""#;
-    let before = context
-        .script(machine, "look at the boot", read, &[])
-        .await?;
+    let before = tools.script(machine, "look at the boot", read, &[]).await?;
     let restart: &[&str] = match verb {
         Verb::Crash => &["reboot", "--force", "--force", "--no-sync"],
         _ => &["systemctl", "reboot"],
     };
     let begun = Timestamp::now();
-    let restart = context
+    let restart = tools
         .fleet
         .ssh(machine)?
         .command(restart)
         .deadline(GONE_AFTER);
-    match restart.run_async(context.cancel).await {
+    match restart.run_async(tools.cancel).await {
         // ssh returns 255 if the connection ends, which may happen before the command does.
         Err(error @ ProcessError::Status { status, .. })
             if status.code().is_some_and(|code| code != 255) =>
@@ -255,11 +266,11 @@ async fn restart_from_inside(
         _ => {}
     }
     // The step has a time limit.
-    while !context.cancel.is_cancelled() {
+    while !tools.cancel.is_cancelled() {
         // This only connects again. The machine may still be shutting down, or need minutes to
         // boot.
-        if context.fleet.start(machine, context.cancel).await.is_ok()
-            && let Ok(proof) = context.script(machine, "look at the boot", read, &[]).await
+        if tools.fleet.start(machine, tools.cancel).await.is_ok()
+            && let Ok(proof) = tools.script(machine, "look at the boot", read, &[]).await
             && proof != before
         {
             return Ok(Done { begun, proof });
@@ -270,9 +281,6 @@ async fn restart_from_inside(
         "interrupted before {machine} was back"
     )))
 }
-
-use crate::written;
-use serde_json::json;
 
 impl written::Fault {
     /// Cuts the power to machines. [`start`](Self::start) reverts it.
@@ -323,5 +331,25 @@ impl written::Fault {
     /// YAML: `resume: master2`
     pub fn resume(on: impl Into<written::Target>) -> Self {
         Self(json!({ "resume": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Fault;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::kill("master2"),
+            Fault::stop("master2"),
+            Fault::start("master2"),
+            Fault::reboot("master2"),
+            Fault::crash("master2"),
+            Fault::pause("master2"),
+            Fault::resume("master2"),
+        ];
+        assert_documented(include_str!("power.rs"), &values);
     }
 }

@@ -4,11 +4,12 @@
 
 use serde_json::json;
 
-use super::key::{Decode, Given, Key, ON, Value};
-use super::{Facts, Script, Verb, args};
-use crate::model::{Keeper, Service};
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Decode, Given, Key, ON, Shape};
+use crate::model::{Keeper, Service, Verb};
 use crate::syntax::problem::{Problems, quoted};
 use crate::syntax::table::{Field, Words, text};
+use crate::written;
 
 /// Controls systemd units.
 const UNIT: &str = include_str!("unit.sh");
@@ -90,7 +91,11 @@ pub(super) static KILL_PROCESS: Key = Key {
             || json!({ "type": "string", "pattern": "^[A-Za-z0-9._-]+$", "examples": ["calico-node"] }),
         ),
     ],
-    value: Value::Mapping(decode_process),
+    value: Shape::Mapping(decode_process),
+    spec: |verb| match verb {
+        Verb::KillProcess { name } => Some(kill_process(name)),
+        _ => None,
+    },
 };
 
 const fn on_service(example: &'static str, doc: &'static str, decode: Decode) -> Key {
@@ -108,7 +113,8 @@ const fn on_service(example: &'static str, doc: &'static str, decode: Decode) ->
         field,
         what: "a service fault",
         fields: FIELDS,
-        value: Value::Mapping(decode),
+        value: Shape::Mapping(decode),
+        spec,
     }
 }
 
@@ -126,7 +132,8 @@ const fn on_unit(example: &'static str, doc: &'static str, decode: Decode) -> Ke
         field,
         what: "a unit fault",
         fields: FIELDS,
-        value: Value::Mapping(decode),
+        value: Shape::Mapping(decode),
+        spec,
     }
 }
 
@@ -159,17 +166,21 @@ fn decode_process(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     Some(Verb::KillProcess { name })
 }
 
-pub(super) fn facts(verb: &Verb, name: &str) -> Facts {
-    let (action, facts) = match verb {
+fn spec(verb: &Verb) -> Option<FaultSpec> {
+    let name = match verb {
+        Verb::StopUnit { unit } | Verb::StartUnit { unit } => unit,
+        _ => verb.service()?.as_str(),
+    };
+    let (action, spec) = match verb {
         Verb::StopService { service } => {
-            let lasting = Facts::on_machine(
-                &STOP,
+            let lasting = FaultSpec::on_machine(
+                STOP.name(),
                 "stops the unit, or moves the manifest of the static pod away",
             );
             let inverse = Some(Verb::StartService { service: *service });
             (
                 "stop",
-                Facts {
+                FaultSpec {
                     inverse,
                     disables: vec![*service],
                     ..lasting
@@ -183,21 +194,21 @@ pub(super) fn facts(verb: &Verb, name: &str) -> Facts {
             let disables = Service::all().into_iter().filter(is_unit).collect();
             (
                 "stop",
-                Facts {
+                FaultSpec {
                     inverse,
                     disables,
-                    ..Facts::on_machine(&STOP_UNIT, "stops the unit")
+                    ..FaultSpec::on_machine(STOP_UNIT.name(), "stops the unit")
                 },
             )
         }
-        Verb::KillService { .. } => ("kill", Facts::brief(&KILL)),
-        Verb::RestartService { .. } => ("restart", Facts::brief(&RESTART)),
-        Verb::StartService { .. } => ("start", Facts::brief(&START)),
-        _ => ("start", Facts::brief(&START_UNIT)),
+        Verb::KillService { .. } => ("kill", FaultSpec::brief(KILL.name())),
+        Verb::RestartService { .. } => ("restart", FaultSpec::brief(RESTART.name())),
+        Verb::StartService { .. } => ("start", FaultSpec::brief(START.name())),
+        _ => ("start", FaultSpec::brief(START_UNIT.name())),
     };
     let (name, service) = (name.to_owned(), verb.service());
     let is_static_pod = service.is_some_and(|service| service.keeper() == Keeper::StaticPod);
-    Facts {
+    Some(FaultSpec {
         subject: Some(name.clone()),
         acts_on: service,
         // Killing a process needs no kubelet.
@@ -206,22 +217,22 @@ pub(super) fn facts(verb: &Verb, name: &str) -> Facts {
         } else {
             &[]
         },
-        script: Some(Box::new(move |context, _| {
+        script: Some(Box::new(move |tools, _| {
             let is_static_pod =
-                service.is_some_and(|service| context.layout.keeper(service) == Keeper::StaticPod);
+                service.is_some_and(|service| tools.layout.keeper(service) == Keeper::StaticPod);
             Script {
                 text: if is_static_pod { STATIC_POD } else { UNIT },
-                inject: args(&[&action, &name, &context.layout.manifests]),
-                undo: args(&[&"start", &name, &context.layout.manifests]),
+                inject: args(&[&action, &name, &tools.layout.manifests]),
+                undo: args(&[&"start", &name, &tools.layout.manifests]),
             }
         })),
-        ..facts
-    }
+        ..spec
+    })
 }
 
-pub(super) fn kill_process(name: &str) -> Facts {
+fn kill_process(name: &str) -> FaultSpec {
     let inject = args(&[&name]);
-    Facts {
+    FaultSpec {
         subject: Some(name.to_owned()),
         programs: &["pgrep", "ps"],
         script: Some(Box::new(move |_, _| Script {
@@ -229,11 +240,9 @@ pub(super) fn kill_process(name: &str) -> Facts {
             inject: inject.clone(),
             undo: Vec::new(),
         })),
-        ..Facts::brief(&KILL_PROCESS)
+        ..FaultSpec::brief(KILL_PROCESS.name())
     }
 }
-
-use crate::written;
 
 impl written::Fault {
     /// Stops a service and keeps it down. [`start_service`](Self::start_service) reverts it.
@@ -285,5 +294,26 @@ impl written::Fault {
     /// YAML: `kill-process: { name: calico-node, on: master2 }`
     pub fn kill_process(name: impl Into<String>, on: impl Into<written::Target>) -> Self {
         Self(json!({ "kill-process": { "name": name.into(), "on": on.into() } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::model::Service;
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Fault;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::stop_service(Service::Etcd, "master2"),
+            Fault::kill_service(Service::Etcd, "master2"),
+            Fault::start_service(Service::Etcd, "master2"),
+            Fault::restart_service(Service::Etcd, "master2"),
+            Fault::stop_unit("keepalived", "balancer"),
+            Fault::start_unit("keepalived", "balancer"),
+            Fault::kill_process("calico-node", "master2"),
+        ];
+        assert_documented(include_str!("service.rs"), &values);
     }
 }

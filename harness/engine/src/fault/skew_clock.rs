@@ -1,13 +1,17 @@
 //! `skew-clock`: the machine's clock is wrong. It needs a machine with its own clock.
 
+use std::time::Duration;
+
 use jiff::SignedDuration;
 use serde_json::json;
 
-use super::key::{Key, ON, Value};
-use super::{Facts, Script, Verb, args};
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Key, ON, Shape};
 use crate::machine::capability::Capability;
+use crate::model::Verb;
 use crate::syntax::duration::{self, format_duration};
 use crate::syntax::table::Field;
+use crate::written;
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -24,16 +28,20 @@ pub(super) static KEY: Key = Key {
             || json!({ "type": "string", "examples": ["5m", "-5m"] }),
         ),
     ],
-    value: Value::Mapping(|given, problems| {
+    value: Shape::Mapping(|given, problems| {
         Some(Verb::SkewClock {
             by: given.fields.read("by", problems, duration::decode_signed)?,
         })
     }),
+    spec: |verb| match verb {
+        Verb::SkewClock { by } => Some(spec(*by)),
+        _ => None,
+    },
 };
 
-pub(super) fn facts(by: SignedDuration) -> Facts {
+fn spec(by: SignedDuration) -> FaultSpec {
     let sign = if by.is_negative() { "-" } else { "" };
-    Facts {
+    FaultSpec {
         details: format!(" by {sign}{}", format_duration(by.unsigned_abs())),
         requires: Some(Capability::OwnClock),
         script: Some(Box::new(move |_, _| Script {
@@ -41,15 +49,14 @@ pub(super) fn facts(by: SignedDuration) -> Facts {
             inject: args(&[&"skew", &by.as_millis()]),
             undo: args(&[&"right"]),
         })),
-        ..Facts::on_machine(
-            &KEY,
+        // `resume` would correct the clock.
+        excludes: Some(|next| *next == Verb::Pause),
+        ..FaultSpec::on_machine(
+            KEY.name(),
             "sets the clock and stops the service that corrects it",
         )
     }
 }
-
-use crate::written;
-use std::time::Duration;
 
 impl written::Fault {
     /// Sets the clock of machines forward by 1 ms to 24 h. This needs virtual machines.
@@ -67,5 +74,22 @@ impl written::Fault {
     pub fn skew_clock_back(on: impl Into<written::Target>, by: Duration) -> Self {
         let by = format!("-{}", format_duration(by));
         Self(json!({ "skew-clock": { "on": on.into(), "by": by } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Fault;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::skew_clock_forward("master2", Duration::from_secs(300)),
+            Fault::skew_clock_back("master2", Duration::from_secs(300)),
+        ];
+        assert_documented(include_str!("skew_clock.rs"), &values);
     }
 }

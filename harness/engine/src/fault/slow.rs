@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use super::key::{Given, Key, ON, Value};
-use super::{Facts, Script, Verb, args};
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Given, Key, ON, Shape};
 use crate::machine::capability::Capability;
+use crate::model::Verb;
 use crate::syntax::duration::format_duration;
 use crate::syntax::problem::Problems;
 use crate::syntax::rate::format_rate;
 use crate::syntax::table::Field;
 use crate::syntax::{duration, rate, share};
+use crate::written;
 
 /// The proof waits this long for an answer.
 const LONGEST: Duration = Duration::from_secs(2);
@@ -37,7 +39,11 @@ pub(super) static KEY: Key = Key {
             share::whole_schema,
         ),
     ],
-    value: Value::Mapping(decode),
+    value: Shape::Mapping(decode),
+    spec: |verb| match verb {
+        Verb::Slow { rate, delay, loss } => Some(spec(*rate, *delay, *loss)),
+        _ => None,
+    },
 };
 
 fn schema() -> Json {
@@ -77,7 +83,7 @@ fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     Some(Verb::Slow { rate, delay, loss })
 }
 
-pub(super) fn facts(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> Facts {
+fn spec(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> FaultSpec {
     let parts = [
         rate.map(|rate| format!(" to {}/s", format_rate(rate))),
         delay.map(|delay| format!(" by {}", format_duration(delay))),
@@ -90,7 +96,7 @@ pub(super) fn facts(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32
         loss.map(u128::from),
     ];
     let limits = limits.map(|limit| limit.map_or("-".to_owned(), |limit| limit.to_string()));
-    Facts {
+    FaultSpec {
         details: parts.into_iter().flatten().collect(),
         requires: Some(if is_limited_only {
             Capability::NetworkRate
@@ -98,33 +104,31 @@ pub(super) fn facts(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32
             Capability::NetworkDelay
         }),
         programs: &["tc", "ping"],
-        script: Some(Box::new(move |context, machine| {
-            let own = context.address(machine);
+        script: Some(Box::new(move |tools, machine| {
+            let own = tools.address(machine);
             Script {
                 text: include_str!("slow.sh"),
                 inject: [
                     args(&[&"add", &own]),
                     limits.to_vec(),
-                    context.others(machine),
+                    tools.others(machine),
                 ]
                 .concat(),
                 undo: args(&[&"remove", &own]),
             }
         })),
-        ..Facts::on_machine(
-            &KEY,
+        ..FaultSpec::on_machine(
+            KEY.name(),
             "adds a queueing discipline to the network interface, which also slows down ssh",
         )
     }
 }
 
-use crate::written;
-
 impl written::Fault {
     /// Limits, delays or drops what machines send to the private network.
     /// [`restore`](Self::restore) reverts it.
     ///
-    /// YAML: `slow: { on: master2, rate: 1mbit }`
+    /// YAML: `slow: { on: master2, delay: 50ms }`
     pub fn slow(on: impl Into<written::Target>, slowdown: written::Slowdown) -> Self {
         let parameters = written::merged(json!({ "on": on.into() }), slowdown.0);
         Self(json!({ "slow": parameters }))
@@ -134,27 +138,49 @@ impl written::Fault {
 impl written::Slowdown {
     /// Limits the bandwidth, from 8 kbit/s to 10 Gbit/s. It is rounded down to whole kilobits.
     ///
-    /// YAML: `rate: 1mbit`
+    /// YAML: `slow: { on: master2, rate: 1mbit }`
     pub fn rate(bits_per_second: u64) -> Self {
         Self(json!({ "rate": format_rate(bits_per_second) }))
     }
 
     /// Adds latency, from 1 ms to less than 2 s. This needs a kernel with netem.
     ///
-    /// YAML: `delay: 100ms`
+    /// YAML: `slow: { on: master2, delay: 100ms }`
     pub fn delay(delay: Duration) -> Self {
         Self(json!({ "delay": format_duration(delay) }))
     }
 
     /// Drops 1 to 100 percent of the packets at random. This needs a kernel with netem.
     ///
-    /// YAML: `loss: 5%`
+    /// YAML: `slow: { on: master2, loss: 5% }`
     pub fn loss(percent: u8) -> Self {
         Self(json!({ "loss": format!("{percent}%") }))
     }
 
     /// Combines two slowdowns. If both set the same thing, the second one counts.
+    ///
+    /// YAML: `slow: { on: master2, rate: 1mbit, loss: 5% }`
     pub fn and(self, other: Self) -> Self {
         Self(written::merged(self.0, other.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::{Fault, Slowdown};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::slow("master2", Slowdown::delay(Duration::from_millis(50))),
+            Fault::slow("master2", Slowdown::rate(1_000_000)),
+            Fault::slow("master2", Slowdown::delay(Duration::from_millis(100))),
+            Fault::slow("master2", Slowdown::loss(5)),
+            Fault::slow("master2", Slowdown::rate(1_000_000).and(Slowdown::loss(5))),
+        ];
+        assert_documented(include_str!("slow.rs"), &values);
     }
 }

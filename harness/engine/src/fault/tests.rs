@@ -1,8 +1,8 @@
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::SignedDuration;
-
-use std::collections::BTreeSet;
+use serde_json::json;
 
 use super::*;
 use crate::scenario::{LoadOptions, load};
@@ -52,6 +52,7 @@ fn every_fault_is_reverted_by_a_step_that_reverts_it() {
 #[test]
 fn verbs_are_written_to_events_and_read_back() {
     let others = [
+        Verb::other("burn-cpu", json!({ "cores": 2 })),
         Verb::Partition {
             from: Peers::Others,
             direction: Direction::In,
@@ -73,4 +74,23 @@ fn verbs_are_written_to_events_and_read_back() {
         );
         assert_eq!(serde_json::from_str::<Verb>(&text).unwrap(), verb, "{text}");
     }
+}
+
+#[test]
+fn a_fault_of_a_newer_quorate_is_described_from_its_event() {
+    let event = json!({
+        "verb": "newer",
+        "parameters": { "cores": 2 },
+        "subject": null,
+        "details": " with 2 cores",
+        "lasts": true,
+    });
+    let verb: Verb = serde_json::from_value(event).unwrap();
+    assert_eq!(describe(&verb, &"master2"), "newer master2 with 2 cores");
+    assert!(verb.lasts() && reverts(&Verb::Restore, &verb));
+}
+
+#[test]
+fn a_known_verb_without_its_parameters_is_an_error() {
+    assert!(serde_json::from_value::<Verb>(json!({ "verb": "stop-service" })).is_err());
 }

@@ -5,33 +5,35 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::json;
 
+use super::definition::{Done, FaultSpec};
+use super::error::{FaultError, Result};
+use super::etcd;
 use super::key::Key;
-use super::{Done, Facts, FaultContext, FaultError, Result, Verb, etcd};
-use crate::model::{MachineName, Service};
+use super::tools::FaultTools;
+use crate::model::{MachineName, Service, Verb};
+use crate::written;
 
 pub(super) static KEY: Key = Key::machines(
     "wipe: master2",
     "Stop etcd members and delete their data",
     Verb::Wipe,
+    |verb| (*verb == Verb::Wipe).then(spec),
 );
 
 /// Another machine with a healthy member, which can change the members.
-fn helper<'a>(context: &FaultContext<'a>, machine: &MachineName) -> Result<&'a MachineName> {
-    let others = context
-        .fleet
-        .members()
-        .filter(|other| other.name != *machine);
+fn helper<'a>(tools: &FaultTools<'a>, machine: &MachineName) -> Result<&'a MachineName> {
+    let others = tools.fleet.members().filter(|other| other.name != *machine);
     others
         .map(|other| &other.name)
-        .find(|other| !context.active.lacks_etcd(other))
+        .find(|other| !tools.active.lacks_etcd(other))
         .ok_or_else(|| {
             let reason = "every other machine with an etcd member has an active fault";
             FaultError::Other(format!("`wipe` on {machine} cannot be reverted: {reason}"))
         })
 }
 
-async fn list(context: &FaultContext<'_>, helper: &MachineName) -> Result<Vec<Member>> {
-    let mut answer = etcd::ask(context, helper, "cluster/member/list", json!({})).await?;
+async fn list(tools: &FaultTools<'_>, helper: &MachineName) -> Result<Vec<Member>> {
+    let mut answer = etcd::ask(tools, helper, "cluster/member/list", json!({})).await?;
     let members = serde_json::from_value(answer["members"].take());
     members.map_err(|error| FaultError::Other(format!("cannot read the members of etcd: {error}")))
 }
@@ -40,18 +42,18 @@ async fn list(context: &FaultContext<'_>, helper: &MachineName) -> Result<Vec<Me
 /// wants them. etcd rejects changes until it is connected to all remaining members, which may take
 /// a few seconds.
 async fn replace(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     helper: &MachineName,
     machine: &MachineName,
 ) -> Result<String> {
-    let name = etcd::option(context, machine, "name").await?;
-    let url = etcd::option(context, machine, "initial-advertise-peer-urls").await?;
-    etcd::insist(context, || async {
-        let members = list(context, helper).await?;
+    let name = etcd::option(tools, machine, "name").await?;
+    let url = etcd::option(tools, machine, "initial-advertise-peer-urls").await?;
+    etcd::insist(tools, || async {
+        let members = list(tools, helper).await?;
         match members.iter().find(|member| member.urls.contains(&url)) {
             Some(dead) if !dead.name.is_empty() => {
                 etcd::ask(
-                    context,
+                    tools,
                     helper,
                     "cluster/member/remove",
                     json!({ "ID": dead.id }),
@@ -61,7 +63,7 @@ async fn replace(
             }
             None => {
                 etcd::ask(
-                    context,
+                    tools,
                     helper,
                     "cluster/member/add",
                     json!({ "peerURLs": [url] }),
@@ -104,42 +106,45 @@ struct Member {
     is_learner: bool,
 }
 
-pub(super) fn facts() -> Facts {
-    Facts {
+fn spec() -> FaultSpec {
+    FaultSpec {
         disables: vec![Service::Etcd],
         acts_on: Some(Service::Etcd),
         needs: &[Service::Kubelet, Service::Containerd, Service::Etcd],
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
         without_kubeadm: Some(etcd::CUT_OFF),
-        ..Facts::from_outside(&KEY, "deletes the data of the member")
+        look: Some(|tools, on| Box::pin(look(tools, on))),
+        inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
+        restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
+        ..FaultSpec::from_outside(KEY.name(), "deletes the data of the member")
     }
 }
 
 /// Checks that the revert will have all that it needs. etcd accepts a new member only if it has a
 /// quorum and all other members are running.
-pub(super) async fn look(context: &FaultContext<'_>, on: &[MachineName]) -> Result<()> {
-    let mut healthy = etcd::undisturbed(context);
-    etcd::expect_serving(context, &healthy, KEY.name()).await?;
+async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
+    let mut healthy = etcd::undisturbed(tools);
+    etcd::expect_serving(tools, &healthy, KEY.name()).await?;
     healthy.retain(|machine| !on.contains(machine));
     let voters = match healthy.first() {
-        Some(helper) => list(context, helper)
+        Some(helper) => list(tools, helper)
             .await?
             .iter()
             .filter(|member| !member.is_learner)
             .count(),
-        None => context.fleet.members().count(),
+        None => tools.fleet.members().count(),
     };
-    if let Some(reason) = obstacle(voters, context.fleet.members().count(), healthy.len()) {
+    if let Some(reason) = obstacle(voters, tools.fleet.members().count(), healthy.len()) {
         return Err(FaultError::Refused(format!(
             "refusing `wipe`, which could not be reverted: {reason}"
         )));
     }
     for machine in on {
         for option in ["name", "initial-cluster", "initial-advertise-peer-urls"] {
-            etcd::option(context, machine, option).await?;
+            etcd::option(tools, machine, option).await?;
         }
         // The revert would replace a member that still has its data elsewhere.
-        if !has_data(context, machine).await? {
+        if !has_data(tools, machine).await? {
             return Err(FaultError::Refused(format!(
                 "refusing `wipe`: etcd on {machine} has no log in its `--data-dir`"
             )));
@@ -161,22 +166,22 @@ fn obstacle(voters: usize, machines: usize, healthy: usize) -> Option<String> {
 }
 
 /// Whether a member has a write-ahead log. One that could not join has none yet.
-async fn has_data(context: &FaultContext<'_>, machine: &MachineName) -> Result<bool> {
-    let data = etcd::option(context, machine, "data-dir").await?;
+async fn has_data(tools: &FaultTools<'_>, machine: &MachineName) -> Result<bool> {
+    let data = etcd::option(tools, machine, "data-dir").await?;
     let test = r#"if ls "$1"/member/wal/*.wal > /dev/null 2>&1; then echo yes; fi"#;
-    Ok(!context
+    Ok(!tools
         .script(machine, "look for etcd's data", test, &[data])
         .await?
         .is_empty())
 }
 
-pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
-    let data = etcd::option(context, machine, "data-dir")
+async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+    let data = etcd::option(tools, machine, "data-dir")
         .await
         .map_err(FaultError::refused)?;
     let begun = Timestamp::now();
-    let stopped = etcd::control(context, machine, "stop", &[]).await?;
-    let wiped = context
+    let stopped = etcd::control(tools, machine, "stop", &[]).await?;
+    let wiped = tools
         .script(machine, "wipe", include_str!("wipe.sh"), &[data])
         .await
         .map_err(FaultError::halfway)?;
@@ -189,27 +194,27 @@ pub(super) async fn inject(context: &FaultContext<'_>, machine: &MachineName) ->
 /// Removes the wiped members of other machines from the cluster, because etcd accepts no new member
 /// while one is dead.
 async fn remove_other_wiped(
-    context: &FaultContext<'_>,
+    tools: &FaultTools<'_>,
     helper: &MachineName,
     machine: &MachineName,
 ) -> Result<()> {
-    let others = context
+    let others = tools
         .fleet
         .members()
         .map(|other| &other.name)
         .filter(|other| *other != machine);
-    for other in others.filter(|other| context.active.wiped(other)) {
-        if has_data(context, other).await? {
+    for other in others.filter(|other| tools.active.wiped(other)) {
+        if has_data(tools, other).await? {
             continue;
         }
-        let url = etcd::option(context, other, "initial-advertise-peer-urls").await?;
+        let url = etcd::option(tools, other, "initial-advertise-peer-urls").await?;
         let remove = || async {
-            let members = list(context, helper).await?;
+            let members = list(tools, helper).await?;
             let Some(dead) = members.iter().find(|member| member.urls.contains(&url)) else {
                 return Ok(Some(()));
             };
             etcd::ask(
-                context,
+                tools,
                 helper,
                 "cluster/member/remove",
                 json!({ "ID": dead.id }),
@@ -217,17 +222,17 @@ async fn remove_other_wiped(
             .await?;
             Ok(None)
         };
-        etcd::insist(context, remove).await?;
+        etcd::insist(tools, remove).await?;
     }
     Ok(())
 }
 
 /// Removes the dead member from the cluster and adds a new one. Quorum is safe: with the dead
 /// member gone, fewer have to agree.
-pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -> Result<Done> {
+async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
     let begun = Timestamp::now();
-    let data = etcd::option(context, machine, "data-dir").await?;
-    context
+    let data = etcd::option(tools, machine, "data-dir").await?;
+    tools
         .script(
             machine,
             "finish the deletion",
@@ -235,36 +240,34 @@ pub(super) async fn restore(context: &FaultContext<'_>, machine: &MachineName) -
             &[data],
         )
         .await?;
-    if has_data(context, machine).await? {
-        etcd::start_again(context, machine).await?;
+    if has_data(tools, machine).await? {
+        etcd::start_again(tools, machine).await?;
         return Err(FaultError::Gone(
             "the fault did not last: etcd has data again".into(),
         ));
     }
-    let helper = helper(context, machine)?;
-    remove_other_wiped(context, helper, machine).await?;
-    let cluster = replace(context, helper, machine).await?;
+    let helper = helper(tools, machine)?;
+    remove_other_wiped(tools, helper, machine).await?;
+    let cluster = replace(tools, helper, machine).await?;
     let add = format!(
         r"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|"
     );
     etcd::control(
-        context,
+        tools,
         machine,
         "change",
         &[&"-e", &"/--initial-cluster-state=/d", &"-e", &add],
     )
     .await?;
-    etcd::serves(context, machine).await?;
+    etcd::serves(tools, machine).await?;
     // A member with data ignores these options, so the original manifest can come back.
-    let started = etcd::control(context, machine, "start", &[]).await?;
-    etcd::serves(context, machine).await?;
+    let started = etcd::control(tools, machine, "start", &[]).await?;
+    etcd::serves(tools, machine).await?;
     Ok(Done {
         begun,
         proof: format!("{helper} replaced the dead member with a new one: {cluster}; {started}"),
     })
 }
-
-use crate::written;
 
 impl written::Fault {
     /// Stops etcd members and deletes their data. [`restore`](Self::restore) replaces the members.
@@ -297,5 +300,14 @@ mod tests {
                 "{healthy} of {voters} on {machines}: {obstacle:?}"
             );
         }
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::scenario::written_tests::assert_documented;
+        use crate::written::Fault;
+
+        let values = [Fault::wipe("master2")];
+        assert_documented(include_str!("wipe.rs"), &values);
     }
 }

@@ -129,7 +129,7 @@ impl Outline {
         };
         let changes = |step: &Step| {
             topology.attachment()?;
-            let Changes { how, ends_itself } = step.fault()?.verb.facts().changes?;
+            let Changes { how, ends_itself } = step.fault()?.verb.spec().changes?;
             let lease = format_duration(fault::LEASE);
             Some(match ends_itself {
                 true => format!("{how}. If this host fails, the machine reverts it after {lease}"),

@@ -22,7 +22,7 @@ type Result<T> = std::result::Result<T, Error>;
 /// A step with a fault, and what it needs.
 struct Use<'a> {
     step: &'a Step,
-    verb: &'static str,
+    verb: &'a str,
     /// The machines that it may act on.
     machines: Vec<MachineName>,
     /// What they must have if somebody else built them.
@@ -49,10 +49,10 @@ pub async fn unsupported(
         let Some(Fault { verb, .. }) = step.fault() else {
             continue;
         };
-        let facts = verb.facts();
-        let mut needed = facts.programs.to_vec();
-        needed.extend((facts.acts_on == Some(Service::Haproxy)).then_some("haproxy"));
-        let (who, lacks) = match (&attached, provider, facts.requires) {
+        let spec = verb.spec();
+        let mut needed = spec.programs.to_vec();
+        needed.extend((spec.acts_on == Some(Service::Haproxy)).then_some("haproxy"));
+        let (who, lacks) = match (&attached, provider, spec.requires) {
             (_, _, None) | (None, None, _) => ("", None),
             (None, Some(provider), Some(capability)) => {
                 (provider.name(), provider.lacks(capability).await)
@@ -167,7 +167,7 @@ async fn missing(
 fn workloads(scenario: &Scenario) -> Vec<(&Step, (&'static str, String))> {
     let workload = |check: &Check| {
         check
-            .facts()
+            .spec()
             .workload
             .map(|(kind, name)| (kind, name.to_owned()))
     };

@@ -4,8 +4,8 @@
 use std::cell::OnceCell;
 use std::fmt;
 
-use crate::check::{Always, Check};
-use crate::check::{ApiIs, Facts, LeaseMoved, Node};
+use crate::check::{Always, Check, PodsConnected, VirtualAddressHeld};
+use crate::check::{ApiIs, CheckSpec, LeaseMoved, NodesAre};
 use crate::fault;
 use crate::fault::VerbExt;
 use crate::fault::active::ActiveFaults;
@@ -190,16 +190,16 @@ impl<'a> Walk<'a> {
     /// Fails if the check needs a service that an active fault disables. Succeeds if that depends
     /// on choices of the run, or on what the user's procedures did.
     fn can_succeed(&self, check: &Check) -> Result<(), Problem> {
-        if self.any_procedure || matches!(check, Check::Not(_)) {
+        if self.any_procedure || check.is_negated() {
             return Ok(());
         }
         let topology = self.topology;
-        let Facts {
+        let CheckSpec {
             on,
             roles,
             needs: Some(service),
             ..
-        } = check.facts()
+        } = check.spec()
         else {
             return Ok(());
         };
@@ -232,7 +232,7 @@ impl<'a> Walk<'a> {
             self.active
                 .0
                 .iter()
-                .filter(move |(_, verb)| verb.facts().disables.contains(&service))
+                .filter(move |(_, verb)| verb.spec().disables.contains(&service))
         };
         let faults: Vec<_> = disabling(service)
             .filter(|(subject, _)| self.includes(&on, subject))
@@ -251,7 +251,7 @@ impl<'a> Walk<'a> {
             };
             let names = faults.iter().map(name).collect::<Vec<_>>().join(" and ");
             let are = if faults.len() == 1 { "is" } else { "are" };
-            let others = if *check == Check::Node(Node::ALL_READY) {
+            let others = if check.downcast() == Some(&NodesAre::ALL_READY) {
                 ", or check the other nodes with `node`"
             } else {
                 ""
@@ -259,9 +259,9 @@ impl<'a> Walk<'a> {
             let problem = format!("this check will fail: {names} {are} still active");
             return invalid(problem, self.revert_first(&faults) + others);
         }
-        if let Check::Api(ApiIs::Balanced {
+        if let Some(ApiIs::Balanced {
             on: Target::Machines(on),
-        }) = check
+        }) = check.downcast()
             && on.len() > 1
             && let Some(balance @ ("source" | "stick on src" | "kube-vip")) = self.balance()
         {
@@ -297,11 +297,11 @@ impl<'a> Walk<'a> {
     }
 
     fn check(&self, check: &Check) -> Result<(), Problem> {
-        if let Facts {
+        if let CheckSpec {
             on: Some(Target::Chosen(name)),
             roles,
             ..
-        } = check.facts()
+        } = check.spec()
         {
             let what = if roles.contains(&Role::Worker) {
                 "node of the cluster"
@@ -310,20 +310,26 @@ impl<'a> Walk<'a> {
             };
             self.has(self.chosen(name.as_ref())?, roles, what)?;
         }
-        match check.inner() {
-            Check::LeaseMoved(LeaseMoved { component }) if self.injected.is_empty() => invalid(
+        if let Some(LeaseMoved { component }) = check.downcast()
+            && self.injected.is_empty()
+        {
+            return invalid(
                 format!(
                     "the lease of {component} cannot have moved: there is no fault before this step"
                 ),
                 "add a fault before this step, for example `stop-service`",
-            ),
-            Check::PodsConnected(_) if self.topology.nodes().count() < 2 => invalid(
+            );
+        }
+        if check.is::<PodsConnected>() && self.topology.nodes().count() < 2 {
+            return invalid(
                 "this check needs pods on two nodes, but the cluster has only one",
                 "add a worker to the topology",
-            ),
-            Check::VirtualAddressHeld => self.has_virtual_address(),
-            _ => Ok(()),
+            );
         }
+        if check.is::<VirtualAddressHeld>() {
+            return self.has_virtual_address();
+        }
+        Ok(())
     }
 
     /// How the balancer chooses a master, if Quorate builds it.
@@ -402,7 +408,7 @@ impl<'a> Walk<'a> {
     /// Injects a fault or reverts one, and returns what it acts on.
     fn act(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
         let subjects = self.subjects(verb, on, line)?;
-        if self.has_kube_vip() && verb.facts().acts_on == Some(Service::Haproxy) {
+        if self.has_kube_vip() && verb.spec().acts_on == Some(Service::Haproxy) {
             return invalid(
                 "this cluster has kube-vip instead of HAProxy",
                 "use `kill-process` with `name: kube-vip`",
@@ -451,7 +457,7 @@ impl<'a> Walk<'a> {
             self.choose(from, line)?;
         }
         let subjects = self.choose(on, line)?;
-        if let (Target::Chosen(_), Some(service)) = (on, verb.facts().acts_on) {
+        if let (Target::Chosen(_), Some(service)) = (on, verb.spec().acts_on) {
             self.has(
                 &subjects[0],
                 service.roles(self.topology.roles()),
@@ -564,7 +570,7 @@ impl<'a> Walk<'a> {
             .active
             .0
             .iter()
-            .filter(|(_, verb)| verb.facts().takes_etcd())
+            .filter(|(_, verb)| verb.spec().takes_etcd())
             .map(|(subject, _)| subject);
         let (named, chosen) = self.count(self.topology.roles().etcd, wiped.iter().chain(lost));
         let (count, members) = (named + chosen, self.topology.members().count());
@@ -591,7 +597,7 @@ impl<'a> Walk<'a> {
         {
             let what = other
                 .1
-                .facts()
+                .spec()
                 .subject
                 .map(|what| format!(" {what}"))
                 .unwrap_or_default();
@@ -605,7 +611,7 @@ impl<'a> Walk<'a> {
         if verb.reverts()
             && !active.any(|(_, active)| fault::inverse(active).as_ref() == Some(verb))
         {
-            let problem = match (verb.facts().subject, verb) {
+            let problem = match (verb.spec().subject, verb) {
                 (Some(name), _) => format!("{name} on {subject} is not stopped"),
                 (None, Verb::Resume) => format!("{subject} is not paused"),
                 (None, _) => format!("{subject} is not off"),
@@ -655,7 +661,7 @@ impl<'a> Walk<'a> {
             .iter()
             .try_for_each(|subject| self.is_running(subject))?;
         for (subject, verb) in &restored {
-            let needed = verb.facts().needs_to_restore;
+            let needed = verb.spec().needs_to_restore;
             let is_stopped = |(on, other): &&ActiveFault| {
                 on == subject
                     && matches!(other, Verb::StopService { service } if needed.contains(service))

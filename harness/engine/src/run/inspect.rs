@@ -8,7 +8,7 @@ use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
 use super::testbed::Testbed;
-use crate::check::{Check, Doubt, Judgement, Obstacle};
+use crate::check::{Check, DnsResolves, Doubt, Judgement, Obstacle};
 use crate::engine::World;
 use crate::engine::failure::{Failure, Result, broken, unseen};
 use crate::machine::Fleet;
@@ -106,7 +106,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client, world: &dyn World) -> R
     }
     let history = testbed.monitor.history().clone();
     match world
-        .test(&Check::DnsResolves, history, &testbed.cancel)
+        .test(&Check::new(DnsResolves), history, &testbed.cancel)
         .await
         .0
     {

@@ -49,8 +49,13 @@ impl Testbed {
         };
         let span = self.recorder.span(Phase::BringUp, "fill etcd's database");
         let report = |done| span.advance("writing", done, Some(size), "bytes");
-        let filled =
-            fault::etcd::grow(&self.faults(None, &self.cancel), &member.name, size, report).await;
+        let filled = fault::etcd::grow(
+            &self.faults(None, &self.cancel).tools(),
+            &member.name,
+            size,
+            report,
+        )
+        .await;
         end(&span, filled.map_err(|error| stopped(&error, &self.cancel)))
     }
 

@@ -1,9 +1,12 @@
 //! `load`: what keeps the cluster busy while the steps run.
 
+use serde_json::json;
+
 use super::Load;
 use crate::syntax::{
     Field, Node, Problems, Scope, Table, format_size, number, number_schema, size,
 };
+use crate::written;
 
 pub(super) static LOAD: Table = Table {
     what: "`load`",
@@ -52,14 +55,11 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     Some(Load { writes, database })
 }
 
-use crate::written;
-use serde_json::json;
-
 impl written::Load {
     /// Sends 1 to 2000 writes a second to the API, besides the four that Quorate checks. On your
     /// own cluster, the limit is 100.
     ///
-    /// YAML: `load: { writes: 200 }`
+    /// YAML: `writes: 200`
     pub fn writes_per_second(writes: u32) -> Self {
         Self(json!({ "writes": writes }))
     }
@@ -67,13 +67,31 @@ impl written::Load {
     /// Fills etcd's database to this size, at most 1536 MiB. It is rounded down to whole KiB. Only
     /// for clusters that Quorate builds.
     ///
-    /// YAML: `load: { database: 1GiB }`
+    /// YAML: `database: 1GiB`
     pub fn database(bytes: u64) -> Self {
         Self(json!({ "database": format_size(bytes) }))
     }
 
     /// Combines two loads. If both set the same thing, the second one counts.
+    ///
+    /// YAML: `{ writes: 200, database: 1GiB }`
     pub fn and(self, other: Self) -> Self {
         Self(written::merged(self.0, other.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::Load;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Load::writes_per_second(200),
+            Load::database(1 << 30),
+            Load::writes_per_second(200).and(Load::database(1 << 30)),
+        ];
+        assert_documented(include_str!("background.rs"), &values);
     }
 }

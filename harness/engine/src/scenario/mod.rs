@@ -25,7 +25,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::check::{Always, Check, Invariant};
+use crate::check::{Always, Check, DnsResolves, Invariant};
 use crate::fault::Fault;
 use crate::fault::VerbExt;
 use crate::machine::capability::Capability;
@@ -153,8 +153,7 @@ impl Scenario {
                 })
             )
         };
-        self.checks()
-            .any(|(_, check)| *check.inner() == Check::DnsResolves)
+        self.checks().any(|(_, check)| check.is::<DnsResolves>())
             || self.steps.iter().any(is_chosen)
             || self
                 .apps()
@@ -187,7 +186,7 @@ impl Scenario {
     /// Whether a step fills the disk of etcd, which then needs its own file system.
     pub(crate) fn fills_disk(&self) -> bool {
         let needs_disk =
-            |fault: &Fault| fault.verb.facts().requires == Some(Capability::SeparateDisk);
+            |fault: &Fault| fault.verb.spec().requires == Some(Capability::SeparateDisk);
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
 }
@@ -277,3 +276,6 @@ pub enum Action {
 
 #[cfg(test)]
 mod tests;
+
+#[cfg(test)]
+pub(crate) mod written_tests;

@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::Upgrade;
-use crate::fault;
 use crate::fault::Fault;
 use crate::model::Target;
 use crate::syntax::table::Fields;
@@ -14,6 +13,7 @@ use crate::syntax::{
     Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, duration, quoted,
     target, text, text_schema,
 };
+use crate::{fault, written};
 
 /// A command of the user's that runs while the cluster is observed.
 #[derive(Debug, Clone, Default)]
@@ -126,7 +126,7 @@ static FAULTS: LazyLock<Choice> = LazyLock::new(|| {
 /// Reads a fault that lasts until it is reverted.
 fn decode_lasting(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
     let (key, fields) = FAULTS.open(node, problems)?;
-    let fault = fault::key::decode(key, fields.get(key)?, scope, problems)?;
+    let fault = fault::decode(key, fields.get(key)?, scope, problems)?;
     let lasts = fault::inverse(&fault.verb).is_some();
     if !lasts {
         let problem = format!("`{key}` does not last, so nothing can run during it");
@@ -189,49 +189,47 @@ pub(super) fn decode_common(
     }
 }
 
-use crate::written;
-
 impl written::Procedure {
     /// Runs Bash commands on this host, and fails if they fail. They stop at the first error, and
     /// have ten minutes unless you set [`within`](Self::within). `KUBECONFIG` gives them access to
     /// the cluster.
     ///
-    /// YAML: `run: { command: ./replace-master.sh, within: 10m }`
+    /// YAML: `run: { command: make, within: 10m }`
     pub fn command(command: impl Into<String>) -> Self {
         Self(json!({ "run": { "command": command.into(), "within": "10m" } }))
     }
 
     /// Sets the time limit, from 1 ms to 24 h. Only for commands.
     ///
-    /// YAML: `within: 2m`
+    /// YAML: `run: { command: make, within: 2m }`
     pub fn within(self, limit: Duration) -> Self {
         self.with("within", duration::format_duration(limit))
     }
 
     /// Runs it as root on these machines, one after the other.
     ///
-    /// YAML: `on: master1`
+    /// YAML: `run: { command: make, within: 10m, on: master1 }`
     pub fn on(self, machines: impl Into<written::Target>) -> Self {
         self.with("on", machines.into())
     }
 
     /// Begins on all machines at the same time.
     ///
-    /// YAML: `at-once: true`
+    /// YAML: `run: { command: make, within: 10m, at-once: true }`
     pub fn at_once(self) -> Self {
         self.with("at-once", true)
     }
 
     /// Expects an error with this text in the last lines of the output.
     ///
-    /// YAML: `fails-with: no space left`
+    /// YAML: `run: { command: make, within: 10m, fails-with: no space left }`
     pub fn fails_with(self, text: impl Into<String>) -> Self {
         self.with("fails-with", text.into())
     }
 
     /// Injects a fault just before the procedure, and reverts it right after it.
     ///
-    /// YAML: `while: { isolate: master3 }`
+    /// YAML: `run: { command: make, within: 10m, while: { isolate: master3 } }`
     pub fn during(self, fault: written::Fault) -> Self {
         self.with("while", fault)
     }
@@ -239,14 +237,14 @@ impl written::Procedure {
     /// Says that the command ends the faults on these machines. It fails if one is still active
     /// afterwards. Only for commands.
     ///
-    /// YAML: `repairs: master2`
+    /// YAML: `run: { command: make, within: 10m, repairs: master2 }`
     pub fn repairs(self, machines: impl Into<written::Target>) -> Self {
         self.with("repairs", machines.into())
     }
 
     /// Says that the command saves a snapshot of etcd. Only for commands.
     ///
-    /// YAML: `snapshot: saved`
+    /// YAML: `run: { command: make, within: 10m, snapshot: saved }`
     pub fn saves_snapshot(self) -> Self {
         self.with("snapshot", "saved")
     }
@@ -254,12 +252,36 @@ impl written::Procedure {
     /// Says that the command restores the latest snapshot of etcd, so that writes to the API since
     /// that snapshot must be gone. Only for commands.
     ///
-    /// YAML: `snapshot: restored`
+    /// YAML: `run: { command: make, within: 10m, snapshot: restored }`
     pub fn restores_snapshot(self) -> Self {
         self.with("snapshot", "restored")
     }
 
     pub(super) fn with(self, key: &str, value: impl serde::Serialize) -> Self {
         Self(written::with_parameter(self.0, key, value))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::scenario::written_tests::assert_documented;
+    use crate::written::{Fault, Procedure};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Procedure::command("make"),
+            Procedure::command("make").within(Duration::from_secs(120)),
+            Procedure::command("make").on("master1"),
+            Procedure::command("make").at_once(),
+            Procedure::command("make").fails_with("no space left"),
+            Procedure::command("make").during(Fault::isolate("master3")),
+            Procedure::command("make").repairs("master2"),
+            Procedure::command("make").saves_snapshot(),
+            Procedure::command("make").restores_snapshot(),
+        ];
+        assert_documented(include_str!("procedure.rs"), &values);
     }
 }

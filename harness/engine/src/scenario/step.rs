@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use serde_json::{Value as Json, json};
 
 use super::{Action, Load, Procedure, Step, format_duration, format_size, procedure, upgrade};
-use crate::check::key as check;
+use crate::check::registry as check;
 use crate::fault;
 use crate::model::Target;
 use crate::syntax::{Choice, Field, Node, Problems, Scope, Table, at_most, duration, list};
@@ -136,7 +136,7 @@ pub(super) fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) ->
         },
         "run" => Action::Run(procedure::decode(value, scope, problems)?),
         "upgrade" => Action::Run(upgrade::decode(value, scope, problems)?),
-        _ => Action::Fault(fault::key::decode(key, value, scope, problems)?),
+        _ => Action::Fault(fault::decode(key, value, scope, problems)?),
     };
     Some(Step {
         action,

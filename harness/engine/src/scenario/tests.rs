@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::Value as Json;
 
 use super::{SCENARIOS, Shipped};
-use crate::check::key as check;
+use crate::check::registry as check;
 use crate::fault::VerbExt;
 use crate::fault::{self, Changes};
 use crate::syntax::{duration, name, share, size, target};
@@ -186,7 +186,7 @@ fn scenarios(group: &str) -> String {
 fn changes(_: &str) -> String {
     let mut rows: Vec<(Vec<String>, Changes)> = Vec::new();
     for verb in fault::tests::all() {
-        let Some(changes) = verb.facts().changes else {
+        let Some(changes) = verb.spec().changes else {
             continue;
         };
         match rows.last_mut().filter(|(_, same)| *same == changes) {

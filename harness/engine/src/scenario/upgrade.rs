@@ -9,6 +9,7 @@ use super::{LoadOptions, Procedure, Scenario, kubernetes};
 use crate::model::{KubernetesVersion, Origin};
 use crate::problem::Problem;
 use crate::syntax::{Field, Node, Problems, Scope, Table, target};
+use crate::written;
 
 /// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run
 /// a second time.
@@ -129,8 +130,6 @@ pub(super) fn choose_versions(
     kubernetes.upgraded_from = Some(from);
 }
 
-use crate::written;
-
 impl written::Procedure {
     /// Upgrades Kubernetes on masters or workers with kubeadm, one after the other. Upgrade the
     /// first master alone: it also changes the configuration of the whole cluster.
@@ -143,7 +142,7 @@ impl written::Procedure {
     /// Sets the new version of Kubernetes, such as `1.36`. It must be the same in all upgrades of a
     /// test. Only for upgrades.
     ///
-    /// YAML: `to: 1.36`
+    /// YAML: `upgrade: { on: master1, to: "1.34" }`
     pub fn to(self, version: impl Into<String>) -> Self {
         self.with("to", version.into())
     }
@@ -230,5 +229,17 @@ mod tests {
             };
             assert_eq!(found, expected, "{given:?}");
         }
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::scenario::written_tests::assert_documented;
+        use crate::written::Procedure;
+
+        let values = [
+            Procedure::upgrade("master1"),
+            Procedure::upgrade("master1").to("1.34"),
+        ];
+        assert_documented(include_str!("upgrade.rs"), &values);
     }
 }

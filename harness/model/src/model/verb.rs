@@ -1,9 +1,12 @@
 //! What a step does to a machine, as events record it. How it is done is up to the engine.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use jiff::SignedDuration;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 
 use super::named::named;
 use super::{MachineName, Role, Service, Target};
@@ -81,9 +84,48 @@ pub enum Verb {
     },
     /// Reverts all active faults that no other step reverts.
     Restore,
+    /// Any other fault. Only its module in the engine understands it.
+    #[serde(untagged)]
+    Other(OtherVerb),
+}
+
+/// A fault without a variant of its own in [`Verb`]. Its event has all that reports need.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherVerb {
+    /// Its name in scenario files.
+    #[serde(rename = "verb")]
+    pub name: Cow<'static, str>,
+    /// Its parameters, for the module that injects and reverts it.
+    pub parameters: Json,
+    /// What it acts on within the machine, such as a service.
+    pub subject: Option<String>,
+    /// Its other parameters in words, to be read after the machine's name.
+    pub details: String,
+    /// Whether it stays active until `restore`.
+    pub lasts: bool,
 }
 
 impl Verb {
+    /// A fault without a variant of its own. Without parameters, pass `Json::Null`. The engine adds
+    /// the words when it reads the step.
+    pub const fn other(name: &'static str, parameters: Json) -> Self {
+        Self::Other(OtherVerb {
+            name: Cow::Borrowed(name),
+            parameters,
+            subject: None,
+            details: String::new(),
+            lasts: false,
+        })
+    }
+
+    /// The parameters of a fault from [`Self::other`], if it has this name.
+    pub fn parameters<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        match self {
+            Self::Other(other) if other.name == name => T::deserialize(&other.parameters).ok(),
+            _ => None,
+        }
+    }
+
     /// The service that it stops, kills, starts or restarts.
     pub fn service(&self) -> Option<Service> {
         match self {
@@ -114,6 +156,9 @@ impl Verb {
 
     /// Whether it stays active until another step reverts it.
     pub fn lasts(&self) -> bool {
+        if let Self::Other(other) = self {
+            return other.lasts;
+        }
         let is_brief = matches!(
             self,
             Self::Reboot

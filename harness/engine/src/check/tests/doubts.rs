@@ -46,12 +46,12 @@ fn a_missing_list_is_blamed_on_the_cluster_only_if_its_api_has_failed_since() {
         ),
     ] {
         assert_eq!(
-            story.obstacle(&ALL_READY, 10.0),
+            story.obstacle(&all_ready(), 10.0),
             Some(if has_failed { Cluster } else { Quorate }),
             "{case}"
         );
         assert_eq!(
-            story.obstacle(&ALL_READY, 11.0),
+            story.obstacle(&all_ready(), 11.0),
             Some(if has_failed { Cluster } else { TooEarly }),
             "{case}"
         );
@@ -97,16 +97,16 @@ fn a_few_failed_requests_say_that_the_api_is_reachable_only_after_an_answer() {
     let story = Story::default()
         .samples(10..11, true)
         .samples(11..14, false);
-    assert_eq!(story.obstacle(&Check::Api(ApiIs::Unreachable), 10.0), None);
+    assert_eq!(story.obstacle(&Check::new(ApiIs::Unreachable), 10.0), None);
     assert_eq!(
-        story.obstacle(&Check::Api(ApiIs::Unreachable), 11.0),
+        story.obstacle(&Check::new(ApiIs::Unreachable), 11.0),
         Some(TooEarly)
     );
 }
 
 #[test]
 fn a_master_counts_as_left_out_after_ten_answers_for_each_master() {
-    let check = Check::Api(ApiIs::Balanced {
+    let check = Check::new(ApiIs::Balanced {
         on: Target::Machines(MASTERS.map(name).into()),
     });
     let answers = |count| {
@@ -130,7 +130,7 @@ fn a_master_counts_as_left_out_after_ten_answers_for_each_master() {
 
 #[test]
 fn an_api_server_that_is_ready_counts_a_few_seconds_after_a_fault() {
-    let check = Check::Api(ApiIs::Ready {
+    let check = Check::new(ApiIs::Ready {
         on: Target::Machines(vec![name("master1")]),
         ready: true,
     });
@@ -146,7 +146,7 @@ fn an_api_server_that_is_ready_counts_a_few_seconds_after_a_fault() {
 fn members_that_quorate_cannot_reach_may_be_all_the_missing_ones() {
     let story = Story::default().etcd(10.0, "master1", Ok(("1", 3)));
     assert_eq!(
-        story.obstacle(&Check::Etcd(EtcdIs::Healthy { members: 3 }), 10.0),
+        story.obstacle(&Check::new(EtcdIs::Healthy { members: 3 }), 10.0),
         Some(TooEarly)
     );
 }
@@ -165,7 +165,7 @@ fn a_member_that_leads_is_named() {
         "the etcd member on master2 follows the one on master1",
     ];
     Story::healthy().add(10.0, What::Etcd(leader)).misses(
-        &Check::Etcd(EtcdIs::Leaderless),
+        &Check::new(EtcdIs::Leaderless),
         10.0,
         &words,
     );
@@ -225,7 +225,7 @@ fn a_dead_node_explains_nothing_about_the_pods_on_other_nodes() {
 
 #[test]
 fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
-    let check = Check::Api(ApiIs::Ready {
+    let check = Check::new(ApiIs::Ready {
         on: Target::Machines(vec![name("master1")]),
         ready: true,
     });
@@ -245,7 +245,7 @@ fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
 #[test]
 fn most_checks_have_no_details() {
     assert_eq!(
-        details(&ALL_READY, &topology(), &Story::healthy().0, 10.0),
+        details(&all_ready(), &topology(), &Story::healthy().0, 10.0),
         None
     );
 }

@@ -106,9 +106,9 @@ fn a_slow_host_gets_more_time_until_an_outage_or_an_answer_is_old() {
     story
         .clone()
         .until(105.0 + time)
-        .holds(&Check::Api(ApiIs::Reachable), 0.0);
+        .holds(&Check::new(ApiIs::Reachable), 0.0);
     story.until(105.5 + time).unknown(
-        &Check::Api(ApiIs::Reachable),
+        &Check::new(ApiIs::Reachable),
         0.0,
         "has finished since 105.0 s",
     );

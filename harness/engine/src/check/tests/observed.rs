@@ -133,7 +133,7 @@ fn violated(invariant: &Invariant, story: &Story, since: f64) -> Option<String> 
 
 #[test]
 fn members_agree_when_their_data_is_the_same_at_one_revision() {
-    let check = Check::Etcd(EtcdIs::Healthy { members: 3 });
+    let check = Check::new(EtcdIs::Healthy { members: 3 });
     let looked = |story: Story, at| {
         MASTERS
             .iter()
@@ -153,7 +153,7 @@ fn members_agree_when_their_data_is_the_same_at_one_revision() {
         .hashes(11.5, &all[..2])
         .misses(&check, 10.5, &[behind]);
     story.clone().hashes(11.5, &all[1..]).unknown(
-        &Check::Not(Box::new(check.clone())),
+        &!check.clone(),
         10.5,
         "master1 has not sent its hash",
     );
@@ -176,7 +176,7 @@ fn members_agree_when_their_data_is_the_same_at_one_revision() {
 
 #[test]
 fn etcd_is_leaderless_when_no_member_follows_a_leader() {
-    let check = Check::Etcd(EtcdIs::Leaderless);
+    let check = Check::new(EtcdIs::Leaderless);
     Story::healthy().misses(
         &check,
         10.0,
@@ -215,7 +215,7 @@ fn etcd_is_leaderless_when_no_member_follows_a_leader() {
 
 #[test]
 fn etcd_is_unhealthy_only_if_too_few_members_can_be_healthy() {
-    let sick = |members| Check::Not(Box::new(Check::Etcd(EtcdIs::Healthy { members })));
+    let sick = |members| !Check::new(EtcdIs::Healthy { members });
     let unreached = Story::healthy().silent(11.0, "master3", Silence::Unreached);
     unreached.unknown(&sick(3), 10.0, "cannot reach the etcd member on master3");
     unreached
@@ -228,12 +228,12 @@ fn etcd_is_unhealthy_only_if_too_few_members_can_be_healthy() {
         .silent(11.0, "master2", Silence::Down);
     two.unknown(&sick(2), 10.0, "cannot reach the etcd member on master3");
     two.etcd(12.0, "master3", Ok(("1", 2)))
-        .holds(&Check::Etcd(EtcdIs::Healthy { members: 2 }), 10.0);
+        .holds(&Check::new(EtcdIs::Healthy { members: 2 }), 10.0);
 }
 
 #[test]
 fn etcd_is_alarmed_when_one_member_says_so() {
-    let check = Check::Etcd(EtcdIs::Alarmed);
+    let check = Check::new(EtcdIs::Alarmed);
     Story::healthy().misses(&check, 10.0, &["no etcd member has raised an alarm"]);
     Story::healthy().unknown(&check, 10.5, "has not been checked");
     Story::healthy()
@@ -248,7 +248,7 @@ fn etcd_is_alarmed_when_one_member_says_so() {
 #[test]
 fn an_api_server_is_ready_if_it_says_so() {
     let is = |ready| {
-        Check::Api(ApiIs::Ready {
+        Check::new(ApiIs::Ready {
             on: Target::Machines(vec![name("master1"), name("master2")]),
             ready,
         })
@@ -290,7 +290,7 @@ fn an_api_server_is_ready_if_it_says_so() {
         .readyz(12.0, "master1", Some("refused"))
         .holds(&is(false), 9.0);
     story.unknown(
-        &Check::Api(ApiIs::Ready {
+        &Check::new(ApiIs::Ready {
             on: Target::Chosen(None),
             ready: true,
         }),
@@ -301,7 +301,7 @@ fn an_api_server_is_ready_if_it_says_so() {
 
 #[test]
 fn the_latest_write_since_the_step_began_decides_whether_writes_are_acknowledged() {
-    let check = Check::Writes(WritesAre::Acknowledged);
+    let check = Check::new(WritesAre::Acknowledged);
     let story = Story::default().write(1, 9.0, 11.0, true);
     story.unknown(
         &check,
@@ -319,7 +319,7 @@ fn the_latest_write_since_the_step_began_decides_whether_writes_are_acknowledged
 
 #[test]
 fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
-    let check = Check::Writes(WritesAre::Stopped);
+    let check = Check::new(WritesAre::Stopped);
     let story = Story::default().write(1, 9.0, 10.5, true);
     story.unknown(&check, 10.0, "no write to the API has finished");
     let story = story.write(2, 10.5, 12.0, false);
@@ -379,7 +379,7 @@ fn no_write_is_lost_if_an_audit_of_all_found_them() {
 
 #[test]
 fn a_lease_has_moved_when_a_different_machine_holds_it_than_before_the_fault() {
-    let check = Check::LeaseMoved(LeaseMoved {
+    let check = Check::new(LeaseMoved {
         component: Service::KubeScheduler,
     });
     let story = Story::healthy().leads(10.0, "kube-scheduler", Some("master2"));
@@ -423,7 +423,7 @@ fn a_lease_has_moved_when_a_different_machine_holds_it_than_before_the_fault() {
 #[test]
 fn the_latest_test_decides_if_it_began_after_the_step() {
     let connected = |port| {
-        Check::PodsConnected(PodsConnected {
+        Check::new(PodsConnected {
             of: "sh-cgi".into(),
             port,
         })
@@ -465,7 +465,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
         11.0,
         Judgement::unknown(Obstacle::Cluster, "no answer"),
     );
-    unknown.unknown(&Check::Not(Box::new(connected(8080))), 10.0, "no answer");
+    unknown.unknown(&!connected(8080), 10.0, "no answer");
 }
 
 #[test]
@@ -745,7 +745,7 @@ fn the_api_is_balanced_when_each_master_has_answered_since_the_step_began() {
             .iter()
             .map(|name| MachineName((*name).to_owned()))
             .collect();
-        Check::Api(ApiIs::Balanced {
+        Check::new(ApiIs::Balanced {
             on: Target::Machines(machines),
         })
     };

@@ -406,7 +406,7 @@ impl Story {
 }
 
 pub(in crate::check) const PODS: fn() -> Check = || {
-    Check::DaemonSet(DaemonSet {
+    Check::new(DaemonSet {
         name: "sh-cgi".into(),
         pods: Placement::OnePerMaster,
     })

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::world::{Timeline, Trouble};
 use super::{play, scenario};
-use crate::check::{Invariant, Traffic, invariant, key};
+use crate::check::{Invariant, Traffic, invariant, registry};
 use crate::event::Verdict::{self, Broken, Failed, Passed};
 use crate::syntax::table::Field;
 use quorate_reports::report::Summary;
@@ -49,7 +49,7 @@ fn spellings(field: &Field) -> Vec<String> {
 /// All checks as scenarios write them, each with its negation.
 fn checks() -> Vec<[String; 2]> {
     let mut all = Vec::new();
-    for table in key::INVARIANT
+    for table in registry::INVARIANT
         .tables
         .iter()
         .filter(|table| table.fields[0].name != "not")

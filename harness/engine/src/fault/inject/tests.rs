@@ -1,7 +1,8 @@
 use super::*;
+use crate::fault::tools::{COMMON, REFUSED};
 use crate::machine::attached::Attached;
 use crate::model::Service;
-use crate::process::Command;
+use crate::process::{Command, ProcessError};
 
 /// Injects a fault into two machines that are off, and returns the faults that the end of the run
 /// would revert. The second machine takes longer to say so.

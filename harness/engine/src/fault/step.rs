@@ -1,0 +1,37 @@
+//! A fault with its machines, as a step of a scenario.
+
+use std::fmt;
+
+use super::registry::KEYS;
+use super::rules::describe;
+use crate::model::{Target, Verb};
+use crate::syntax::problem::Problems;
+use crate::syntax::target::Scope;
+use crate::syntax::yaml::Node;
+
+/// A step that injects or reverts a fault.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fault {
+    /// What it does.
+    pub verb: Verb,
+    /// On which machines.
+    pub on: Target,
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&describe(&self.verb, &self.on))
+    }
+}
+
+/// Reads the value of a step that injects or reverts a fault.
+pub(crate) fn decode(
+    key: &str,
+    value: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Fault> {
+    let key = KEYS.iter().find(|known| known.name() == key)?;
+    let (verb, on) = key.decode(value, scope, problems)?;
+    Some(Fault { verb, on })
+}
