@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use quorate_machines::artifact::{Form, Request, node_image};
+use quorate_machines::artifact::{Form, SoftwareRequest, node_image};
 use quorate_machines::machine::network::Reservation;
 use quorate_model::event::{Verdict, What};
 use quorate_model::record::Recorder;
@@ -33,7 +33,7 @@ impl Tutorial {
             .build()
             .unwrap();
         let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
-        let request = Request::default();
+        let request = SoftwareRequest::default();
         let image = runtime
             .block_on(node_image(Form::Image, &request, &recorder, &cancel))
             .unwrap()

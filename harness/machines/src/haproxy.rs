@@ -158,7 +158,7 @@ fn moved_lines(
     let balancer = listens_on(topology);
     let mut changed = BTreeMap::new();
     for section in sections {
-        for Line { at, words } in &section.lines {
+        for ConfigLine { at, words } in &section.lines {
             // The place of the address, and what takes the place of one outside.
             let (place, own) = match words[0] {
                 "bind" if section.at == frontend.at => (1, balancer),
@@ -198,7 +198,7 @@ fn master_lines(api: &Section<'_>, topology: &Topology) -> BTreeMap<usize, Strin
         .masters()
         .map(|it| (it.name.as_str(), it.ip.to_string()))
         .collect();
-    let mut servers: Vec<&Line<'_>> = api.servers().collect();
+    let mut servers: Vec<&ConfigLine<'_>> = api.servers().collect();
     // An address can have a prefix such as `ipv4@`, and a port.
     let is_master = |address: &str| {
         address
@@ -214,7 +214,7 @@ fn master_lines(api: &Section<'_>, topology: &Topology) -> BTreeMap<usize, Strin
     let lines = servers
         .iter()
         .enumerate()
-        .map(|(index, Line { at, words })| {
+        .map(|(index, ConfigLine { at, words })| {
             // More masters than servers: the others get the settings of the last one.
             let count = if index == last { masters.len() } else { 1 };
             let line = |(nth, (name, ip)): (usize, &(&str, String))| {
@@ -251,7 +251,7 @@ fn master_lines(api: &Section<'_>, topology: &Topology) -> BTreeMap<usize, Strin
 
 /// A line without its comment, as words.
 #[derive(Debug, Clone)]
-struct Line<'a> {
+struct ConfigLine<'a> {
     at: usize,
     words: Vec<&'a str>,
 }
@@ -262,9 +262,9 @@ struct Section<'a> {
     at: usize,
     kind: &'a str,
     name: &'a str,
-    lines: Vec<Line<'a>>,
+    lines: Vec<ConfigLine<'a>>,
     /// The lines of the last `defaults` before it.
-    defaults: Rc<[Line<'a>]>,
+    defaults: Rc<[ConfigLine<'a>]>,
 }
 
 fn begins_section(word: &str) -> bool {
@@ -275,7 +275,7 @@ fn begins_section(word: &str) -> bool {
 
 fn sections(text: &str) -> Vec<Section<'_>> {
     let mut sections: Vec<Section<'_>> = Vec::new();
-    let mut defaults: Rc<[Line<'_>]> = Rc::default();
+    let mut defaults: Rc<[ConfigLine<'_>]> = Rc::default();
     for (at, line) in text.lines().enumerate() {
         let words = line
             .split_whitespace()
@@ -296,7 +296,7 @@ fn sections(text: &str) -> Vec<Section<'_>> {
             });
         } else if let Some(section) = sections.last_mut() {
             // HAProxy itself refuses a line outside of a section.
-            section.lines.push(Line { at, words });
+            section.lines.push(ConfigLine { at, words });
         }
     }
     sections
@@ -304,18 +304,18 @@ fn sections(text: &str) -> Vec<Section<'_>> {
 
 impl<'a> Section<'a> {
     /// The lines that begin with these words.
-    fn all(&self, words: &[&str]) -> impl Iterator<Item = &Line<'a>> {
+    fn all(&self, words: &[&str]) -> impl Iterator<Item = &ConfigLine<'a>> {
         self.lines
             .iter()
             .filter(move |line| line.words.starts_with(words))
     }
 
-    fn servers(&self) -> impl Iterator<Item = &Line<'a>> {
+    fn servers(&self) -> impl Iterator<Item = &ConfigLine<'a>> {
         self.all(&["server"]).filter(|line| line.words.len() > 2)
     }
 
     /// The last line with a setting here, or else in the `defaults`.
-    fn setting(&self, words: &[&str]) -> Option<&Line<'a>> {
+    fn setting(&self, words: &[&str]) -> Option<&ConfigLine<'a>> {
         self.all(words).last().or_else(|| {
             self.defaults
                 .iter()
@@ -343,7 +343,7 @@ fn bad(line: usize, problem: impl Into<String>, fix: impl Into<String>) -> BadHa
 }
 
 /// Fails if there is such a line.
-fn refuse(line: Option<&Line<'_>>, problem: &str, fix: &str) -> Result<(), BadHaproxy> {
+fn refuse(line: Option<&ConfigLine<'_>>, problem: &str, fix: &str) -> Result<(), BadHaproxy> {
     line.map_or(Ok(()), |line| Err(bad(line.at, problem, fix)))
 }
 
@@ -454,13 +454,13 @@ fn check_frontend(
 
 /// The line that rejects everybody who is not in a list of addresses, if there is one, and the list
 /// lacks this network.
-fn allow_list<'a, 'b>(section: &'a Section<'b>, network: Ipv4Net) -> Option<&'a Line<'b>> {
+fn allow_list<'a, 'b>(section: &'a Section<'b>, network: Ipv4Net) -> Option<&'a ConfigLine<'b>> {
     let acls = section
         .all(&["acl"])
         .filter(|line| line.words.get(2) == Some(&"src"));
     let acls: BTreeSet<&str> = acls.map(|line| line.words[1]).collect();
     let names_source = |word: &str| word == "src" || acls.contains(word.trim_start_matches('!'));
-    let by_source = |line: &Line<'_>| line.words.iter().any(|word| names_source(word));
+    let by_source = |line: &ConfigLine<'_>| line.words.iter().any(|word| names_source(word));
     let listed = section
         .lines
         .iter()
@@ -512,7 +512,7 @@ fn check_size(text: &str) -> Result<(), BadHaproxy> {
 
 /// Fails at a line that Quorate or HAProxy 2.6 does not support.
 fn check_keywords(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
-    for Line { at, words } in sections.iter().flat_map(|section| &section.lines) {
+    for ConfigLine { at, words } in sections.iter().flat_map(|section| &section.lines) {
         if let Some((_, name)) = words.iter().find_map(|word| word.split_once("${")) {
             let name = name.split('}').next().unwrap_or_default();
             let problem =
@@ -579,7 +579,7 @@ fn check_servers(sections: &[Section<'_>], api: &Section<'_>) -> Result<(), BadH
         "API servers do not understand the PROXY protocol",
         "remove `send-proxy`",
     )?;
-    let other_port = |line: &&Line<'_>| {
+    let other_port = |line: &&ConfigLine<'_>| {
         let own = line
             .words
             .get(2)
@@ -593,7 +593,7 @@ fn check_servers(sections: &[Section<'_>], api: &Section<'_>) -> Result<(), BadH
         problem,
         "remove `port` and its number",
     )?;
-    let is_unverified = |line: &Line<'_>| {
+    let is_unverified = |line: &ConfigLine<'_>| {
         line.words.contains(&"verify") || line.words == ["ssl-server-verify", "none"]
     };
     let global = sections
@@ -608,7 +608,7 @@ fn check_servers(sections: &[Section<'_>], api: &Section<'_>) -> Result<(), BadH
             "write `verify none` after `check-ssl`",
         )?;
     }
-    let has_secret = |line: &&Line<'_>| {
+    let has_secret = |line: &&ConfigLine<'_>| {
         (line.words[0].ends_with("check") || line.words[0] == "option")
             && line
                 .words
@@ -679,7 +679,7 @@ fn check_values(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
 }
 
 /// The word after an option.
-fn option<'a>(line: &Line<'a>, name: &str) -> Option<&'a str> {
+fn option<'a>(line: &ConfigLine<'a>, name: &str) -> Option<&'a str> {
     line.words
         .iter()
         .skip_while(|word| **word != name)
@@ -761,7 +761,7 @@ impl Behavior {
         let first = api
             .servers()
             .min_by_key(|server| server.words.contains(&"backup"));
-        let servers: Vec<&Line<'_>> = first
+        let servers: Vec<&ConfigLine<'_>> = first
             .into_iter()
             .chain(api.setting(&["default-server"]))
             .collect();

@@ -269,20 +269,20 @@ impl Command {
         let tail = tail(&output);
         let log = self.log.clone();
         match ended {
-            Ended::Itself if status.success() => Ok(output),
-            Ended::Itself => Err(ProcessError::Status {
+            ProcessEnd::Itself if status.success() => Ok(output),
+            ProcessEnd::Itself => Err(ProcessError::Status {
                 command,
                 status,
                 tail,
                 log,
             }),
-            Ended::Deadline => Err(ProcessError::Deadline {
+            ProcessEnd::Deadline => Err(ProcessError::Deadline {
                 command,
                 deadline: self.limit(),
                 tail,
                 log,
             }),
-            Ended::Cancelled => Err(ProcessError::Cancelled { command }),
+            ProcessEnd::Cancelled => Err(ProcessError::Cancelled { command }),
         }
     }
 
@@ -291,16 +291,16 @@ impl Command {
         &self,
         running: &mut Running,
         cancel: &CancellationToken,
-    ) -> std::io::Result<Ended> {
+    ) -> std::io::Result<ProcessEnd> {
         let group = Arc::clone(&running.group);
         let mut finished = pin!(running.finish(self.kills_leftovers));
         let reason = tokio::select! {
             biased;
             in_time = timeout(self.limit(), &mut finished) => match in_time {
-                Ok(result) => return result.map(|()| Ended::Itself),
-                Err(_) => Ended::Deadline,
+                Ok(result) => return result.map(|()| ProcessEnd::Itself),
+                Err(_) => ProcessEnd::Deadline,
             },
-            () = cancel.cancelled() => Ended::Cancelled,
+            () = cancel.cancelled() => ProcessEnd::Cancelled,
         };
         group.terminate();
         match timeout(GRACE, finished).await {
@@ -377,7 +377,7 @@ impl Command {
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Ended {
+enum ProcessEnd {
     Itself,
     Deadline,
     Cancelled,

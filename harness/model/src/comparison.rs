@@ -22,7 +22,7 @@ pub struct Comparison {
     /// How many new runs are needed to tell a change from chance. Only set if there are fewer.
     pub needed: Option<usize>,
     /// The result for each figure.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<FigureResult>,
 }
 
 /// One side of a comparison.
@@ -50,7 +50,8 @@ pub struct Difference {
 /// The result for one figure.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Finding {
+#[schemars(rename = "Finding")]
+pub struct FigureResult {
     /// Id of the figure.
     pub figure: String,
     /// Unit of all values except `p`.
@@ -66,7 +67,7 @@ pub struct Finding {
     /// Probability that chance alone makes any figure differ this much.
     pub p: Option<f64>,
     /// The conclusion.
-    pub judgement: Judgement,
+    pub judgement: Conclusion,
 }
 
 /// The distribution of some values.
@@ -116,7 +117,8 @@ impl Spread {
 /// What a comparison concludes about a figure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Judgement {
+#[schemars(rename = "Judgement")]
+pub enum Conclusion {
     /// Worse by more than is allowed, and not by chance.
     Regressed,
     /// Worse, not by chance, but within the limit.
@@ -136,11 +138,11 @@ impl Comparison {
     pub fn regressed(&self) -> bool {
         self.findings
             .iter()
-            .any(|finding| finding.judgement == Judgement::Regressed)
+            .any(|finding| finding.judgement == Conclusion::Regressed)
     }
 }
 
-impl std::fmt::Display for Judgement {
+impl std::fmt::Display for Conclusion {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Regressed => "REGRESSED",

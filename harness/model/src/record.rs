@@ -21,11 +21,11 @@ pub struct Recorder {
     epoch: Instant,
     /// The same by the host's clock, if that must follow tokio's clock, which tests can pause.
     simulated: Option<Timestamp>,
-    log: Arc<Mutex<Log>>,
+    log: Arc<Mutex<LogWriter>>,
 }
 
 #[derive(Debug, Default)]
-struct Log {
+struct LogWriter {
     file: Option<File>,
     failure: Option<Arc<std::io::Error>>,
     followers: Vec<mpsc::UnboundedSender<Event>>,
@@ -56,9 +56,9 @@ impl Recorder {
         Self {
             epoch: Instant::now(),
             simulated: None,
-            log: Arc::new(Mutex::new(Log {
+            log: Arc::new(Mutex::new(LogWriter {
                 file,
-                ..Log::default()
+                ..LogWriter::default()
             })),
         }
     }
@@ -170,7 +170,7 @@ impl Recorder {
         }
     }
 
-    fn log(&self) -> MutexGuard<'_, Log> {
+    fn log(&self) -> MutexGuard<'_, LogWriter> {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

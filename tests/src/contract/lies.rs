@@ -12,7 +12,7 @@ use quorate_machines::machine::MachineError;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::finding::Finding;
 use quorate_machines::machine::host::Host;
-use quorate_machines::machine::power::{Link, Observed, Power, Switch};
+use quorate_machines::machine::power::{Link, MachineState, Power, Switch};
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::site::Site;
 use quorate_machines::machine::vagrant::Vagrant;
@@ -291,16 +291,16 @@ impl Power for Liar {
         self.honest.lacks(capability).await
     }
 
-    async fn state(&self, id: &str) -> Result<Observed, MachineError> {
+    async fn state(&self, id: &str) -> Result<MachineState, MachineError> {
         let observed = self.honest.state(id).await?;
         Ok(if self.tells(Lie::ReportsRunning) {
-            Observed {
+            MachineState {
                 state: State::Running,
                 since: None,
                 ..observed
             }
         } else if self.tells(Lie::HidesRestarts) {
-            Observed {
+            MachineState {
                 proof: format!("container is {}", observed.state),
                 ..observed
             }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use quorate_engine::run::store::{Alive, Entry, Folder};
 use quorate_engine::scenario::{LoadOptions, Rendering, load_topology};
-use quorate_machines::artifact::{Request, node_image};
+use quorate_machines::artifact::{SoftwareRequest, node_image};
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::network::{Reservation, reserve as reserve_network};
 use quorate_machines::machine::provider::Provider;
@@ -71,7 +71,7 @@ impl Rig {
         let reservation =
             reserve_network(&Host::here(), real_provider.as_ref(), &mut topology).await;
         let recorder = Recorder::unwritten();
-        let (form, request) = (real_provider.form(false), Request::default());
+        let (form, request) = (real_provider.form(false), SoftwareRequest::default());
         let image = node_image(form, &request, &recorder, cancel)
             .await
             .map_err(message)?;

@@ -7,8 +7,8 @@ use ipnet::Ipv4Net;
 use tokio_util::sync::CancellationToken;
 
 use super::Exit;
-use super::software::Software;
-use crate::artifact::Request;
+use super::software::SoftwareArgs;
+use crate::artifact::SoftwareRequest;
 use crate::machine::doctor;
 use crate::machine::finding::Finding;
 use crate::machine::host::Host;
@@ -39,7 +39,7 @@ pub(crate) struct Args {
     #[arg(long)]
     json: bool,
     #[command(flatten, next_help_heading = "Software")]
-    software: Software,
+    software: SoftwareArgs,
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
@@ -51,13 +51,13 @@ pub(crate) async fn run(args: Args) -> Exit {
         doctor::examine(&Host::here(), args.provider.as_deref(), &topology).await?;
     examination.host.extend(killed_runs());
     let kubernetes = topology.recipe().map(|recipe| recipe.kubernetes.clone());
-    let request = Request {
+    let request = SoftwareRequest {
         version: kubernetes
             .as_ref()
             .and_then(|kubernetes| kubernetes.version.clone()),
         calico: kubernetes.and_then(|kubernetes| kubernetes.network_plugin.into_calico()),
         sources: args.software.sources(),
-        ..Request::default()
+        ..SoftwareRequest::default()
     };
     examination.kubernetes = request
         .default_kubernetes(&CancellationToken::new())

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use tokio_util::sync::CancellationToken;
 
-use super::software::Software;
+use super::software::SoftwareArgs;
 use super::{Exit, fail};
-use crate::artifact::{self, Calico, Form, NodeImage, Programs, Request};
+use crate::artifact::{self, Calico, Form, NodeImage, Programs, SoftwareRequest};
 use crate::event::{Phase, Verdict};
 use crate::machine::provider::Provider;
 use crate::machine::site::VmBox;
@@ -41,7 +41,7 @@ pub(crate) struct Args {
     )]
     vm_box: Option<String>,
     #[command(flatten, next_help_heading = "Software")]
-    software: Software,
+    software: SoftwareArgs,
     /// Prepare an upgrade from this Kubernetes version, as `quorate run upgrade --from VERSION`
     /// needs it
     #[arg(long, value_name = "VERSION")]
@@ -57,7 +57,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         .as_ref()
         .map(|from| from.upgrade(wanted.as_ref()))
         .transpose()?;
-    let request = Request {
+    let request = SoftwareRequest {
         sources: args.software.sources(),
         version: upgraded.or(wanted),
         upgrade: args.from.map(|from| artifact::Upgrade {
@@ -68,7 +68,7 @@ pub(crate) async fn run(args: Args) -> Exit {
             .software
             .network_plugin
             .and_then(NetworkPlugin::into_calico),
-        ..Request::default()
+        ..SoftwareRequest::default()
     };
     let recorder = Recorder::unwritten();
     let terminal = Terminal::new(Mode::Normal).follow(&recorder);
@@ -106,7 +106,7 @@ pub(crate) async fn run(args: Args) -> Exit {
 async fn fetch(
     provider: &dyn Provider,
     vm_box: Option<&str>,
-    request: &Request,
+    request: &SoftwareRequest,
     recorder: &Recorder,
     cancel: &CancellationToken,
 ) -> Result<NodeImage, Box<dyn Error>> {

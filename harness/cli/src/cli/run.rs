@@ -11,7 +11,7 @@ use quorate_reports::series::Series;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::software::Software;
+use super::software::SoftwareArgs;
 use super::{Exit, print_problems, retention};
 use crate::event::Verdict;
 use crate::model::KubernetesVersion;
@@ -98,7 +98,7 @@ pub(crate) struct Args {
     fresh: bool,
 
     #[command(flatten, next_help_heading = "Software")]
-    software: Software,
+    software: SoftwareArgs,
     /// Start an upgrade from this Kubernetes version, instead of the minor release before --to
     #[arg(long, value_name = "VERSION", conflicts_with = "cluster")]
     from: Option<KubernetesVersion>,

@@ -2,12 +2,12 @@
 
 use ipnet::Ipv4Net;
 
-use crate::artifact::{Source, Sources};
+use crate::artifact::{SoftwareSource, Sources};
 use crate::model::{KubernetesVersion, NetworkPlugin};
 use crate::scenario::LoadOptions;
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Software {
+pub(super) struct SoftwareArgs {
     /// Use this Kubernetes version, such as 1.34.3, or 1.34 for its newest patch release
     ///
     /// Default: the version in the topology, or else 1.37, or 1.34 or 1.20.2 if it cannot be
@@ -46,7 +46,7 @@ struct SourceOptions {
         value_name = "SOURCE",
         hide_short_help = true
     )]
-    kubernetes_from: Vec<Source>,
+    kubernetes_from: Vec<SoftwareSource>,
     /// Get etcd from here, in the format of --kubernetes-from
     #[arg(
         long,
@@ -55,7 +55,7 @@ struct SourceOptions {
         value_name = "SOURCE",
         hide_short_help = true
     )]
-    etcd_from: Vec<Source>,
+    etcd_from: Vec<SoftwareSource>,
     /// Get containerd, the container runtime, from here, in the format of --kubernetes-from
     #[arg(
         long,
@@ -64,7 +64,7 @@ struct SourceOptions {
         value_name = "SOURCE",
         hide_short_help = true
     )]
-    containerd_from: Vec<Source>,
+    containerd_from: Vec<SoftwareSource>,
     /// Get CoreDNS, the DNS of clusters, from here, in the format of --kubernetes-from
     #[arg(
         long,
@@ -73,7 +73,7 @@ struct SourceOptions {
         value_name = "SOURCE",
         hide_short_help = true
     )]
-    coredns_from: Vec<Source>,
+    coredns_from: Vec<SoftwareSource>,
     /// Get Calico from here, in the format of --kubernetes-from
     #[arg(
         long,
@@ -82,10 +82,10 @@ struct SourceOptions {
         value_name = "SOURCE",
         hide_short_help = true
     )]
-    calico_from: Vec<Source>,
+    calico_from: Vec<SoftwareSource>,
 }
 
-impl Software {
+impl SoftwareArgs {
     /// Where to get the software.
     pub(super) fn sources(&self) -> Sources {
         Sources {
@@ -111,7 +111,7 @@ impl Software {
 
     /// Each option with its value, if it has one.
     pub(super) fn written(&self) -> Vec<(&'static str, Option<String>)> {
-        let joined = |sources: &[Source]| {
+        let joined = |sources: &[SoftwareSource]| {
             let names: Vec<String> = sources.iter().map(ToString::to_string).collect();
             Some(names.join(",")).filter(|names| !names.is_empty())
         };

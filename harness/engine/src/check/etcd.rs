@@ -125,7 +125,7 @@ impl Definition for EtcdIs {
 }
 
 /// What is known about the member on a machine.
-enum Member<'a> {
+enum MemberState<'a> {
     /// It reported this status.
     Answers(&'a Etcd),
     /// It runs, but does not answer, for this reason. Nobody knows what it thinks.
@@ -135,7 +135,7 @@ enum Member<'a> {
     Unknown(Doubt),
 }
 
-fn member<'a>(name: &str, history: &'a History, since: f64) -> Member<'a> {
+fn member<'a>(name: &str, history: &'a History, since: f64) -> MemberState<'a> {
     let what = format!("the etcd member on {name}");
     let status: &Etcd = match evidence::latest(
         &what,
@@ -145,15 +145,15 @@ fn member<'a>(name: &str, history: &'a History, since: f64) -> Member<'a> {
         since,
     ) {
         Ok(status) => status,
-        Err(doubt) => return Member::Unknown(doubt),
+        Err(doubt) => return MemberState::Unknown(doubt),
     };
     let error = status.error.as_deref().unwrap_or("no reason given");
     match (status.silence, history.halted(name)) {
-        (None, _) => Member::Answers(status),
-        (Some(_), Some(state)) => Member::Down(format!("its machine is {state}")),
-        (Some(Silence::Down), None) => Member::Down(error.to_owned()),
-        (Some(Silence::Mute), None) => Member::Mute(error),
-        (Some(Silence::Unreached), None) => Member::Unknown(Doubt::new(
+        (None, _) => MemberState::Answers(status),
+        (Some(_), Some(state)) => MemberState::Down(format!("its machine is {state}")),
+        (Some(Silence::Down), None) => MemberState::Down(error.to_owned()),
+        (Some(Silence::Mute), None) => MemberState::Mute(error),
+        (Some(Silence::Unreached), None) => MemberState::Unknown(Doubt::new(
             Obstacle::Quorate,
             format!("cannot reach {what}: {error}"),
         )),
@@ -164,7 +164,7 @@ fn member<'a>(name: &str, history: &'a History, since: f64) -> Member<'a> {
 /// removed do not matter.
 fn healthy(
     members: usize,
-    all: &[(&str, Member<'_>)],
+    all: &[(&str, MemberState<'_>)],
     history: &History,
     since: f64,
 ) -> Result<Judgement, Doubt> {
@@ -178,22 +178,22 @@ fn healthy(
             Judgement::False(format!("the etcd member on {name} is unhealthy: {error}"))
         };
         match member {
-            Member::Unknown(doubt) => others.push(doubt.clone().into()),
-            Member::Mute(error) => others.push(unhealthy(error)),
-            Member::Down(proof) => others.push(unhealthy(proof)),
-            Member::Answers(status) if !status.healthy => {
+            MemberState::Unknown(doubt) => others.push(doubt.clone().into()),
+            MemberState::Mute(error) => others.push(unhealthy(error)),
+            MemberState::Down(proof) => others.push(unhealthy(proof)),
+            MemberState::Answers(status) if !status.healthy => {
                 let error = status.error.as_deref().unwrap_or("it has no leader");
                 others.push(unhealthy(&named(error, |id| {
                     history.members.get(id).cloned()
                 })));
             }
-            Member::Answers(status) if status.members != Some(members) => {
+            MemberState::Answers(status) if status.members != Some(members) => {
                 let knows = status.members.unwrap_or_default();
                 wrong.push(Judgement::False(format!(
                     "the etcd member on {name} knows {knows} members, not {members}"
                 )));
             }
-            Member::Answers(status) => {
+            MemberState::Answers(status) => {
                 serving.push(*name);
                 leaders.extend(
                     status
@@ -285,38 +285,40 @@ fn called(history: &History, id: &str) -> String {
 }
 
 /// Whether a member follows no leader.
-fn leaderless(name: &str, member: &Member<'_>, history: &History) -> Judgement {
+fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Judgement {
     match member {
-        Member::Answers(Etcd { leader: None, .. }) | Member::Down(_) => Judgement::True,
-        Member::Answers(Etcd { leader, member, .. }) if leader == member => {
+        MemberState::Answers(Etcd { leader: None, .. }) | MemberState::Down(_) => Judgement::True,
+        MemberState::Answers(Etcd { leader, member, .. }) if leader == member => {
             Judgement::False(format!("the etcd member on {name} leads"))
         }
-        Member::Answers(Etcd {
+        MemberState::Answers(Etcd {
             leader: Some(leader),
             ..
         }) => Judgement::False(format!(
             "the etcd member on {name} follows {}",
             called(history, leader)
         )),
-        Member::Mute(error) => {
+        MemberState::Mute(error) => {
             let reason =
                 format!("the etcd member on {name} does not say whether it has a leader: {error}");
             Judgement::unknown(Obstacle::Cluster, reason)
         }
-        Member::Unknown(doubt) => doubt.clone().into(),
+        MemberState::Unknown(doubt) => doubt.clone().into(),
     }
 }
 
 /// Whether a member has raised an alarm. Each member that has a leader knows the alarms of all.
-fn alarmed(all: &[(&str, Member<'_>)]) -> Result<Judgement, Doubt> {
+fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Judgement, Doubt> {
     let mut is_known = false;
     let mut doubts = Vec::new();
     for (_, member) in all {
         match member {
-            Member::Answers(status) if !status.alarms.is_empty() => return Ok(Judgement::True),
-            Member::Answers(status) => is_known |= status.leader.is_some(),
-            Member::Unknown(doubt) => doubts.push(doubt.clone()),
-            Member::Mute(_) | Member::Down(_) => {}
+            MemberState::Answers(status) if !status.alarms.is_empty() => {
+                return Ok(Judgement::True);
+            }
+            MemberState::Answers(status) => is_known |= status.leader.is_some(),
+            MemberState::Unknown(doubt) => doubts.push(doubt.clone()),
+            MemberState::Mute(_) | MemberState::Down(_) => {}
         }
     }
     if is_known {

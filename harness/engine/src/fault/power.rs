@@ -15,7 +15,7 @@ use super::registry::VerbExt;
 use super::tools::FaultTools;
 use crate::machine::MachineError;
 use crate::machine::capability::Capability;
-use crate::machine::power::{Observed, State};
+use crate::machine::power::{MachineState, State};
 use crate::model::{MachineName, Service, Verb};
 use crate::process::ProcessError;
 use crate::written;
@@ -163,7 +163,7 @@ async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> R
         tools.fleet.record_state(machine, observed.clone());
     }
     switched?;
-    let Observed { state, proof, .. } = observed?;
+    let MachineState { state, proof, .. } = observed?;
     // Every boot has its own time in the proof, so a reboot that changed nothing did not happen.
     if state != to || proof == before.proof {
         return Err(FaultError::Other(format!(
@@ -198,7 +198,10 @@ async fn tell_provider(
 }
 
 /// The state of a machine that a killed run may have told to shut down. It may still be doing so.
-async fn state_after_shutdown(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Observed> {
+async fn state_after_shutdown(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+) -> Result<MachineState> {
     loop {
         let observed = tools.fleet.state(machine, tools.cancel).await?;
         let stays = async {
@@ -227,7 +230,7 @@ async fn settled(
     machine: &MachineName,
     wanted: State,
     cancel: &CancellationToken,
-) -> Result<Observed, MachineError> {
+) -> Result<MachineState, MachineError> {
     let end = Instant::now() + SETTLE;
     loop {
         let observed = tools.fleet.state(machine, cancel).await?;

@@ -32,7 +32,7 @@ fn helper<'a>(tools: &FaultTools<'a>, machine: &MachineName) -> Result<&'a Machi
         })
 }
 
-async fn list(tools: &FaultTools<'_>, helper: &MachineName) -> Result<Vec<Member>> {
+async fn list(tools: &FaultTools<'_>, helper: &MachineName) -> Result<Vec<ListedMember>> {
     let mut answer = etcd::ask(tools, helper, "cluster/member/list", json!({})).await?;
     let members = serde_json::from_value(answer["members"].take());
     members.map_err(|error| FaultError::Other(format!("cannot read the members of etcd: {error}")))
@@ -94,7 +94,7 @@ async fn replace(
 
 /// A member as etcd lists it.
 #[derive(Debug, Deserialize)]
-struct Member {
+struct ListedMember {
     #[serde(rename = "ID")]
     id: String,
     /// Empty until the member has started.

@@ -40,7 +40,7 @@ impl fmt::Display for Subject {
     }
 }
 
-type ActiveFault = (Subject, Verb);
+type PlannedFault = (Subject, Verb);
 
 /// The state of the cluster between two steps.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ pub(super) struct Walk<'a> {
     topology: &'a Topology,
     active: ActiveFaults<Subject>,
     /// All faults so far, each with the line of its step.
-    injected: Vec<(ActiveFault, u32)>,
+    injected: Vec<(PlannedFault, u32)>,
     /// The choices so far.
     choices: Vec<Subject>,
     /// Whether a procedure of the user's has run. It can revert faults, and change what the
@@ -140,7 +140,7 @@ impl<'a> Walk<'a> {
                 .0
                 .retain(|(on, fault)| fault != verb || !subjects.contains(on));
             let inverse = fault::inverse(verb);
-            let ends_too = |(on, other): &&ActiveFault| {
+            let ends_too = |(on, other): &&PlannedFault| {
                 subjects.contains(on) && fault::inverse(other) == inverse
             };
             if let Some(other) = self.active.0.iter().find(ends_too) {
@@ -238,7 +238,7 @@ impl<'a> Walk<'a> {
             .filter(|(subject, _)| self.includes(&on, subject))
             .collect();
         if !faults.is_empty() {
-            let name = |fault: &&ActiveFault| {
+            let name = |fault: &&PlannedFault| {
                 let on: &dyn fmt::Display = match &fault.0 {
                     Subject::Machine(name) => name,
                     Subject::Chosen(part, ..) => part,
@@ -558,7 +558,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The minimum number of machines of a role with these faults.
-    fn at_least(&self, role: Role, faults: &[&ActiveFault]) -> usize {
+    fn at_least(&self, role: Role, faults: &[&PlannedFault]) -> usize {
         let (named, chosen) = self.count(role, faults.iter().map(|(subject, _)| subject));
         named.max(chosen)
     }
@@ -643,7 +643,7 @@ impl<'a> Walk<'a> {
     /// Reverts all faults on these machines that `restore` can revert. Some of the machines may
     /// have no fault.
     fn restore(&mut self, subjects: &[Subject]) -> Result<(), Problem> {
-        let ends = |(subject, verb): &ActiveFault| {
+        let ends = |(subject, verb): &PlannedFault| {
             fault::inverse(verb) == Some(Verb::Restore) && self.includes(subjects, subject)
         };
         let (restored, rest): (Vec<_>, Vec<_>) = self.active.0.iter().cloned().partition(ends);
@@ -662,7 +662,7 @@ impl<'a> Walk<'a> {
             .try_for_each(|subject| self.is_running(subject))?;
         for (subject, verb) in &restored {
             let needed = verb.spec().needs_to_restore;
-            let is_stopped = |(on, other): &&ActiveFault| {
+            let is_stopped = |(on, other): &&PlannedFault| {
                 on == subject
                     && matches!(other, Verb::StopService { service } if needed.contains(service))
             };
@@ -680,7 +680,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The line of the step that injected an active fault.
-    fn line(&self, active: &ActiveFault) -> u32 {
+    fn line(&self, active: &PlannedFault) -> u32 {
         self.injected
             .iter()
             .rfind(|(fault, _)| fault == active)
@@ -712,14 +712,14 @@ impl<'a> Walk<'a> {
     }
 
     /// The advice to revert faults before this step.
-    fn revert_first(&self, faults: &[&ActiveFault]) -> String {
+    fn revert_first(&self, faults: &[&PlannedFault]) -> String {
         format!("write {} before this step", self.undo(faults))
     }
 
     /// The steps that revert faults. If nothing names the machines of a choice, this includes how
     /// to name them.
-    fn undo(&self, faults: &[&ActiveFault]) -> String {
-        let undo = |(subject, verb): &&ActiveFault| {
+    fn undo(&self, faults: &[&PlannedFault]) -> String {
+        let undo = |(subject, verb): &&PlannedFault| {
             let mut naming = String::new();
             let on: &str = match subject {
                 Subject::Machine(name) => name.as_str(),

@@ -15,11 +15,11 @@ use crate::check::{Doubt, Obstacle};
 pub(crate) struct NoAnswer {
     /// The error with its causes, in one line.
     pub(super) reason: String,
-    pub(super) cause: Cause,
+    pub(super) cause: NoAnswerCause,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(super) enum NoAnswerCause {
     /// The connection was refused.
     Refused,
     /// The server took too long, reported an error of its own, or has an expired certificate.
@@ -35,13 +35,13 @@ impl NoAnswer {
     pub(crate) fn own(error: &dyn Error) -> Self {
         Self {
             reason: chain(error),
-            cause: Cause::Host,
+            cause: NoAnswerCause::Host,
         }
     }
 
     /// What kept Quorate from looking, if it needed the answer for that.
     pub(crate) fn obstacle(&self) -> Obstacle {
-        if self.cause == Cause::Host {
+        if self.cause == NoAnswerCause::Host {
             Obstacle::Quorate
         } else {
             Obstacle::Cluster
@@ -67,12 +67,12 @@ pub(crate) async fn within<T, E: Error + 'static>(
         }),
         Err(_) => Err(NoAnswer {
             reason: format!("no {awaited} within {timeout:?}"),
-            cause: Cause::Server,
+            cause: NoAnswerCause::Server,
         }),
     }
 }
 
-fn cause(error: &(dyn Error + 'static)) -> Cause {
+fn cause(error: &(dyn Error + 'static)) -> NoAnswerCause {
     /// The host has run out of files, memory or ports.
     const EXHAUSTED: [Errno; 5] = [
         Errno::MFILE,
@@ -85,17 +85,17 @@ fn cause(error: &(dyn Error + 'static)) -> Cause {
         .downcast_ref::<RequestError>()
         .is_some_and(RequestError::is_server_error)
     {
-        return Cause::Server;
+        return NoAnswerCause::Server;
     }
     let mut causes = std::iter::successors(Some(error), |error| (*error).source());
     match causes.find_map(|cause| cause.downcast_ref::<io::Error>()) {
-        Some(error) if error.kind() == ErrorKind::ConnectionRefused => Cause::Refused,
+        Some(error) if error.kind() == ErrorKind::ConnectionRefused => NoAnswerCause::Refused,
         Some(error)
             if Errno::from_io_error(error).is_some_and(|errno| EXHAUSTED.contains(&errno)) =>
         {
-            Cause::Host
+            NoAnswerCause::Host
         }
-        _ => Cause::Other,
+        _ => NoAnswerCause::Other,
     }
 }
 
@@ -121,10 +121,10 @@ mod tests {
     #[test]
     fn an_exhausted_host_is_not_blamed_on_the_server() {
         let connecting = |errno: Errno| cause(&RequestError::Connect(errno.into()));
-        assert_eq!(connecting(Errno::MFILE), Cause::Host);
-        assert_eq!(connecting(Errno::CONNREFUSED), Cause::Refused);
-        assert_eq!(connecting(Errno::HOSTUNREACH), Cause::Other);
-        assert_eq!(cause(&RequestError::Status(503)), Cause::Server);
-        assert_eq!(cause(&RequestError::Status(403)), Cause::Other);
+        assert_eq!(connecting(Errno::MFILE), NoAnswerCause::Host);
+        assert_eq!(connecting(Errno::CONNREFUSED), NoAnswerCause::Refused);
+        assert_eq!(connecting(Errno::HOSTUNREACH), NoAnswerCause::Other);
+        assert_eq!(cause(&RequestError::Status(503)), NoAnswerCause::Server);
+        assert_eq!(cause(&RequestError::Status(403)), NoAnswerCause::Other);
     }
 }

@@ -15,7 +15,7 @@ const PAGE: u32 = 500;
 const EXAMPLES: usize = 5;
 
 #[derive(Debug, Default)]
-struct Found {
+struct FoundWrites {
     /// The revision of each object except the register.
     objects: BTreeMap<String, u64>,
     /// The number of the last write to the register.
@@ -50,9 +50,9 @@ pub(super) async fn read(
 
 /// A list without a revision is read from etcd with a quorum, and all its pages have the same
 /// revision.
-async fn list(client: Client) -> Result<Found, kube::Error> {
+async fn list(client: Client) -> Result<FoundWrites, kube::Error> {
     let objects: Api<ConfigMap> = Api::namespaced(client, NAMESPACE);
-    let mut found = Found::default();
+    let mut found = FoundWrites::default();
     let mut page = ListParams::default().limit(PAGE);
     loop {
         let list = objects.list(&page).await?;
@@ -80,7 +80,7 @@ async fn list(client: Client) -> Result<Found, kube::Error> {
 /// The writes that were lost, those whose revision differs from the acknowledged one or did not
 /// increase, and those that should be gone since a snapshot was restored. Even then, revisions must
 /// not decrease: clients that watch the API would miss changes.
-fn compare(writes: &[Write], found: &Found) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
+fn compare(writes: &[Write], found: &FoundWrites) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
     let mut lost = Vec::new();
     let mut disordered = Vec::new();
     let mut leftover = Vec::new();
@@ -190,7 +190,7 @@ mod tests {
                 .iter()
                 .map(|(seq, revision)| (object(*seq), *revision))
                 .collect();
-            let compared = compare(&writes, &Found { objects, register });
+            let compared = compare(&writes, &FoundWrites { objects, register });
             assert_eq!(
                 compared,
                 (lost.to_vec(), disordered.to_vec(), Vec::new()),
@@ -266,7 +266,7 @@ mod tests {
                 .iter()
                 .map(|seq| (object(*seq), revision(*seq)))
                 .collect();
-            let compared = compare(&writes.lock(), &Found { objects, register });
+            let compared = compare(&writes.lock(), &FoundWrites { objects, register });
             assert_eq!(
                 compared,
                 (lost.to_vec(), disordered.to_vec(), leftover.to_vec()),

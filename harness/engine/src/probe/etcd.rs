@@ -11,7 +11,7 @@ use quorate_connector::{Connection, Connector, RequestError};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::answer::{Cause, within};
+use super::answer::{NoAnswerCause, within};
 use super::poll::Server;
 use super::route::{Route, TIMEOUT};
 use crate::event::{Etcd, Silence, What};
@@ -173,7 +173,7 @@ impl Poller {
         // Otherwise each poll of a stopped member would start ssh.
         if self.is_down
             && let Err(error) = within(timeout, "answer", self.member.route.direct.connect()).await
-            && error.cause == Cause::Refused
+            && error.cause == NoAnswerCause::Refused
         {
             return Err((Silence::Down, error.reason));
         }

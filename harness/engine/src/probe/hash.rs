@@ -7,7 +7,7 @@ use futures::future::join_all;
 use quorate_connector::RequestError;
 use tokio::time::{Instant, timeout_at};
 
-use super::Context;
+use super::ObserverContext;
 use super::etcd::Member;
 use super::grpc::{self, KeysHash};
 use crate::event::{EtcdHash, What};
@@ -22,7 +22,7 @@ const AGAIN: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Compares until cancelled: regularly, and after each refresh.
-pub(super) async fn compare(members: Vec<Member>, mut context: Context) {
+pub(super) async fn compare(members: Vec<Member>, mut context: ObserverContext) {
     let mut ticks = context.ticks(INTERVAL);
     let mut due = false;
     loop {

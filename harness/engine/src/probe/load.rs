@@ -9,7 +9,7 @@ use kube::{Api, Client};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::Context;
+use super::ObserverContext;
 use super::writer::NAMESPACE;
 
 /// How many objects are written in turn. The writer and its watch use ConfigMaps, so these are
@@ -19,7 +19,7 @@ const OBJECTS: u64 = 100;
 const WAITING: usize = 200;
 
 /// Writes until cancelled, and then says how many writes there were. Returns how many succeeded.
-pub(super) async fn write(client: Client, per_second: u32, context: Context) -> u64 {
+pub(super) async fn write(client: Client, per_second: u32, context: ObserverContext) -> u64 {
     let objects: Api<Secret> = Api::namespaced(client, NAMESPACE);
     let mut ticks = context.ticks(Duration::from_secs(1) / per_second);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Burst);

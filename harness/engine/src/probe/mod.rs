@@ -44,7 +44,7 @@ use etcd::{Member, Poller};
 use readyz::ApiServer;
 use requests::Endpoint;
 pub(crate) use route::Route;
-use stream::Stream;
+use stream::LongWatch;
 pub(crate) use watch::machine;
 pub(crate) use watch::workload;
 pub(crate) use writer::NAMESPACE;
@@ -67,7 +67,7 @@ const RESTART: Duration = Duration::from_secs(1);
 
 /// What every observer needs.
 #[derive(Clone)]
-struct Context {
+struct ObserverContext {
     recorder: Recorder,
     /// Changes when all observers must report the current state again, even if nothing has
     /// changed.
@@ -75,7 +75,7 @@ struct Context {
     cancel: CancellationToken,
 }
 
-impl Context {
+impl ObserverContext {
     /// Ticks in this interval. On a slow host, it is longer, so that observers do not slow the
     /// machines down even more.
     fn ticks(&self, interval: Duration) -> Interval {
@@ -133,7 +133,7 @@ pub(crate) struct Observers {
     /// All ways to the API: each master with a client of its API server, and then the balancer.
     servers: Vec<(String, Client)>,
     refresh: tokio::sync::watch::Sender<u64>,
-    context: Context,
+    context: ObserverContext,
 }
 
 struct Writing {
@@ -151,7 +151,7 @@ impl Observers {
         let topology = &scenario.topology;
         let (refresh, refreshed) = tokio::sync::watch::channel(0);
         let cancel = CancellationToken::new();
-        let context = Context {
+        let context = ObserverContext {
             recorder: recorder.clone(),
             refresh: refreshed,
             cancel,
@@ -364,14 +364,14 @@ impl Writing {
     async fn start(
         access: &Access,
         writes: &Writes,
-        context: &Context,
+        context: &ObserverContext,
     ) -> Result<Self, AccessError> {
         let writer = Writer::new(
             access.through_balancer().await?,
             writes.clone(),
             context.clone(),
         );
-        let stream = Stream::new(
+        let stream = LongWatch::new(
             access.through_balancer().await?,
             writes.clone(),
             context.clone(),

@@ -12,7 +12,7 @@ use crate::machine::Fleet;
 use crate::model::MachineName;
 use crate::process::ProcessError;
 
-use super::{Context, RESTART};
+use super::{ObserverContext, RESTART};
 
 pub(crate) const SCRIPT: &str = include_str!("from-pod.sh");
 /// The error of a script starts with this if the machine has no suitable pod.
@@ -24,7 +24,7 @@ pub(super) async fn sample(
     address: String,
     machine: MachineName,
     fleet: Arc<Fleet>,
-    context: Context,
+    context: ObserverContext,
 ) {
     let recorder = context.recorder.clone();
     let client = app.clone();
@@ -77,7 +77,7 @@ pub(super) async fn sample_api(
     client: Client,
     machine: MachineName,
     fleet: Arc<Fleet>,
-    context: Context,
+    context: ObserverContext,
 ) {
     let services: Api<Service> = Api::namespaced(client, "default");
     let find = async {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::Context;
+use super::ObserverContext;
 use crate::event::What;
 
 /// A server that can be polled.
@@ -25,7 +25,11 @@ pub(super) trait Server: Send {
 
 /// Polls until cancelled. An answer that stays the same is repeated now and then, which shows that
 /// it is still current.
-pub(super) async fn poll<S: Server>(mut server: S, interval: Duration, mut context: Context) {
+pub(super) async fn poll<S: Server>(
+    mut server: S,
+    interval: Duration,
+    mut context: ObserverContext,
+) {
     let mut ticks = context.ticks(interval);
     let mut last: Option<(What, u64)> = None;
     let mut due = false;

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use http::StatusCode;
 use quorate_connector::{Connection, Connector, RequestError};
 
-use super::answer::{Cause, within};
+use super::answer::{NoAnswerCause, within};
 use super::certificates::ServerCertificates;
 use super::poll::Server;
 use super::route::TIMEOUT;
@@ -50,7 +50,7 @@ impl Server for ApiServer {
     async fn ask(&mut self) -> Option<What> {
         let (status, error) = match within(TIMEOUT * slowness(), "answer", self.readiness()).await {
             Ok((status, problem)) => (Some(status.as_u16()), problem),
-            Err(error) if error.cause == Cause::Host => return None,
+            Err(error) if error.cause == NoAnswerCause::Host => return None,
             Err(error) => (None, Some(error.reason)),
         };
         Some(What::Readyz(Readyz {

@@ -10,9 +10,9 @@ use quorate_connector::{Connector, RequestError, ReusedConnection};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
-use super::answer::{Cause, within};
+use super::answer::{NoAnswerCause, within};
 use super::certificates::ServerCertificates;
-use super::{ANSWER_TIMEOUT, Context};
+use super::{ANSWER_TIMEOUT, ObserverContext};
 use crate::check::names;
 use crate::cluster::{self, AccessError};
 use crate::event::What;
@@ -49,11 +49,11 @@ struct Sampler {
     /// The application, unless it is the API.
     app: Option<String>,
     endpoint: Endpoint,
-    context: Context,
+    context: ObserverContext,
 }
 
 /// Sends requests until cancelled. They overlap, so a slow one does not delay the next.
-pub(super) async fn sample(app: Option<String>, endpoint: Endpoint, context: Context) {
+pub(super) async fn sample(app: Option<String>, endpoint: Endpoint, context: ObserverContext) {
     let interval = if matches!(endpoint, Endpoint::Reused(_)) {
         REUSED_INTERVAL
     } else {
@@ -93,7 +93,7 @@ impl Endpoint {
 
 impl Sampler {
     async fn request(self: Arc<Self>) {
-        let Context {
+        let ObserverContext {
             recorder, cancel, ..
         } = &self.context;
         let started = Instant::now();
@@ -108,7 +108,7 @@ impl Sampler {
         let (status, error) = match answer {
             Some(Ok(status)) if status < first_error => (Some(status), None),
             Some(Ok(status)) => (Some(status), Some(format!("HTTP status {status}"))),
-            Some(Err(error)) if error.cause == Cause::Host => {
+            Some(Err(error)) if error.cause == NoAnswerCause::Host => {
                 let client = self.app.as_deref().unwrap_or(names::API).to_owned();
                 return recorder.record(What::Unsent {
                     client,

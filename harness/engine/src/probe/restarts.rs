@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::Context;
+use super::ObserverContext;
 use crate::event::What;
 use crate::machine::Fleet;
 use crate::model::{Keeper, Layout, MachineName, Service};
@@ -19,7 +19,7 @@ pub(super) async fn watch(
     layout: &Layout,
     machine: MachineName,
     fleet: Arc<Fleet>,
-    context: Context,
+    context: ObserverContext,
 ) {
     let services: HashMap<String, Service> = Service::all()
         .into_iter()

@@ -11,7 +11,7 @@ use quorate_connector::{Connector, RequestError, Stream};
 use tokio::io::{AsyncReadExt, copy, duplex, split};
 use tokio::net::UnixStream;
 
-use super::answer::{Cause, NoAnswer, within};
+use super::answer::{NoAnswer, NoAnswerCause, within};
 use crate::event::Silence;
 use crate::machine::Fleet;
 use crate::model::MachineName;
@@ -106,9 +106,9 @@ fn flip<T, E>(result: Result<T, E>) -> Result<E, T> {
 /// host, so the machine's own view counts.
 fn silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, String) {
     match (direct.cause, inside.cause) {
-        (_, Cause::Server) if accepted => (Silence::Mute, inside.reason),
-        (_, Cause::Refused) => (Silence::Down, inside.reason),
-        (Cause::Refused, _) if !accepted => (Silence::Down, direct.reason),
+        (_, NoAnswerCause::Server) if accepted => (Silence::Mute, inside.reason),
+        (_, NoAnswerCause::Refused) => (Silence::Down, inside.reason),
+        (NoAnswerCause::Refused, _) if !accepted => (Silence::Down, direct.reason),
         _ => (Silence::Unreached, direct.reason),
     }
 }
@@ -197,13 +197,48 @@ mod tests {
             cause,
         };
         for (direct, inside, accepted, expected) in [
-            (Cause::Server, Cause::Refused, false, Silence::Down),
-            (Cause::Refused, Cause::Other, false, Silence::Down),
-            (Cause::Server, Cause::Server, true, Silence::Mute),
-            (Cause::Refused, Cause::Server, true, Silence::Mute),
-            (Cause::Server, Cause::Server, false, Silence::Unreached),
-            (Cause::Refused, Cause::Other, true, Silence::Unreached),
-            (Cause::Host, Cause::Other, false, Silence::Unreached),
+            (
+                NoAnswerCause::Server,
+                NoAnswerCause::Refused,
+                false,
+                Silence::Down,
+            ),
+            (
+                NoAnswerCause::Refused,
+                NoAnswerCause::Other,
+                false,
+                Silence::Down,
+            ),
+            (
+                NoAnswerCause::Server,
+                NoAnswerCause::Server,
+                true,
+                Silence::Mute,
+            ),
+            (
+                NoAnswerCause::Refused,
+                NoAnswerCause::Server,
+                true,
+                Silence::Mute,
+            ),
+            (
+                NoAnswerCause::Server,
+                NoAnswerCause::Server,
+                false,
+                Silence::Unreached,
+            ),
+            (
+                NoAnswerCause::Refused,
+                NoAnswerCause::Other,
+                true,
+                Silence::Unreached,
+            ),
+            (
+                NoAnswerCause::Host,
+                NoAnswerCause::Other,
+                false,
+                Silence::Unreached,
+            ),
         ] {
             assert_eq!(
                 silence(error(direct), error(inside), accepted).0,

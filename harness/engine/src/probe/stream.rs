@@ -12,7 +12,7 @@ use kube::core::PartialObjectMeta;
 use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
-use super::Context;
+use super::ObserverContext;
 use super::answer::{chain, within};
 use super::writer::{NAMESPACE, Write, Writes, revision};
 use crate::event::{StreamState, What};
@@ -90,10 +90,10 @@ impl Delivery {
     }
 }
 
-pub(super) struct Stream {
+pub(super) struct LongWatch {
     objects: Api<ConfigMap>,
     writes: Writes,
-    context: Context,
+    context: ObserverContext,
     delivery: Delivery,
     state: StreamState,
     /// When the watch last stopped delivering. None while it delivers.
@@ -102,8 +102,8 @@ pub(super) struct Stream {
     reported: (u64, u64),
 }
 
-impl Stream {
-    pub(super) fn new(client: Client, writes: Writes, context: Context) -> Self {
+impl LongWatch {
+    pub(super) fn new(client: Client, writes: Writes, context: ObserverContext) -> Self {
         Self {
             objects: Api::namespaced(client, NAMESPACE),
             writes,

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::Context;
+use super::ObserverContext;
 use crate::event::What;
 use crate::machine::Fleet;
 use crate::model::MachineName;
@@ -14,7 +14,7 @@ pub(super) async fn watch(
     address: Ipv4Addr,
     machine: MachineName,
     fleet: Arc<Fleet>,
-    context: Context,
+    context: ObserverContext,
 ) {
     let reporter = context.clone();
     let (name, last) = (machine.to_string(), Arc::new(Mutex::new(None)));

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::answer::chain;
-use super::{Context, REPEAT};
+use super::{ObserverContext, REPEAT};
 use crate::check::Replicated;
 use crate::check::names::{COMPONENT_LEASES, DAEMON_SETS, LEASES, NODES, PODS};
 use crate::event::{self, Ready, What};
@@ -33,7 +33,7 @@ pub(super) fn start(
     tasks: &mut JoinSet<()>,
     client: &Client,
     all_namespaces: bool,
-    context: &Context,
+    context: &ObserverContext,
 ) {
     let leases = |namespace| Api::namespaced(client.clone(), namespace);
     tasks.spawn(watch(
@@ -83,7 +83,7 @@ fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
 type ToEvent<K> = fn(&K, bool) -> Option<What>;
 
 /// All objects of a kind, each with its last event.
-struct Objects<K> {
+struct WatchedObjects<K> {
     known: BTreeMap<String, (K, Option<What>)>,
     to_event: ToEvent<K>,
     recorder: Recorder,
@@ -91,7 +91,7 @@ struct Objects<K> {
 
 /// Watches until cancelled. Lists all objects again after each refresh and each disconnect, and
 /// reports now and then that it is up to date.
-async fn watch<K>(of: &'static str, api: Api<K>, to_event: ToEvent<K>, mut context: Context)
+async fn watch<K>(of: &'static str, api: Api<K>, to_event: ToEvent<K>, mut context: ObserverContext)
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
 {
@@ -103,7 +103,7 @@ where
             error,
         })
     };
-    let mut objects = Objects {
+    let mut objects = WatchedObjects {
         known: BTreeMap::new(),
         to_event,
         recorder: recorder.clone(),
@@ -151,7 +151,7 @@ where
     }
 }
 
-impl<K: Resource<DynamicType = ()>> Objects<K> {
+impl<K: Resource<DynamicType = ()>> WatchedObjects<K> {
     fn apply(&mut self, object: K) {
         let event = (self.to_event)(&object, false);
         let last = self.known.insert(key(&object), (object, event.clone()));
@@ -410,7 +410,7 @@ mod tests {
         let (_sender, refresh) = tokio::sync::watch::channel(0);
         let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
         let mut events = recorder.follow();
-        let context = Context {
+        let context = ObserverContext {
             recorder,
             refresh,
             cancel: cancel.clone(),

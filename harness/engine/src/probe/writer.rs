@@ -13,8 +13,8 @@ use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
-use super::answer::{Cause, NoAnswer, within};
-use super::{ANSWER_TIMEOUT, Context};
+use super::answer::{NoAnswer, NoAnswerCause, within};
+use super::{ANSWER_TIMEOUT, ObserverContext};
 use crate::check::names;
 use crate::event::What;
 use crate::process::slowness;
@@ -86,13 +86,13 @@ pub(super) fn object(seq: u64) -> String {
 pub(super) struct Writer {
     client: Client,
     writes: Writes,
-    context: Context,
+    context: ObserverContext,
     /// The current revision of the register. None after a write to it that was not acknowledged.
     register: Option<String>,
 }
 
 impl Writer {
-    pub(super) fn new(client: Client, writes: Writes, context: Context) -> Self {
+    pub(super) fn new(client: Client, writes: Writes, context: ObserverContext) -> Self {
         Self {
             client,
             writes,
@@ -138,7 +138,7 @@ impl Writer {
                 });
                 (Some(revision), None)
             }
-            Err(error) if error.cause == Cause::Host => return self.unsent(error),
+            Err(error) if error.cause == NoAnswerCause::Host => return self.unsent(error),
             Err(error) => {
                 self.register = None;
                 (None, Some(error.reason))

@@ -21,7 +21,7 @@ use crate::machine::attached::Attached;
 use crate::machine::host::Host;
 use crate::machine::network;
 use crate::machine::provider::Provider;
-use crate::machine::providers::{self, Choice};
+use crate::machine::providers::{self, ChosenProvider};
 use crate::machine::site::{Site, VmBox};
 use crate::model::{Attachment, Kubernetes, Origin, Recipe};
 use crate::plan;
@@ -161,7 +161,7 @@ impl Session {
                 requested,
                 &self.scenario.topology,
             ));
-            let Choice {
+            let ChosenProvider {
                 provider,
                 reason,
                 skipped,
@@ -199,7 +199,7 @@ impl Session {
         provider: &dyn Provider,
         kubernetes: &Kubernetes,
     ) -> Result<NodeImage> {
-        let request = artifact::Request {
+        let request = artifact::SoftwareRequest {
             version: kubernetes.version.clone(),
             upgrade: self.scenario.upgrades().then(|| artifact::Upgrade {
                 from: kubernetes.upgraded_from.clone(),

@@ -68,7 +68,7 @@ pub enum Entry {
 
 /// A line of the ledger.
 #[derive(Debug, Serialize, Deserialize)]
-struct Line {
+struct LedgerLine {
     #[serde(flatten)]
     entry: Entry,
     /// The host that wrote it. Earlier versions did not record it.
@@ -253,7 +253,7 @@ impl Folder {
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes)?;
             file.set_len(whole_lines(&bytes) as u64)?;
-            let mut line = serde_json::to_vec(&Line {
+            let mut line = serde_json::to_vec(&LedgerLine {
                 entry: entry.clone(),
                 host: Some(HostId::here()),
             })?;
@@ -285,7 +285,7 @@ impl Folder {
         let (mut entries, mut elsewhere) = (Vec::new(), None);
         for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter()
         {
-            let Line { entry, host } = line.map_err(|error| {
+            let LedgerLine { entry, host } = line.map_err(|error| {
                 let (path, run, prefix) = (path.display(), &self.run, site::prefix(&self.run));
                 let fix = format!(
                     "if a newer version wrote it, use that. Otherwise delete the damaged line, run `quorate clean {run}`, \

@@ -19,11 +19,11 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// How long a fault may still affect its machine. kubelet restarts an etcd member within a minute.
 const AFTERMATH: Duration = Duration::from_secs(60);
 /// When each machine was last checked, and the proof of its state.
-type Known<'a> = BTreeMap<&'a MachineName, (Instant, String)>;
+type LastChecked<'a> = BTreeMap<&'a MachineName, (Instant, String)>;
 
 /// Awaits `work`, but fails if a machine changes and no step caused it.
 pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<()>>) -> Result<()> {
-    let mut known = Known::new();
+    let mut known = LastChecked::new();
     let watched = async {
         loop {
             if let Some(change) = unexpected_change(testbed, &mut known).await {
@@ -52,7 +52,10 @@ pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<(
 }
 
 /// Checks all machines. Returns a change since the last check that no step caused, if there is one.
-async fn unexpected_change<'a>(testbed: &'a Testbed, known: &mut Known<'a>) -> Option<String> {
+async fn unexpected_change<'a>(
+    testbed: &'a Testbed,
+    known: &mut LastChecked<'a>,
+) -> Option<String> {
     let Testbed {
         fleet,
         active,

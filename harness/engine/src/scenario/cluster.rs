@@ -11,7 +11,7 @@ use crate::model::{
     API_PORT, Attachment, Handle, Layout, Login, MachineName, Origin, PowerCommands, Role, Topology,
 };
 use crate::syntax::{
-    Entry, Field, Node, Problems, Scope, Table, boolean, boolean_schema, listed, name, number,
+    Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, listed, name, number,
     number_schema, text, text_schema, yaml,
 };
 
@@ -234,9 +234,9 @@ fn decode_handles(node: &Node, problems: &mut Problems) -> Option<IndexMap<Machi
 
 /// Reads how to reach a machine. Errors in its other keys were reported already.
 fn decode_handle(
-    Entry {
+    MapEntry {
         key, value: node, ..
-    }: &Entry,
+    }: &MapEntry,
     problems: &mut Problems,
 ) -> Option<Handle> {
     let login = match (node.get("vagrant"), node.get("ssh")) {

@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 
 use super::file::{decode_scenario, finish};
 use super::{LoadOptions, Loaded, Step, format_duration, step};
-use crate::syntax::{Entry, Node, Place, Problems, Scope, Source, Value, target};
+use crate::syntax::{MapEntry, Node, Place, Problems, Scope, Source, Value, target};
 use crate::written::{Check, merged};
 
 /// A part of a scenario, and the code that has written it.
@@ -133,8 +133,8 @@ pub(crate) fn place(at: &Location<'_>) -> Place {
     Place::new(&source, start.min(line.end), line.end)
 }
 
-fn entry(key: &str, value: Node) -> Entry {
-    Entry {
+fn entry(key: &str, value: Node) -> MapEntry {
+    MapEntry {
         key: key.to_owned(),
         place: value.place.clone(),
         value,

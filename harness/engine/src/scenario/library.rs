@@ -12,7 +12,7 @@ use ipnet::Ipv4Net;
 use super::shipped::TOPOLOGIES;
 use crate::model::relocate;
 use crate::syntax::{
-    Entry, Node, Place, Problems, Source, Value, did_you_mean, listed, quoted, yaml,
+    MapEntry, Node, Place, Problems, Source, Value, did_you_mean, listed, quoted, yaml,
 };
 
 const DEFAULT: &str = "stacked-3";
@@ -21,7 +21,7 @@ const DEFAULT: &str = "stacked-3";
 const LONGEST_CHAIN: usize = 10;
 
 /// A kind of file that others refer to by name or path.
-pub(super) struct Kind {
+pub(super) struct FileKind {
     /// What it is called in messages.
     pub(super) what: &'static str,
     /// The folder with these files, next to the file that refers to them.
@@ -30,7 +30,7 @@ pub(super) struct Kind {
     pub(super) shipped: &'static [(&'static str, &'static str)],
 }
 
-impl Kind {
+impl FileKind {
     /// Reads the file with this name or path, which `by` refers to.
     pub(super) fn find(
         &self,
@@ -105,7 +105,7 @@ impl Kind {
 }
 
 /// A topology merged with the one that it extends.
-pub(super) struct Found {
+pub(super) struct MergedTopology {
     pub(super) node: Node,
     /// Whether all topologies that it extends were found. Otherwise keys may be missing.
     pub(super) complete: bool,
@@ -116,7 +116,7 @@ pub(super) fn find(
     reference: &Node,
     trail: &mut Vec<PathBuf>,
     problems: &mut Problems,
-) -> Option<Found> {
+) -> Option<MergedTopology> {
     let Some(name) = reference.scalar() else {
         problems
             .expected("a topology", reference)
@@ -152,19 +152,23 @@ pub(super) fn find(
 }
 
 /// Merges a topology with the one that it extends.
-pub(super) fn expand(node: &Node, trail: &mut Vec<PathBuf>, problems: &mut Problems) -> Found {
+pub(super) fn expand(
+    node: &Node,
+    trail: &mut Vec<PathBuf>,
+    problems: &mut Problems,
+) -> MergedTopology {
     let Some(reference) = node.get("extends") else {
-        return Found {
+        return MergedTopology {
             node: node.clone(),
             complete: true,
         };
     };
-    let Some(Found {
+    let Some(MergedTopology {
         node: mut base,
         complete,
     }) = find(reference, trail, problems)
     else {
-        return Found {
+        return MergedTopology {
             node: node.clone(),
             complete: false,
         };
@@ -178,7 +182,7 @@ pub(super) fn expand(node: &Node, trail: &mut Vec<PathBuf>, problems: &mut Probl
     if let Value::Map(entries) = &mut base.value {
         entries.retain(|entry| entry.key != "name");
     }
-    Found {
+    MergedTopology {
         node: merge(base.value, node),
         complete,
     }
@@ -225,18 +229,18 @@ fn merge(base: Value, over: &Node) -> Node {
     let Some(above) = over.entries() else {
         return over.clone();
     };
-    let mut entries: IndexMap<String, Entry> = below
+    let mut entries: IndexMap<String, MapEntry> = below
         .into_iter()
         .map(|entry| (entry.key.clone(), entry))
         .collect();
-    for Entry { key, place, value } in above {
+    for MapEntry { key, place, value } in above {
         let value = match entries.get_mut(key) {
             Some(below) => merge(mem::replace(&mut below.value.value, Value::Null), value),
             None => value.clone(),
         };
         entries.insert(
             key.clone(),
-            Entry {
+            MapEntry {
                 key: key.clone(),
                 place: place.clone(),
                 value,

@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use super::{cluster, network};
 use crate::model::{Machine, MachineName, Role};
 use crate::syntax::{
-    Entry, Field, Node, Problems, Scope, Table, Words, at_most, format_size, name, number,
+    Field, MapEntry, Node, Problems, Scope, Table, Words, at_most, format_size, name, number,
     number_schema, quoted, size, target,
 };
 
@@ -74,7 +74,7 @@ pub(super) fn decode(
     at_most(node, MOST_MACHINES, "machines", problems)?;
     scope.complete = complete;
     let mut machines: IndexMap<MachineName, Machine> = IndexMap::new();
-    for Entry { key, place, value } in entries {
+    for MapEntry { key, place, value } in entries {
         if target::is_reserved(key) {
             let problem = format!(
                 "{} cannot be the name of a machine: it is a target",

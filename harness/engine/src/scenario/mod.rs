@@ -52,7 +52,7 @@ pub(crate) use procedure::Snapshot;
 pub use shipped::SCENARIOS;
 pub use shipped::Shipped;
 pub use topology::schema as topology_schema;
-pub use upgrade::Upgrade;
+pub use upgrade::UpgradeStep;
 
 /// A scenario and its topology.
 #[derive(Debug, Clone)]
@@ -216,7 +216,7 @@ impl Step {
     }
 
     /// How it upgrades Kubernetes, if it does.
-    pub fn upgrade(&self) -> Option<&Upgrade> {
+    pub fn upgrade(&self) -> Option<&UpgradeStep> {
         if let Action::Run(procedure) = &self.action {
             procedure.upgrade.as_deref()
         } else {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::Upgrade;
+use super::UpgradeStep;
 use crate::fault::Fault;
 use crate::model::Target;
 use crate::syntax::table::Fields;
@@ -37,7 +37,7 @@ pub struct Procedure {
     /// Whether it is a step of `finally`.
     pub cleans_up: bool,
     /// Present if this is the step `upgrade`, whose command is Quorate's own.
-    pub upgrade: Option<Box<Upgrade>>,
+    pub upgrade: Option<Box<UpgradeStep>>,
 }
 
 /// What has happened to a snapshot of etcd once a command has succeeded.

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::library::{Kind, shipped_path};
+use super::library::{FileKind, shipped_path};
 use crate::syntax::{Diagnostic, Problems, Source, did_you_mean, quoted};
 
 /// A scenario that ships with Quorate.
@@ -272,7 +272,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
     ),
 ];
 
-pub(super) static TOPOLOGIES: Kind = Kind {
+pub(super) static TOPOLOGIES: FileKind = FileKind {
     what: "topology",
     folder: "topologies",
     shipped: &[
@@ -296,7 +296,7 @@ pub(super) static TOPOLOGIES: Kind = Kind {
     ],
 };
 
-pub(super) static WORKLOADS: Kind = Kind {
+pub(super) static WORKLOADS: FileKind = FileKind {
     what: "manifest",
     folder: "workloads",
     shipped: &[("web", text_of!("workloads/", "web"))],

@@ -3,7 +3,7 @@
 use ipnet::Ipv4Net;
 use serde_json::{Value as Json, json};
 
-use super::library::{self, Found};
+use super::library::{self, MergedTopology};
 use super::{LoadOptions, kubernetes, load_balancer, machine, network, workload};
 use crate::model::{DEFAULT_NETWORK, Layout, Origin, Recipe, Topology, Workload};
 use crate::syntax::{Field, Node, Place, Problems, Scope, Table, Value, name, text_schema};
@@ -68,7 +68,7 @@ pub(super) fn decode(
     scope: &mut Scope,
     problems: &mut Problems,
 ) -> Option<Topology> {
-    let Found { node, complete } = &match node.entries() {
+    let MergedTopology { node, complete } = &match node.entries() {
         Some(_) => library::expand(node, &mut Vec::new(), problems),
         None => library::find(node, &mut Vec::new(), problems)?,
     };

@@ -17,7 +17,7 @@ const LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// What only the step `upgrade` has.
 #[derive(Debug, Clone)]
-pub struct Upgrade {
+pub struct UpgradeStep {
     /// The new version, if the step names it.
     pub to: Option<KubernetesVersion>,
 }
@@ -66,7 +66,7 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
         command,
         on,
         within: LIMIT,
-        upgrade: Some(Box::new(Upgrade { to })),
+        upgrade: Some(Box::new(UpgradeStep { to })),
         ..common
     })
 }

@@ -27,4 +27,4 @@ pub(crate) use table::{
     Field, Table, Words, at_most, boolean, boolean_schema, list, number, number_schema, text_schema,
 };
 pub(crate) use target::Scope;
-pub use yaml::{Entry, Node, Value};
+pub use yaml::{MapEntry, Node, Value};

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value as Json, json};
 
 use super::problem::{nearest, suggest};
-use super::{Entry, Node, Problems, Value, listed, quoted};
+use super::{MapEntry, Node, Problems, Value, listed, quoted};
 
 /// How many keys of an unknown mapping are searched for a typo. No step or check has more.
 const MOST_KEYS: usize = 10;
@@ -96,7 +96,7 @@ impl Table {
             );
             return None;
         };
-        let unknown: Vec<&Entry> = entries
+        let unknown: Vec<&MapEntry> = entries
             .iter()
             .filter(|entry| !self.has(&entry.key))
             .collect();
@@ -168,7 +168,7 @@ fn not_a_mapping(what: &str, example: &str, node: &Node, problems: &mut Problems
 }
 
 /// Names the nearest known key with an example, or else all known keys.
-fn unknown_key(entry: &Entry, what: &str, known: &[Field], problems: &mut Problems) {
+fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Problems) {
     let names = known.iter().map(|field| field.name);
     let nearest = nearest(&entry.key, names.clone());
     let fix = match known.iter().find(|field| Some(field.name) == nearest) {
@@ -239,7 +239,7 @@ impl Choice {
             .find(|(key, _)| node.get(key).is_some())
         else {
             let known: Vec<Field> = self.tables.iter().map(|table| table.fields[0]).collect();
-            let is_typo = |entry: &&Entry| nearest(&entry.key, keys.clone()).is_some();
+            let is_typo = |entry: &&MapEntry| nearest(&entry.key, keys.clone()).is_some();
             match entries
                 .iter()
                 .take(MOST_KEYS)
@@ -251,8 +251,9 @@ impl Choice {
             }
             return None;
         };
-        let is_other =
-            |entry: &&Entry| !table.has(&entry.key) && keys.clone().any(|other| other == entry.key);
+        let is_other = |entry: &&MapEntry| {
+            !table.has(&entry.key) && keys.clone().any(|other| other == entry.key)
+        };
         if let Some(other) = entries.iter().find(is_other) {
             let problem = format!("{} cannot have both `{key}` and `{}`", self.what, other.key);
             problems

@@ -24,12 +24,12 @@ pub enum Value {
     /// A string, number or boolean as it was written: as a number, `1.20` would become `1.2`.
     Scalar(String),
     List(Vec<Node>),
-    Map(Vec<Entry>),
+    Map(Vec<MapEntry>),
 }
 
 /// A key with its value.
 #[derive(Debug, Clone)]
-pub struct Entry {
+pub struct MapEntry {
     pub key: String,
     pub place: Place,
     pub value: Node,
@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// The entries of a mapping.
-    pub fn entries(&self) -> Option<&[Entry]> {
+    pub fn entries(&self) -> Option<&[MapEntry]> {
         if let Value::Map(entries) = &self.value {
             Some(entries)
         } else {
@@ -315,8 +315,8 @@ impl Reader<'_> {
     }
 
     /// The entries of the mapping that has begun.
-    fn entries(&mut self) -> Result<Vec<Entry>, ScanError> {
-        let mut entries: IndexMap<String, Entry> = IndexMap::new();
+    fn entries(&mut self) -> Result<Vec<MapEntry>, ScanError> {
+        let mut entries: IndexMap<String, MapEntry> = IndexMap::new();
         while let Some(Node { place, value: key }) = self.value()?
             && let Some(mut value) = self.value()?
         {
@@ -340,7 +340,7 @@ impl Reader<'_> {
             if matches!(value.value, Value::Null | Value::Map(_)) {
                 value.place = place.clone();
             }
-            entries.insert(key.clone(), Entry { key, place, value });
+            entries.insert(key.clone(), MapEntry { key, place, value });
         }
         Ok(entries.into_values().collect())
     }

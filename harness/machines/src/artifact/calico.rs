@@ -16,7 +16,7 @@ use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
 use super::parse_version;
 use super::programs::Programs;
-use super::source::{Component, Context, Source, upstream_url, user_folder};
+use super::source::{Component, Context, SoftwareSource, upstream_url, user_folder};
 use crate::model::CalicoRelease;
 
 const UPSTREAM: &str = "https://github.com/projectcalico/calico/releases/download";
@@ -87,20 +87,20 @@ impl Component for CalicoRelease {
         format!("Calico {}", self.version)
     }
 
-    async fn get(&self, source: &Source, context: &Context) -> Result<Calico> {
+    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Calico> {
         let missing = || ArtifactError::Unavailable(format!("does not have {}", self.version));
         let url = match source {
-            Source::Folder(path) => return in_folder(path, self, &context.cancel).await,
-            Source::Cache => {
+            SoftwareSource::Folder(path) => return in_folder(path, self, &context.cancel).await,
+            SoftwareSource::Cache => {
                 let releases = cache::releases(&context.cache.folder("calico"), "");
                 return releases
                     .iter()
                     .find_map(|(_, folder)| in_cache(folder, self))
                     .ok_or_else(missing);
             }
-            Source::Mirror(url) => url,
-            Source::Upstream => upstream_url(UPSTREAM),
-            Source::CondaForge | Source::Debian => return Err(missing()),
+            SoftwareSource::Mirror(url) => url,
+            SoftwareSource::Upstream => upstream_url(UPSTREAM),
+            SoftwareSource::CondaForge | SoftwareSource::Debian => return Err(missing()),
         };
         let version = parse_version(&self.version).ok_or_else(missing)?;
         let release = Remote {

@@ -38,7 +38,7 @@ pub use self::kubernetes::Kubernetes;
 pub(crate) use self::node::BOX;
 pub use self::node::Form;
 pub use self::programs::Programs;
-pub use self::source::Source;
+pub use self::source::SoftwareSource;
 pub use self::unused::remove_unused;
 pub use self::upgrade::Upgrade;
 
@@ -47,20 +47,20 @@ pub use self::upgrade::Upgrade;
 #[derive(Debug, Clone, Default)]
 pub struct Sources {
     /// The sources of Kubernetes.
-    pub kubernetes_from: Vec<Source>,
+    pub kubernetes_from: Vec<SoftwareSource>,
     /// The sources of etcd.
-    pub etcd_from: Vec<Source>,
+    pub etcd_from: Vec<SoftwareSource>,
     /// The sources of containerd.
-    pub containerd_from: Vec<Source>,
+    pub containerd_from: Vec<SoftwareSource>,
     /// The sources of CoreDNS.
-    pub coredns_from: Vec<Source>,
+    pub coredns_from: Vec<SoftwareSource>,
     /// The sources of Calico.
-    pub calico_from: Vec<Source>,
+    pub calico_from: Vec<SoftwareSource>,
 }
 
 /// The software that a cluster should have.
 #[derive(Debug, Clone, Default)]
-pub struct Request {
+pub struct SoftwareRequest {
     /// The version of Kubernetes. None for the newest version of the first source, or for
     /// [`DefaultKubernetes`] if no source is named.
     pub version: Option<KubernetesVersion>,
@@ -74,7 +74,7 @@ pub struct Request {
     pub sources: Sources,
 }
 
-impl Request {
+impl SoftwareRequest {
     /// The default Kubernetes, if the user asks for neither a version nor a source.
     pub async fn default_kubernetes(
         &self,
@@ -91,20 +91,23 @@ impl Request {
             (self.version.clone(), self.sources.kubernetes_from.clone());
         if let Some(default) = self.default_kubernetes(&context.cancel).await? {
             context.recorder.notice(default.to_string());
-            (version, sources) = (Some(default.version), vec![default.source, Source::Cache]);
+            (version, sources) = (
+                Some(default.version),
+                vec![default.source, SoftwareSource::Cache],
+            );
         }
         if let (Some(version), Some(upgrade)) = (&version, &self.upgrade) {
             // Fails before anything is downloaded or built.
             upgrade.first_version(version.release)?;
         }
-        let default: &[Source] = match version {
+        let default: &[SoftwareSource] = match version {
             Some(_) => &[
-                Source::Cache,
-                Source::Debian,
-                Source::Upstream,
-                Source::CondaForge,
+                SoftwareSource::Cache,
+                SoftwareSource::Debian,
+                SoftwareSource::Upstream,
+                SoftwareSource::CondaForge,
             ],
-            None => &[Source::Upstream, Source::Cache],
+            None => &[SoftwareSource::Upstream, SoftwareSource::Cache],
         };
         obtain(&version, or_default(&sources, default), context).await
     }
@@ -115,7 +118,11 @@ impl Request {
         if self.calico.is_some() {
             calico::require_support(&kubernetes)?;
         }
-        let packaged = &[Source::Debian, Source::Cache, Source::Upstream];
+        let packaged = &[
+            SoftwareSource::Debian,
+            SoftwareSource::Cache,
+            SoftwareSource::Upstream,
+        ];
         let etcd = obtain(
             &Needed::etcd(&kubernetes),
             or_default(&self.sources.etcd_from, packaged),
@@ -133,7 +140,7 @@ impl Request {
             programs::coredns(&kubernetes, &self.sources.coredns_from, self.dns, context).await?;
         let sources = or_default(
             &self.sources.calico_from,
-            &[Source::Cache, Source::Upstream],
+            &[SoftwareSource::Cache, SoftwareSource::Upstream],
         );
         let calico = match &self.calico {
             Some(release) => Some(obtain(release, sources, context).await?),
@@ -149,7 +156,10 @@ impl Request {
     }
 }
 
-fn or_default<'a>(sources: &'a [Source], default: &'a [Source]) -> &'a [Source] {
+fn or_default<'a>(
+    sources: &'a [SoftwareSource],
+    default: &'a [SoftwareSource],
+) -> &'a [SoftwareSource] {
     if sources.is_empty() { default } else { sources }
 }
 
@@ -220,7 +230,7 @@ pub struct NodeImage {
 /// interruption, the next call continues.
 pub async fn node_image(
     form: Form,
-    request: &Request,
+    request: &SoftwareRequest,
     recorder: &Recorder,
     cancel: &CancellationToken,
 ) -> Result<NodeImage> {

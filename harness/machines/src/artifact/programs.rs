@@ -13,7 +13,7 @@ use super::cache::{self, Remote};
 use super::download::{self, architecture, checksums};
 use super::error::{ArtifactError, Result};
 use super::kubernetes::{Kubernetes, require_files};
-use super::source::{Component, Context, Source, try_all, upstream_url, user_folder};
+use super::source::{Component, Context, SoftwareSource, try_all, upstream_url, user_folder};
 use super::{conda, or_default, parse_version};
 use crate::process::Command;
 
@@ -213,7 +213,7 @@ impl Component for Needed {
         )
     }
 
-    async fn get(&self, source: &Source, context: &Context) -> Result<Programs> {
+    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Programs> {
         let Self {
             project, preferred, ..
         } = self;
@@ -225,13 +225,13 @@ impl Component for Needed {
         };
         let on_conda = || in_cache(conda::CHANNEL, project.conda_forge.as_ref()?);
         let folder = match source {
-            Source::Folder(path) => {
+            SoftwareSource::Folder(path) => {
                 require_files(path, project.programs)?;
                 let (path, source) = user_folder(path)?;
                 let found = project.inspect(&path, source, &context.cancel).await?;
                 return self.require(&found.version).map(|()| found);
             }
-            Source::Debian => {
+            SoftwareSource::Debian => {
                 let (package, version) = project.debian.clone().ok_or_else(missing)?;
                 self.require(&version)?;
                 let source = format!("Debian's package {package}");
@@ -244,10 +244,10 @@ impl Component for Needed {
             }
             // The one from conda-forge was downloaded because the right one was not available,
             // which may still be so.
-            Source::Cache => in_cache("", preferred)
+            SoftwareSource::Cache => in_cache("", preferred)
                 .or_else(on_conda)
                 .ok_or_else(missing)?,
-            Source::CondaForge => match on_conda() {
+            SoftwareSource::CondaForge => match on_conda() {
                 Some(folder) => folder,
                 None => {
                     project
@@ -255,8 +255,8 @@ impl Component for Needed {
                         .await?
                 }
             },
-            Source::Mirror(url) => project.download(url, preferred, context).await?,
-            Source::Upstream => {
+            SoftwareSource::Mirror(url) => project.download(url, preferred, context).await?,
+            SoftwareSource::Upstream => {
                 project
                     .download(upstream_url(project.upstream), preferred, context)
                     .await?
@@ -370,7 +370,7 @@ const RETRY: Duration = Duration::from_secs(60 * 60);
 /// without DNS.
 pub(super) async fn coredns(
     kubernetes: &Kubernetes,
-    sources: &[Source],
+    sources: &[SoftwareSource],
     is_required: bool,
     context: &Context,
 ) -> Result<Option<Programs>> {
@@ -378,24 +378,26 @@ pub(super) async fn coredns(
     let unavailable = context.cache.folder("coredns").join("unavailable");
     let asked = std::fs::metadata(&unavailable).and_then(|file| file.modified());
     let is_recent = asked.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < RETRY));
-    let default: &[Source] = match is_recent && !is_required {
-        true => &[Source::Cache, Source::Debian],
+    let default: &[SoftwareSource] = match is_recent && !is_required {
+        true => &[SoftwareSource::Cache, SoftwareSource::Debian],
         false => &[
-            Source::Cache,
-            Source::Upstream,
-            Source::CondaForge,
-            Source::Debian,
+            SoftwareSource::Cache,
+            SoftwareSource::Upstream,
+            SoftwareSource::CondaForge,
+            SoftwareSource::Debian,
         ],
     };
     let sources = or_default(sources, default);
     let needed = Needed::coredns(kubernetes);
     let context = context.step(needed.name());
     let found = match try_all(&needed, sources, &context).await {
-        Err(ArtifactError::Unavailable(_)) if !is_required && sources.contains(&Source::Debian) => {
+        Err(ArtifactError::Unavailable(_))
+            if !is_required && sources.contains(&SoftwareSource::Debian) =>
+        {
             context.recorder.notice(
                 "the cluster has no DNS, because this host has no CoreDNS. To get it, run `quorate fetch --coredns-from upstream,conda-forge`",
             );
-            if sources.contains(&Source::Upstream) {
+            if sources.contains(&SoftwareSource::Upstream) {
                 std::fs::write(&unavailable, "")
                     .map_err(ArtifactError::file("write", &unavailable))?;
             }

@@ -23,8 +23,8 @@ pub(super) async fn run(what: &str, script: Command, log: &str, context: &Contex
         .deadline(DEADLINE)
         .log(context.cache.log(log))
         .on_line(move |line| match parse(line) {
-            Some(Progress::Message(message)) => shown.span().progress(message),
-            Some(Progress::Amount {
+            Some(ProgressLine::Message(message)) => shown.span().progress(message),
+            Some(ProgressLine::Amount {
                 done,
                 total,
                 unit,
@@ -109,7 +109,7 @@ fn name(script: &Path) -> String {
 /// A line in which a script reports its progress: `@say MESSAGE` or `@progress DONE TOTAL UNIT
 /// MESSAGE`.
 #[derive(Debug, PartialEq, Eq)]
-enum Progress<'a> {
+enum ProgressLine<'a> {
     Message(&'a str),
     Amount {
         done: u64,
@@ -119,13 +119,13 @@ enum Progress<'a> {
     },
 }
 
-fn parse(line: &str) -> Option<Progress<'_>> {
+fn parse(line: &str) -> Option<ProgressLine<'_>> {
     if let Some(message) = line.strip_prefix("@say ") {
-        return Some(Progress::Message(message));
+        return Some(ProgressLine::Message(message));
     }
     let mut words = line.strip_prefix("@progress ")?.splitn(4, ' ');
     let (done, total) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-    Some(Progress::Amount {
+    Some(ProgressLine::Amount {
         done,
         total,
         unit: words.next()?,
@@ -149,9 +149,9 @@ mod tests {
     fn progress_is_distinguished_from_other_output() {
         assert_eq!(
             parse("@say unpacking"),
-            Some(Progress::Message("unpacking"))
+            Some(ProgressLine::Message("unpacking"))
         );
-        let progress = Progress::Amount {
+        let progress = ProgressLine::Amount {
             done: 3,
             total: 2144,
             unit: "packages",

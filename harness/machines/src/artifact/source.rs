@@ -1,7 +1,7 @@
 //! Where the software of a cluster comes from.
 //!
 //! The options `--kubernetes-from`, `--etcd-from` and so on (in `cli/software.rs`) are lists of
-//! [`Source`]s. [`obtain`] tries them in this order and takes the first one that has the wanted
+//! [`SoftwareSource`]s. [`obtain`] tries them in this order and takes the first one that has the wanted
 //! version:
 //!
 //! - `folder:PATH` is used as it is.
@@ -32,7 +32,7 @@ use crate::record::{Recorder, Span};
 
 /// A source of Kubernetes, or of other software of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
+pub enum SoftwareSource {
     /// A folder of the user.
     Folder(PathBuf),
     /// Everything that was downloaded or built before.
@@ -47,7 +47,7 @@ pub enum Source {
     Debian,
 }
 
-impl FromStr for Source {
+impl FromStr for SoftwareSource {
     type Err = Problem;
 
     fn from_str(text: &str) -> Result<Self, Problem> {
@@ -77,7 +77,7 @@ impl FromStr for Source {
     }
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for SoftwareSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Folder(path) => write!(f, "folder:{}", path.display()),
@@ -161,13 +161,13 @@ pub(super) trait Component {
     fn wanted(&self) -> String;
 
     /// Gets it from a source: finds it on this host, or downloads or builds it.
-    async fn get(&self, source: &Source, context: &Context) -> Result<Self::Found>;
+    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Self::Found>;
 }
 
 /// Gets a component from the first source that has it.
 pub(super) async fn obtain<C: Component>(
     component: &C,
-    sources: &[Source],
+    sources: &[SoftwareSource],
     context: &Context,
 ) -> Result<C::Found> {
     let context = context.step(component.name());
@@ -177,7 +177,7 @@ pub(super) async fn obtain<C: Component>(
 /// Like [`obtain`], but the caller ends the step.
 pub(super) async fn try_all<C: Component>(
     component: &C,
-    sources: &[Source],
+    sources: &[SoftwareSource],
     context: &Context,
 ) -> Result<C::Found> {
     let mut reasons = String::new();
@@ -220,7 +220,7 @@ pub(super) mod tests {
     }
 
     pub(in crate::artifact) async fn obtain_from<C: Component>(
-        sources: &[Source],
+        sources: &[SoftwareSource],
         component: &C,
         cache: &Cache,
     ) -> Result<C::Found> {
@@ -229,7 +229,7 @@ pub(super) mod tests {
 
     /// Why a source cannot be used.
     pub(in crate::artifact) async fn refusal<C: Component>(
-        source: Source,
+        source: SoftwareSource,
         component: &C,
         cache: &Cache,
     ) -> String {
@@ -251,11 +251,13 @@ pub(super) mod tests {
             "folder:bin",
             "mirror:https://mirror.example/k8s",
         ] {
-            assert_eq!(text.parse::<Source>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<SoftwareSource>().unwrap().to_string(), text);
         }
         assert_eq!(
-            "mirror:http://127.0.0.1/".parse::<Source>().unwrap(),
-            Source::Mirror("http://127.0.0.1".into())
+            "mirror:http://127.0.0.1/"
+                .parse::<SoftwareSource>()
+                .unwrap(),
+            SoftwareSource::Mirror("http://127.0.0.1".into())
         );
         for text in [
             "",
@@ -267,7 +269,7 @@ pub(super) mod tests {
             "ubuntu",
         ] {
             assert!(
-                text.parse::<Source>()
+                text.parse::<SoftwareSource>()
                     .unwrap_err()
                     .what
                     .contains("is not a source"),
@@ -276,7 +278,7 @@ pub(super) mod tests {
         }
         assert!(
             "mirror:http://m/"
-                .parse::<Source>()
+                .parse::<SoftwareSource>()
                 .unwrap_err()
                 .what
                 .starts_with("plain HTTP is not safe")
@@ -295,9 +297,9 @@ pub(super) mod tests {
             "1.31.2",
         );
         let sources = [
-            Source::Folder(old.clone()),
-            Source::Folder(new.clone()),
-            Source::Cache,
+            SoftwareSource::Folder(old.clone()),
+            SoftwareSource::Folder(new.clone()),
+            SoftwareSource::Cache,
         ];
         for (wanted, folder) in [
             (None, &old),
@@ -316,9 +318,9 @@ pub(super) mod tests {
         let old = temp.path().join("old");
         fake_programs(&old, "1.20.2");
         let sources = [
-            Source::Folder(old),
-            Source::Folder("/nonexistent".into()),
-            Source::Cache,
+            SoftwareSource::Folder(old),
+            SoftwareSource::Folder("/nonexistent".into()),
+            SoftwareSource::Cache,
         ];
         let error = obtain_from(&sources, &wanted("1.31.2"), &cache)
             .await

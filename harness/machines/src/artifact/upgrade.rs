@@ -6,7 +6,7 @@ use semver::Version;
 use super::error::{ArtifactError, Result};
 use super::programs::Needed;
 use super::source::{Context, try_all};
-use super::{Programs, Request, Software, Source, or_default};
+use super::{Programs, Software, SoftwareRequest, SoftwareSource, or_default};
 use crate::model::{KubernetesVersion, RELEASES, Release};
 
 /// Older members cannot be upgraded to etcd 3.6: <https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/>.
@@ -44,18 +44,18 @@ impl Upgrade {
     /// Gets the software before and after the upgrade. `new` is what a new cluster would have.
     pub(super) async fn software(
         &self,
-        request: &Request,
+        request: &SoftwareRequest,
         mut new: Software,
         context: &Context,
     ) -> Result<[Software; 2]> {
         let version = Some(self.first_version(new.kubernetes.release())?);
-        let mut request = Request {
+        let mut request = SoftwareRequest {
             version,
             upgrade: None,
             ..request.clone()
         };
         // A folder has only one version.
-        if let [Source::Folder(_)] = request.sources.kubernetes_from[..] {
+        if let [SoftwareSource::Folder(_)] = request.sources.kubernetes_from[..] {
             request.sources.kubernetes_from.clear();
         }
         let mut old = Software {
@@ -76,10 +76,17 @@ impl Upgrade {
 async fn etcd(
     old: &Software,
     new: &Software,
-    sources: &[Source],
+    sources: &[SoftwareSource],
     context: &Context,
 ) -> Result<[Programs; 2]> {
-    let sources = or_default(sources, &[Source::Cache, Source::Upstream, Source::Debian]);
+    let sources = or_default(
+        sources,
+        &[
+            SoftwareSource::Cache,
+            SoftwareSource::Upstream,
+            SoftwareSource::Debian,
+        ],
+    );
     let [mut before, after] =
         [old, new].map(|software| Needed::etcd(&software.kubernetes).same_minor());
     if before.minor != after.minor {

@@ -24,12 +24,12 @@ pub struct Attached {
     /// How to log in to all machines of Vagrant: asking about all takes as long as asking about
     /// one. Empty if one of them is off.
     logins: OnceCell<String>,
-    machines: BTreeMap<MachineName, Switch>,
+    machines: BTreeMap<MachineName, MachineControl>,
 }
 
 /// How to log in to a machine, and what switches it.
 #[derive(Debug)]
-struct Switch {
+struct MachineControl {
     login: Login,
     power: Box<dyn Power>,
     /// The machine's id for `power`.
@@ -62,7 +62,7 @@ impl Attached {
             };
             Ok((
                 name.clone(),
-                Switch {
+                MachineControl {
                     login: login.clone(),
                     power,
                     id,
@@ -102,7 +102,7 @@ impl Attached {
 
     /// Fails if a machine is off, because logging in to it would only time out.
     pub async fn all_run(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
-        for (name, Switch { power, id, .. }) in &self.machines {
+        for (name, MachineControl { power, id, .. }) in &self.machines {
             let state = interruptible(cancel, power.state(id)).await?.state;
             if state != State::Running {
                 let fix = "start it, or remove it from the cluster file";

@@ -5,7 +5,7 @@ use ipnet::Ipv4Net;
 
 use super::MachineError;
 use super::capability::Capability;
-use super::power::{Link, Observed, Power, State, Switch};
+use super::power::{Link, MachineState, Power, State, Switch};
 use crate::model::PowerCommands;
 use crate::problem::Problem;
 use crate::process::Command;
@@ -47,9 +47,9 @@ impl Power for Commands {
         }
     }
 
-    async fn state(&self, id: &str) -> Result<Observed, MachineError> {
+    async fn state(&self, id: &str) -> Result<MachineState, MachineError> {
         if self.0.is_none() {
-            return Ok(Observed::new(
+            return Ok(MachineState::new(
                 State::Running,
                 "unknown: the cluster file has no `power` for it",
             ));
@@ -60,7 +60,7 @@ impl Power for Commands {
             let problem = format!("the `state` command in the cluster file printed `{proof}`");
             MachineError::new(problem, "make it print `on` or `off`")
         })?;
-        Ok(Observed::new(state, proof))
+        Ok(MachineState::new(state, proof))
     }
 
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {

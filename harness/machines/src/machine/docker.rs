@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::capability::Capability;
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Link, Observed, Power, State, Switch};
+use super::power::{Link, MachineState, Power, State, Switch};
 use super::provider::{Objects, Provider};
 use super::site::Site;
 use super::vagrant::Vagrant;
@@ -59,7 +59,7 @@ impl Power for Docker {
         Ok(Interface::find(id, network).await?.link())
     }
 
-    async fn state(&self, id: &str) -> Result<Observed, MachineError> {
+    async fn state(&self, id: &str) -> Result<MachineState, MachineError> {
         let format = "{{.State.Status}}, exit code {{.State.ExitCode}}, started {{.State.StartedAt}}, finished {{.State.FinishedAt}}";
         match docker(["inspect", "--type", "container", "--format", format, id])
             .output()
@@ -67,7 +67,7 @@ impl Power for Docker {
         {
             Ok(output) => Ok(observed(output.stdout.trim())),
             Err(error) if error.mentions("No such") => {
-                Ok(Observed::new(State::Absent, "no such container"))
+                Ok(MachineState::new(State::Absent, "no such container"))
             }
             Err(error) => Err(error.into()),
         }
@@ -195,7 +195,7 @@ fn address(settings: &str) -> Option<Ipv4Addr> {
 }
 
 /// Parses the state of a container. Docker does not report when it was paused.
-fn observed(status: &str) -> Observed {
+fn observed(status: &str) -> MachineState {
     let time = |of: &str| {
         status
             .split(", ")
@@ -207,7 +207,7 @@ fn observed(status: &str) -> Observed {
         _ => (State::Stopped, time("finished ")),
     };
     let killed = state == State::Stopped && status.split(", ").any(|part| part == "exit code 137");
-    Observed {
+    MachineState {
         state,
         proof: format!("status of its container: {status}"),
         since,

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Observed, Switch};
+use super::power::{MachineState, Switch};
 use super::provider::Objects;
 use super::vm::{Hypervisor, observed, value};
 use crate::model::Topology;
@@ -79,7 +79,7 @@ impl Hypervisor for Libvirt {
     }
 
     /// A domain gets a new id whenever it starts.
-    fn read_state(&self, printed: &str) -> Observed {
+    fn read_state(&self, printed: &str) -> MachineState {
         let (status, id) = (value(printed, "State"), value(printed, "Id"));
         observed(status, format!("domain is {status}, id {id}"), None)
     }
@@ -145,7 +145,7 @@ mod tests {
         );
         let running = "Id:             7\nName:           quorate-1-master1\nState:          running\nCPU(s):         1\n";
         let state = |printed| {
-            let Observed { state, proof, .. } = Libvirt.read_state(printed);
+            let MachineState { state, proof, .. } = Libvirt.read_state(printed);
             (proof, state)
         };
         assert_eq!(

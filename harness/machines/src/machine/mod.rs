@@ -47,7 +47,7 @@ use attached::Attached;
 use capability::Capability;
 use clock::Clock;
 use finding::Finding;
-use power::{Link, Observed, Power, State, Switch};
+use power::{Link, MachineState, Power, State, Switch};
 use provider::Provider;
 use site::Site;
 use ssh::{HostKeys, Ssh, UNKNOWN_HOST_KEY};
@@ -406,7 +406,7 @@ impl Fleet {
                 .await
                 .map_err(MachineError::from),
             Control::Attached(_) => match self.state(name, cancel).await {
-                Ok(Observed {
+                Ok(MachineState {
                     state: State::Running,
                     ..
                 }) => Ok(()),
@@ -553,9 +553,12 @@ impl Fleet {
         &self,
         name: &MachineName,
         cancel: &CancellationToken,
-    ) -> Result<Observed, MachineError> {
+    ) -> Result<MachineState, MachineError> {
         let Ok((power, id)) = self.switch(name) else {
-            return Ok(Observed::new(State::Absent, "Vagrant has not created it"));
+            return Ok(MachineState::new(
+                State::Absent,
+                "Vagrant has not created it",
+            ));
         };
         interruptible(cancel, power.state(&id))
             .await
@@ -563,8 +566,8 @@ impl Fleet {
     }
 
     /// Records the state of a machine in the run's log.
-    pub fn record_state(&self, name: &MachineName, observed: Observed) {
-        let Observed {
+    pub fn record_state(&self, name: &MachineName, observed: MachineState) {
+        let MachineState {
             state,
             proof,
             since,

@@ -15,7 +15,7 @@ use crate::model::{DEFAULT_NETWORK, Topology};
 use crate::problem::Error;
 
 #[derive(Debug, Deserialize)]
-struct Route {
+struct HostRoute {
     dst: String,
     #[serde(default)]
     dev: String,
@@ -97,13 +97,13 @@ pub(super) async fn finding(host: &Host, network: Ipv4Net) -> Finding {
     }
 }
 
-fn is_free(routes: &[Route], network: Ipv4Net) -> Finding {
+fn is_free(routes: &[HostRoute], network: Ipv4Net) -> Finding {
     match routes
         .iter()
         .find(|route| destination(&route.dst).is_some_and(|other| overlap(network, other)))
     {
         None => Finding::ok(PART, format!("{network} is free")),
-        Some(Route { dst, dev, .. }) => {
+        Some(HostRoute { dst, dev, .. }) => {
             let found = format!(
                 "{network} is in use on this host: there is a route to {dst} through {dev}"
             );
@@ -114,11 +114,11 @@ fn is_free(routes: &[Route], network: Ipv4Net) -> Finding {
     }
 }
 
-async fn routes(host: &Host) -> Result<Vec<Route>, Error> {
+async fn routes(host: &Host) -> Result<Vec<HostRoute>, Error> {
     let output = host
         .run("ip", &["-json", "-4", "route", "show", "table", "all"])
         .await?;
-    let mut routes: Vec<Route> = serde_json::from_str(&output.stdout)?;
+    let mut routes: Vec<HostRoute> = serde_json::from_str(&output.stdout)?;
     // A broken VirtualBox must not stop other providers. Its own findings say what is wrong.
     if host.has("VBoxManage")
         && let Ok(output) = host.run("VBoxManage", &["list", "hostonlyifs"]).await
@@ -130,7 +130,7 @@ async fn routes(host: &Host) -> Result<Vec<Route>, Error> {
 
 /// A network of VirtualBox. There is no route to it while its interface is down, but Vagrant would
 /// use it for new machines.
-fn host_only(printed: &str) -> Option<Route> {
+fn host_only(printed: &str) -> Option<HostRoute> {
     let value = |key| {
         Some(
             printed
@@ -144,7 +144,7 @@ fn host_only(printed: &str) -> Option<Route> {
         value("NetworkMask:")?.parse().ok()?,
     )
     .ok()?;
-    Some(Route {
+    Some(HostRoute {
         dst: network.trunc().to_string(),
         dev: value("Name:")?.to_owned(),
     })

@@ -21,7 +21,7 @@ pub trait Power: std::fmt::Debug + Send + Sync {
     }
 
     /// Reads the state of a machine. The proof must change when the machine is restarted.
-    async fn state(&self, id: &str) -> Result<Observed, MachineError>;
+    async fn state(&self, id: &str) -> Result<MachineState, MachineError>;
 
     /// Switches a machine.
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError>;
@@ -47,7 +47,7 @@ pub enum Switch {
 
 /// The state of a machine, as the provider reported it.
 #[derive(Debug, Clone)]
-pub struct Observed {
+pub struct MachineState {
     pub state: State,
     /// The provider's own words.
     pub proof: String,
@@ -57,7 +57,7 @@ pub struct Observed {
     pub killed: bool,
 }
 
-impl Observed {
+impl MachineState {
     /// A state about which nothing else is known.
     pub fn new(state: State, proof: impl Into<String>) -> Self {
         Self {

@@ -44,7 +44,7 @@ pub(super) async fn findings(
 
 /// The provider of a run.
 #[derive(Debug)]
-pub struct Choice {
+pub struct ChosenProvider {
     pub provider: Box<dyn Provider>,
     /// Why it was chosen.
     pub reason: &'static str,
@@ -58,12 +58,12 @@ pub async fn choose(
     host: &Host,
     requested: Option<&str>,
     topology: &Topology,
-) -> Result<Choice, MachineError> {
+) -> Result<ChosenProvider, MachineError> {
     MachineError::check(&tools::findings(host))?;
     if let Some(name) = requested {
         let provider = by_name(name)?;
         MachineError::check(&findings(provider.as_ref(), host, topology).await)?;
-        return Ok(Choice {
+        return Ok(ChosenProvider {
             provider,
             reason: "as requested",
             skipped: Vec::new(),
@@ -74,7 +74,7 @@ pub async fn choose(
     for provider in all() {
         let findings = findings(provider.as_ref(), host, topology).await;
         let Some(problem) = findings.iter().find(|finding| finding.blocks()) else {
-            return Ok(Choice {
+            return Ok(ChosenProvider {
                 provider,
                 reason: "the first provider that works on this host",
                 skipped,

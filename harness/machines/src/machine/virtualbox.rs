@@ -8,7 +8,7 @@ use ipnet::Ipv4Net;
 
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Observed, Switch};
+use super::power::{MachineState, Switch};
 use super::provider::Objects;
 use super::vm::{Hypervisor, observed, value};
 use crate::model::Topology;
@@ -77,7 +77,7 @@ impl Hypervisor for VirtualBox {
     }
 
     /// The time of the last change, in UTC, shows whether a machine was restarted.
-    fn read_state(&self, printed: &str) -> Observed {
+    fn read_state(&self, printed: &str) -> MachineState {
         let (status, changed) = (
             value(printed, "VMState"),
             value(printed, "VMStateChangeTime"),

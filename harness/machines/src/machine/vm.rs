@@ -13,7 +13,7 @@ use super::MachineError;
 use super::finding::Finding;
 use super::host::Host;
 use super::network;
-use super::power::{Link, Observed, Power, State, Switch};
+use super::power::{Link, MachineState, Power, State, Switch};
 use super::provider::{Objects, Provider};
 use super::site::Site;
 use super::tools;
@@ -47,7 +47,7 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     /// Prints a VM's state.
     fn state(&self, vm: &str) -> Command;
     /// Parses the output of [`Hypervisor::state`].
-    fn read_state(&self, printed: &str) -> Observed;
+    fn read_state(&self, printed: &str) -> MachineState;
     /// The VMs, and then what else Vagrant creates for them and may leave behind.
     fn objects(&self) -> Vec<Objects>;
     /// The interface of this host that Vagrant created for the private network, with the command
@@ -85,15 +85,15 @@ pub(super) fn value<'a>(printed: &'a str, key: &str) -> &'a str {
 }
 
 /// A state, for which all tools have the same words.
-pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) -> Observed {
+pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) -> MachineState {
     let state = match status {
         "running" => State::Running,
         "paused" => State::Paused,
         _ => State::Stopped,
     };
-    Observed {
+    MachineState {
         since,
-        ..Observed::new(state, proof)
+        ..MachineState::new(state, proof)
     }
 }
 
@@ -124,11 +124,11 @@ impl<H: Hypervisor> Power for Vms<H> {
         Ok(Link { up, proof })
     }
 
-    async fn state(&self, id: &str) -> Result<Observed, MachineError> {
+    async fn state(&self, id: &str) -> Result<MachineState, MachineError> {
         let output = match self.run(&self.0.state(id)).await {
             Ok(output) => output,
             Err(error) => match error.tail().iter().find(|line| says(line, &ABSENT)) {
-                Some(line) => return Ok(Observed::new(State::Absent, line.clone())),
+                Some(line) => return Ok(MachineState::new(State::Absent, line.clone())),
                 None => return Err(error.into()),
             },
         };

@@ -32,7 +32,7 @@ pub struct History {
     /// The state of each machine, by name.
     pub machines: BTreeMap<String, State>,
     /// Nodes by name.
-    pub nodes: BTreeMap<String, Node>,
+    pub nodes: BTreeMap<String, NodeStatus>,
     /// Existing pods by name.
     pub pods: BTreeMap<String, Pod>,
     /// The names of all DaemonSets.
@@ -59,7 +59,7 @@ pub struct History {
     /// The latest comparison of all writes in the cluster with the acknowledged ones.
     pub audit: Option<Seen<WritesAudit>>,
     /// The long watch of these writes.
-    pub stream: Stream,
+    pub stream: WatchDeliveries,
     /// The latest test for each check that needs one.
     pub tests: BTreeMap<String, Seen<Test>>,
     /// The last step that acted on each machine, by the machine's name.
@@ -133,7 +133,7 @@ impl<T> Deref for Seen<T> {
 
 /// A node.
 #[derive(Debug, Default, Clone)]
-pub struct Node {
+pub struct NodeStatus {
     /// The status of its Ready condition.
     pub ready: Ready,
     /// The condition's reason.
@@ -157,7 +157,7 @@ pub struct Election {
 
 /// The long watch of all writes.
 #[derive(Debug, Default, Clone)]
-pub struct Stream {
+pub struct WatchDeliveries {
     /// Whether it has ever been up to date.
     pub begun: bool,
     /// When it last reported its state, in seconds since the run started.

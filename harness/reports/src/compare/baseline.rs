@@ -33,13 +33,14 @@ pub struct Baseline {
     /// The ids of the runs, in the order of the samples.
     pub runs: Vec<String>,
     /// The figures by id.
-    pub figures: IndexMap<String, Entry>,
+    pub figures: IndexMap<String, BaselineEntry>,
 }
 
 /// One figure of a baseline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Entry {
+#[schemars(rename = "Entry")]
+pub struct BaselineEntry {
     /// Unit of the samples.
     pub unit: Unit,
     /// The direction in which it gets worse.
@@ -143,7 +144,7 @@ impl Baseline {
         let runs = self.runs.len();
         self.runs.extend_from_slice(&other.runs);
         for (id, entry) in &other.figures {
-            let new = || Entry {
+            let new = || BaselineEntry {
                 samples: FlowSeq(vec![None; runs]),
                 ..entry.clone()
             };

@@ -5,17 +5,17 @@ use indexmap::IndexMap;
 use serde_saphyr::FlowSeq;
 
 use super::Unit;
-use super::baseline::{Allow, Entry, Worse};
+use super::baseline::{Allow, BaselineEntry, Worse};
 use crate::report::Summary;
 use crate::report::numbers::Name;
 
 /// All figures of a run, in display order. Their names are for example `bring-up` or
 /// `step-3.fault-to-not-ready`.
-pub(super) fn of(summary: &Summary) -> IndexMap<String, Entry> {
-    let mut figures: IndexMap<String, Entry> = IndexMap::new();
+pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
+    let mut figures: IndexMap<String, BaselineEntry> = IndexMap::new();
     let mut add = |id: String, unit, value: f64, worse, percent, at_least| {
         let allow = Allow { percent, at_least };
-        let new = || Entry {
+        let new = || BaselineEntry {
             unit,
             worse,
             allow,
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn figures_of_a_run() {
-        let line = |(id, it): (String, Entry)| {
+        let line = |(id, it): (String, BaselineEntry)| {
             format!(
                 "{id} {} {} {:?}",
                 it.samples.0[0].unwrap(),

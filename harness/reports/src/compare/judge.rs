@@ -1,8 +1,8 @@
 //! Compares two sets of runs figure by figure, and decides which changes are regressions.
 
-use super::baseline::{Baseline, Entry, Worse};
+use super::baseline::{Baseline, BaselineEntry, Worse};
 use super::permutation::{lowest_p_value, p_values};
-use super::{Comparison, Finding, Judgement, Side, Spread};
+use super::{Comparison, Conclusion, FigureResult, Side, Spread};
 use crate::problem::Problem;
 
 /// Highest accepted probability that a comparison reports a change where there is none.
@@ -75,14 +75,14 @@ fn needed(earlier: usize) -> Option<usize> {
 }
 
 /// Judges a figure. Its first samples are of the `earlier` runs.
-fn finding(id: &str, entry: &Entry, earlier: usize, p: f64) -> Finding {
+fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> FigureResult {
     let (before, after) = entry.samples.0.split_at(earlier);
     let [before, after] =
         [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<f64>>());
     let change = change(&before, &after);
     let (before, after) = (Spread::of(before), Spread::of(after));
     let allowed = entry.allow.of(before.map_or(0.0, |before| before.median));
-    Finding {
+    FigureResult {
         figure: id.to_owned(),
         unit: entry.unit,
         before,
@@ -90,7 +90,7 @@ fn finding(id: &str, entry: &Entry, earlier: usize, p: f64) -> Finding {
         change,
         allowed,
         p: change.map(|_| p),
-        judgement: change.map_or(Judgement::Absent, |change| {
+        judgement: change.map_or(Conclusion::Absent, |change| {
             judge(entry.worse, change, allowed, p <= ALPHA)
         }),
     }
@@ -105,18 +105,18 @@ fn change(before: &[f64], after: &[f64]) -> Option<f64> {
     Spread::of(differences.collect()).map(|differences| differences.median)
 }
 
-fn judge(worse: Worse, change: f64, allowed: f64, significant: bool) -> Judgement {
+fn judge(worse: Worse, change: f64, allowed: f64, significant: bool) -> Conclusion {
     let worse = match worse {
         Worse::Higher => change,
         Worse::Lower => -change,
         Worse::Either => change.abs(),
     };
     match (significant, worse > allowed) {
-        (true, true) => Judgement::Regressed,
-        (true, false) if worse > 0.0 => Judgement::Tolerated,
-        (true, false) if worse < 0.0 => Judgement::Improved,
-        (false, true) => Judgement::Unclear,
-        (_, false) => Judgement::Same,
+        (true, true) => Conclusion::Regressed,
+        (true, false) if worse > 0.0 => Conclusion::Tolerated,
+        (true, false) if worse < 0.0 => Conclusion::Improved,
+        (false, true) => Conclusion::Unclear,
+        (_, false) => Conclusion::Same,
     }
 }
 

@@ -15,5 +15,5 @@ pub mod series;
 mod testing;
 
 pub use quorate_model::comparison::{
-    Comparison, Difference, Finding, Judgement, Side, Spread, Unit,
+    Comparison, Conclusion, Difference, FigureResult, Side, Spread, Unit,
 };

@@ -15,7 +15,7 @@ use rand::{SeedableRng, seq::index};
 use serde_saphyr::FlowSeq;
 
 use super::Spread;
-use super::baseline::Entry;
+use super::baseline::BaselineEntry;
 
 /// If there are more picks than this, we try this many random ones. That is exact to about 0.001 at
 /// a p-value of 0.02.
@@ -26,7 +26,11 @@ const SEED: u64 = 0x0051_756f_7261_7465;
 const EPSILON: f64 = 1e-9;
 
 /// The adjusted p-value of each figure. The last `after` of `runs` samples are the new ones.
-pub(super) fn p_values(figures: &IndexMap<String, Entry>, runs: usize, after: usize) -> Vec<f64> {
+pub(super) fn p_values(
+    figures: &IndexMap<String, BaselineEntry>,
+    runs: usize,
+    after: usize,
+) -> Vec<f64> {
     let columns: Vec<Centered> = figures.values().map(Centered::of).collect();
     let new: Vec<usize> = (runs - after..runs).collect();
     let observed: Vec<f64> = columns
@@ -76,11 +80,11 @@ struct Centered {
 
 impl Centered {
     fn of(
-        Entry {
+        BaselineEntry {
             samples: FlowSeq(samples),
             allow,
             ..
-        }: &Entry,
+        }: &BaselineEntry,
     ) -> Self {
         let present: Vec<f64> = samples.iter().flatten().copied().collect();
         let count = present.len() as f64;
@@ -191,7 +195,7 @@ mod tests {
             };
             (
                 column.to_string(),
-                Entry {
+                BaselineEntry {
                     unit,
                     worse,
                     allow,

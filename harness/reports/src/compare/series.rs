@@ -1,7 +1,7 @@
 //! A summary of several runs, of one scenario or of different ones.
 
 use super::Spread;
-use super::baseline::{Baseline, Entry};
+use super::baseline::{Baseline, BaselineEntry};
 use crate::event::Verdict;
 use crate::report::table::{aligned, block};
 use crate::report::text::time;
@@ -29,7 +29,7 @@ pub fn lines(runs: &[Summary]) -> Vec<String> {
         ]
     })));
     if let Ok(baseline) = Baseline::of(runs) {
-        let row = |(id, entry): (String, Entry)| {
+        let row = |(id, entry): (String, BaselineEntry)| {
             let values = Spread::of(entry.samples.0.into_iter().flatten().collect())?;
             Some([
                 id,

@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use serde_saphyr::FlowSeq;
 
 use super::Unit;
-use super::baseline::{Allow, Baseline, Entry, FORMAT, Worse};
+use super::baseline::{Allow, Baseline, BaselineEntry, FORMAT, Worse};
 
 /// Runs with these times for `bring-up`. `series` is a prefix for their ids.
 pub(super) fn baseline(bring_ups: &[f64], series: usize) -> Baseline {
@@ -25,7 +25,7 @@ pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], series: usize) -> Baselin
         };
         (
             (*id).to_owned(),
-            Entry {
+            BaselineEntry {
                 unit: Unit::Seconds,
                 worse: Worse::Higher,
                 allow,

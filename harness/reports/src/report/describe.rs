@@ -30,7 +30,7 @@ pub(super) struct Describer {
 
 /// An event as a line of text.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(super) struct Line {
+pub(super) struct EventLine {
     /// When it happened, in seconds since the start of the run.
     pub(super) at: f64,
     /// Its kind, as a CSS class. Empty for changes that Quorate only observed.
@@ -40,7 +40,7 @@ pub(super) struct Line {
 }
 
 /// All events that are worth a line, in order of time.
-pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<Line> {
+pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<EventLine> {
     let mut describer = Describer {
         members: History::of(events).members,
         ..Describer::default()
@@ -50,16 +50,16 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<Line> {
         .iter()
         .filter(|event| !matches!(event.what, What::Kubeconfig { .. }));
     let line = |event: &Event| {
-        Some(Line {
+        Some(EventLine {
             at: event.began(),
             class: class(&event.what),
             text: describer.news(event)?,
         })
     };
-    let mut lines: Vec<Line> = lasting.filter_map(line).collect();
+    let mut lines: Vec<EventLine> = lasting.filter_map(line).collect();
     lines.extend(summary.steps.iter().filter_map(|step| {
         let text = format!("{} starts", label(Some(step.step), None, &step.title));
-        Some(Line {
+        Some(EventLine {
             at: step.start?,
             class: "step",
             text,
@@ -76,7 +76,7 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<Line> {
                     .message
                     .as_ref()
                     .map_or(String::new(), |message| format!(": {message}"));
-                Some(Line {
+                Some(EventLine {
                     at: span.end?,
                     class: "step failed",
                     text: format!("{name}: {}{message}", span.outcome),
@@ -86,7 +86,7 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<Line> {
     let outages = summary.api.iter().flat_map(|api| &api.outages);
     lines.extend(outages.map(|outage| {
         let text = format!("the API did not answer for {}", time(outage.seconds()));
-        Line {
+        EventLine {
             at: outage.start,
             class: "outage",
             text,
@@ -97,14 +97,14 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<Line> {
 }
 
 /// All faults, problems and notes of a run, and the last events before it failed.
-pub(super) fn highlights(events: &[Event], summary: &Summary) -> Vec<Line> {
+pub(super) fn highlights(events: &[Event], summary: &Summary) -> Vec<EventLine> {
     let mut lines = story(events, summary);
     lines.retain(|line| !line.class.starts_with("step"));
     let failure = summary.failure.as_ref().map_or(0, |failure| {
         lines.partition_point(|line| line.at <= failure.at)
     });
     let last = failure.saturating_sub(LAST)..failure;
-    let is_important = |line: &Line| !["", "outage"].contains(&line.class);
+    let is_important = |line: &EventLine| !["", "outage"].contains(&line.class);
     let listed = lines
         .into_iter()
         .enumerate()
@@ -391,7 +391,7 @@ mod tests {
     use crate::event::Verdict;
     use crate::report::testing::{self, LogBuilder};
 
-    fn texts(lines: Vec<Line>) -> Vec<String> {
+    fn texts(lines: Vec<EventLine>) -> Vec<String> {
         lines
             .into_iter()
             .map(|line| format!("{:.1} {}", line.at, line.text))

@@ -1,7 +1,7 @@
 //! A comparison with a baseline, as text and as Markdown.
 
 use super::table::{aligned, block};
-use crate::compare::{Comparison, Finding, Judgement, Spread, Unit};
+use crate::compare::{Comparison, Conclusion, FigureResult, Spread, Unit};
 
 const HEAD: [&str; 7] = [
     "FIGURE", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT",
@@ -49,11 +49,11 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
     }
 }
 
-fn regression(finding: &Finding) -> Option<String> {
+fn regression(finding: &FigureResult) -> Option<String> {
     let (before, after) = finding
         .before
         .zip(finding.after)
-        .filter(|_| finding.judgement == Judgement::Regressed)?;
+        .filter(|_| finding.judgement == Conclusion::Regressed)?;
     let before = value(before.median, finding.unit);
     let after = value(after.median, finding.unit);
     let allowed = value(finding.allowed, finding.unit);
@@ -76,7 +76,7 @@ fn title(comparison: &Comparison) -> String {
     )
 }
 
-fn row(comparison: &Comparison, finding: &Finding) -> [String; 7] {
+fn row(comparison: &Comparison, finding: &FigureResult) -> [String; 7] {
     let unit = finding.unit;
     // With too few runs, no p-value can be small, and showing one would mislead.
     let p = finding.p.filter(|_| comparison.needed.is_none());
@@ -145,7 +145,7 @@ mod tests {
         let regressed =
             "REGRESSED  bring-up: 60.0 s instead of 40.0 s (a change of 10.0 s is allowed)";
         assert_eq!(verdict(&comparison), [regressed]);
-        comparison.findings[0].judgement = Judgement::Unclear;
+        comparison.findings[0].judgement = Conclusion::Unclear;
         assert_eq!(verdict(&comparison), ["no regression"]);
         comparison.needed = Some(3);
         assert_eq!(

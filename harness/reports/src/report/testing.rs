@@ -7,7 +7,7 @@ use std::path::Path;
 use flate2::read::GzDecoder;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::compare::{Comparison, Difference, Finding, Judgement, Side, Spread, Unit};
+use crate::compare::{Comparison, Conclusion, Difference, FigureResult, Side, Spread, Unit};
 use crate::event::{
     Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, What, rounded,
 };
@@ -450,7 +450,7 @@ pub(crate) fn regressed() -> Vec<Event> {
             max: median + 1.0,
         })
     };
-    let finding = Finding {
+    let finding = FigureResult {
         figure: "bring-up".to_owned(),
         unit: Unit::Seconds,
         before: spread(5, 40.0),
@@ -458,7 +458,7 @@ pub(crate) fn regressed() -> Vec<Event> {
         change: Some(20.0),
         allowed: 10.0,
         p: Some(0.0179),
-        judgement: Judgement::Regressed,
+        judgement: Conclusion::Regressed,
     };
     let comparison = Comparison {
         scenario: "kill-master2".to_owned(),

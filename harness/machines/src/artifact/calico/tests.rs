@@ -88,7 +88,7 @@ async fn a_release_is_downloaded_once_and_only_the_images_of_its_manifest_are_ke
     let (_temp, cache) = cache();
     let (site, sum) = site(&["cni", "node", "typha"]);
     let (url, site) = site.serve();
-    let sources = [Source::Cache, Source::Mirror(url)];
+    let sources = [SoftwareSource::Cache, SoftwareSource::Mirror(url)];
     let calico = obtain_from(&sources, &wanted(None), &cache).await.unwrap();
     assert_eq!(
         (
@@ -136,9 +136,13 @@ async fn a_wrong_checksum_is_refused_before_the_download() {
     let (site, _) = site(&["cni", "node"]);
     let (url, site) = site.serve();
     let expected = "0".repeat(64);
-    let error = obtain_from(&[Source::Mirror(url)], &wanted(Some(&expected)), &cache)
-        .await
-        .unwrap_err();
+    let error = obtain_from(
+        &[SoftwareSource::Mirror(url)],
+        &wanted(Some(&expected)),
+        &cache,
+    )
+    .await
+    .unwrap_err();
     assert!(
         error.to_string().contains(&format!("expected {expected}")),
         "{error}"
@@ -154,15 +158,19 @@ async fn a_damaged_download_is_not_kept() {
         .get_mut(&format!("/v{VERSION}/{}", archive_name(VERSION)))
         .unwrap()
         .push(0);
-    let error = obtain_from(&[Source::Mirror(site.serve().0)], &wanted(None), &cache)
-        .await
-        .unwrap_err();
+    let error = obtain_from(
+        &[SoftwareSource::Mirror(site.serve().0)],
+        &wanted(None),
+        &cache,
+    )
+    .await
+    .unwrap_err();
     assert!(
         error.to_string().contains("has the wrong checksum"),
         "{error}"
     );
     assert_eq!(
-        refusal(Source::Cache, &wanted(None), &cache).await,
+        refusal(SoftwareSource::Cache, &wanted(None), &cache).await,
         format!("does not have {VERSION}")
     );
 }
@@ -193,7 +201,7 @@ async fn damaged_folders_in_the_cache_are_replaced() {
     ] {
         std::fs::write(folder.join(&name).join(file), text).unwrap();
     }
-    let calico = obtain_from(&[Source::Mirror(url)], &wanted(Some(&sum)), &cache)
+    let calico = obtain_from(&[SoftwareSource::Mirror(url)], &wanted(Some(&sum)), &cache)
         .await
         .unwrap();
     assert_eq!(
@@ -206,7 +214,7 @@ async fn damaged_folders_in_the_cache_are_replaced() {
 #[tokio::test]
 async fn a_release_must_have_all_images_of_its_manifest() {
     let (_temp, cache) = cache();
-    let source = Source::Mirror(site(&["cni"]).0.serve().0);
+    let source = SoftwareSource::Mirror(site(&["cni"]).0.serve().0);
     let reason = refusal(source, &wanted(None), &cache).await;
     assert_eq!(
         reason,
@@ -218,7 +226,7 @@ async fn a_release_must_have_all_images_of_its_manifest() {
 async fn an_unpacked_release_is_used_where_it_is() {
     let (temp, cache) = cache();
     let path = temp.path().join("calico");
-    let source = Source::Folder(path.clone());
+    let source = SoftwareSource::Folder(path.clone());
     assert_eq!(
         refusal(source.clone(), &wanted(None), &cache).await,
         "lacks manifests/calico.yaml"

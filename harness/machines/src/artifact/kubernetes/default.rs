@@ -12,7 +12,7 @@ use super::{Kubernetes, UPSTREAM, debian, release};
 use crate::artifact::cache::{self, Cache};
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::programs::{ETCD, Needed};
-use crate::artifact::source::{Context, Source, obtain, upstream_url};
+use crate::artifact::source::{Context, SoftwareSource, obtain, upstream_url};
 use crate::artifact::{conda, download};
 use crate::model::{KubernetesVersion, Release};
 use crate::record::Recorder;
@@ -27,7 +27,7 @@ pub struct DefaultKubernetes {
     /// `upstream`, `conda-forge` or `debian`.
     #[serde(serialize_with = "display")]
     #[schemars(with = "String")]
-    pub source: Source,
+    pub source: SoftwareSource,
     /// Why it is this one.
     pub reason: String,
 }
@@ -45,7 +45,7 @@ impl DefaultKubernetes {
         static DECIDED: OnceCell<DefaultKubernetes> = OnceCell::const_new();
         let decide = || async {
             let (kubernetes, etcd) = (upstream_url(UPSTREAM), upstream_url(ETCD.upstream));
-            let sources = Sources {
+            let sources = DefaultSources {
                 kubernetes,
                 etcd,
                 has_conda: conda::client().is_ok(),
@@ -69,7 +69,7 @@ impl std::fmt::Display for DefaultKubernetes {
 }
 
 /// Where the default can come from, apart from Debian.
-struct Sources<'a> {
+struct DefaultSources<'a> {
     /// The download site of Kubernetes.
     kubernetes: &'a str,
     /// The download site of etcd. Debian's is too old for the newest Kubernetes.
@@ -78,7 +78,7 @@ struct Sources<'a> {
     has_conda: bool,
 }
 
-impl Sources<'_> {
+impl DefaultSources<'_> {
     async fn decide(&self, context: &Context) -> Result<DefaultKubernetes> {
         let (newest, on_conda) = (
             Release::newest(|_| true),
@@ -86,8 +86,8 @@ impl Sources<'_> {
         );
         let site = cache::site_name(self.kubernetes);
         for (source, folder, release) in [
-            (Source::Upstream, site.as_str(), newest),
-            (Source::CondaForge, conda::CHANNEL, on_conda),
+            (SoftwareSource::Upstream, site.as_str(), newest),
+            (SoftwareSource::CondaForge, conda::CHANNEL, on_conda),
         ] {
             let wanted = KubernetesVersion {
                 release,
@@ -112,7 +112,7 @@ impl Sources<'_> {
                 );
                 return Ok(DefaultKubernetes {
                     version,
-                    source: Source::Upstream,
+                    source: SoftwareSource::Upstream,
                     reason,
                 });
             }
@@ -129,7 +129,7 @@ impl Sources<'_> {
             let reason = format!("the newest one on conda-forge, because {unavailable}");
             return Ok(DefaultKubernetes {
                 version,
-                source: Source::CondaForge,
+                source: SoftwareSource::CondaForge,
                 reason,
             });
         }
@@ -139,7 +139,7 @@ impl Sources<'_> {
         );
         Ok(DefaultKubernetes {
             version: debian::VERSION.into(),
-            source: Source::Debian,
+            source: SoftwareSource::Debian,
             reason,
         })
     }
@@ -172,7 +172,7 @@ async fn downloaded(
     let kubernetes = Kubernetes::in_cache(&folder, &context.cancel).await?;
     match obtain(
         &Needed::etcd(&kubernetes),
-        &[Source::Debian, Source::Cache],
+        &[SoftwareSource::Debian, SoftwareSource::Cache],
         context,
     )
     .await

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::download::checksums;
 use super::error::{ArtifactError, Result};
 use super::programs::Programs;
-use super::source::{Component, Context, Source, upstream_url, user_folder};
+use super::source::{Component, Context, SoftwareSource, upstream_url, user_folder};
 use super::{cache, conda, parse_version};
 use crate::model::{KubernetesVersion, Release};
 use crate::process::Command;
@@ -70,14 +70,16 @@ impl Component for Wanted {
         )
     }
 
-    async fn get(&self, source: &Source, context: &Context) -> Result<Kubernetes> {
+    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Kubernetes> {
         let folder = match source {
-            Source::Folder(path) => return in_folder(path, self, context).await,
-            Source::Cache => in_cache(self, context)?,
-            Source::Mirror(url) => release::download(url, self, context).await?,
-            Source::Upstream => release::download(upstream_url(UPSTREAM), self, context).await?,
-            Source::CondaForge => from_conda(self, context).await?,
-            Source::Debian => debian::build(self, context).await?,
+            SoftwareSource::Folder(path) => return in_folder(path, self, context).await,
+            SoftwareSource::Cache => in_cache(self, context)?,
+            SoftwareSource::Mirror(url) => release::download(url, self, context).await?,
+            SoftwareSource::Upstream => {
+                release::download(upstream_url(UPSTREAM), self, context).await?
+            }
+            SoftwareSource::CondaForge => from_conda(self, context).await?,
+            SoftwareSource::Debian => debian::build(self, context).await?,
         };
         Kubernetes::in_cache(&folder, &context.cancel).await
     }
@@ -338,7 +340,7 @@ pub(super) mod tests {
         fake_programs(&bin, "1.20.15");
         assert_eq!(Kubernetes::in_cache(&bin, &cancel).await.unwrap(), first);
         let cache = Cache::at(folder.path());
-        let changed = obtain_from(&[Source::Folder(bin)], &None, &cache)
+        let changed = obtain_from(&[SoftwareSource::Folder(bin)], &None, &cache)
             .await
             .unwrap();
         assert_eq!(changed.programs.version.to_string(), "1.20.15");
@@ -349,7 +351,7 @@ pub(super) mod tests {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(&temp.path().join("cache"));
         let path = temp.path().join("bin");
-        let source = Source::Folder(path.clone());
+        let source = SoftwareSource::Folder(path.clone());
         assert_eq!(
             refusal(source.clone(), &None, &cache).await,
             "is not a folder"
@@ -372,7 +374,7 @@ pub(super) mod tests {
         );
         fake_programs(&path, "1.99.4");
         // The next source is not tried: the user named this folder first.
-        let error = obtain_from(&[source, Source::Cache], &None, &cache)
+        let error = obtain_from(&[source, SoftwareSource::Cache], &None, &cache)
             .await
             .unwrap_err();
         assert!(
@@ -387,7 +389,10 @@ pub(super) mod tests {
     async fn the_newest_release_in_the_cache_is_used() {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(temp.path());
-        assert_eq!(refusal(Source::Cache, &None, &cache).await, "has nothing");
+        assert_eq!(
+            refusal(SoftwareSource::Cache, &None, &cache).await,
+            "has nothing"
+        );
         for version in ["1.31.9", "1.31.10", "1.99.0"] {
             fake_programs(
                 &cache
@@ -397,7 +402,7 @@ pub(super) mod tests {
             );
         }
         assert_eq!(
-            obtain_from(&[Source::Cache], &None, &cache)
+            obtain_from(&[SoftwareSource::Cache], &None, &cache)
                 .await
                 .unwrap()
                 .programs
@@ -406,7 +411,7 @@ pub(super) mod tests {
             "1.31.10"
         );
         assert_eq!(
-            refusal(Source::Cache, &wanted("1.32"), &cache).await,
+            refusal(SoftwareSource::Cache, &wanted("1.32"), &cache).await,
             "has 1.31.9, 1.31.10, 1.99.0"
         );
     }

@@ -86,7 +86,7 @@ fn the_needed_etcd_depends_on_the_version_of_kubernetes() {
 #[tokio::test]
 async fn debians_etcd_is_used_only_if_it_is_new_enough() {
     let (_temp, cache) = cache();
-    let sources = [Source::Debian, Source::Cache];
+    let sources = [SoftwareSource::Debian, SoftwareSource::Cache];
     let old = obtain_from(&sources, &needed_by("1.20.2", "3.4.13-0"), &cache)
         .await
         .unwrap();
@@ -103,7 +103,7 @@ async fn a_folder_must_have_programs_that_are_new_enough() {
     let (temp, cache) = cache();
     let needed = needed_by("1.36.2", "3.6.8-0");
     let path = temp.path().join("etcd");
-    let source = Source::Folder(path.clone());
+    let source = SoftwareSource::Folder(path.clone());
     assert_eq!(
         refusal(source.clone(), &needed, &cache).await,
         "is not a folder"
@@ -125,7 +125,7 @@ async fn a_folder_must_have_programs_that_are_new_enough() {
 #[tokio::test]
 async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
     let (temp, cache) = cache();
-    let folder = Source::Folder(temp.path().join("containerd"));
+    let folder = SoftwareSource::Folder(temp.path().join("containerd"));
     for name in CONTAINERD.programs {
         let text =
             "#!/bin/sh\necho containerd github.com/containerd/containerd/v2 v2.3.8 0f1c2b3\n";
@@ -134,7 +134,7 @@ async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
     }
     for (kubernetes_version, version) in [("1.37.2", "1.7.24"), ("1.38.0", "2.3.8")] {
         let needed = Needed::containerd(&kubernetes(kubernetes_version, &[]));
-        let containerd = obtain_from(&[Source::Debian, folder.clone()], &needed, &cache)
+        let containerd = obtain_from(&[SoftwareSource::Debian, folder.clone()], &needed, &cache)
             .await
             .unwrap();
         assert_eq!(containerd.version.to_string(), version);
@@ -146,7 +146,7 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
     let (url, site) = site("3.6.8", &["etcd", "etcdctl", "etcdutl"]).serve();
     let (_temp, cache) = cache();
     let needed = needed_by("1.36.2", "3.6.8-0");
-    let mirror = [Source::Debian, Source::Mirror(url.clone())];
+    let mirror = [SoftwareSource::Debian, SoftwareSource::Mirror(url.clone())];
     let etcd = obtain_from(&mirror, &needed, &cache).await.unwrap();
     assert_eq!(
         (&etcd.version, &etcd.source),
@@ -167,7 +167,7 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
             .flatten()
             .all(|entry| entry.path().extension().is_none())
     );
-    for sources in [&mirror[..], &[Source::Cache]] {
+    for sources in [&mirror[..], &[SoftwareSource::Cache]] {
         assert_eq!(obtain_from(sources, &needed, &cache).await.unwrap(), etcd);
     }
     assert_eq!(site.asked_for("/v3.6.8/").len(), 2);
@@ -183,18 +183,22 @@ async fn a_damaged_or_incomplete_release_is_refused() {
         .filter(|content| content.starts_with(&[0x1f, 0x8b]))
         .for_each(|it| it.push(0));
     let (_temp, cache) = cache();
-    let error = obtain_from(&[Source::Mirror(tampered.serve().0)], &needed, &cache)
-        .await
-        .unwrap_err();
+    let error = obtain_from(
+        &[SoftwareSource::Mirror(tampered.serve().0)],
+        &needed,
+        &cache,
+    )
+    .await
+    .unwrap_err();
     assert!(
         error.to_string().contains("has the wrong checksum"),
         "{error}"
     );
 
-    let incomplete = Source::Mirror(site("3.6.8", &["etcd"]).serve().0);
+    let incomplete = SoftwareSource::Mirror(site("3.6.8", &["etcd"]).serve().0);
     assert_eq!(refusal(incomplete, &needed, &cache).await, "lacks etcdctl");
 
-    let older = Source::Mirror(site("3.6.7", ETCD.programs).serve().0);
+    let older = SoftwareSource::Mirror(site("3.6.7", ETCD.programs).serve().0);
     assert!(
         refusal(older, &needed, &cache)
             .await
@@ -216,7 +220,7 @@ fn coredns_program(version: &str) -> String {
 async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
     let (_temp, cache) = cache();
     let needed = Needed::coredns(&kubernetes("1.34.3", &["r.k8s.io/coredns/coredns:v1.12.1"]));
-    let version = async |source: Source| {
+    let version = async |source: SoftwareSource| {
         obtain_from(&[source], &needed, &cache)
             .await
             .unwrap()
@@ -225,11 +229,11 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
     };
     fake_coredns(&cache.folder("coredns").join("mirror-x-v1.11.3"), "1.11.3");
     assert_eq!(
-        refusal(Source::Cache, &needed, &cache).await,
+        refusal(SoftwareSource::Cache, &needed, &cache).await,
         "does not have 1.12.1"
     );
     fake_coredns(&cache.folder("coredns").join("conda-forge-v1.8.4"), "1.8.4");
-    for source in [Source::Cache, Source::CondaForge] {
+    for source in [SoftwareSource::Cache, SoftwareSource::CondaForge] {
         assert_eq!(version(source).await, "1.8.4");
     }
 
@@ -242,9 +246,9 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
     site.files.insert(format!("/v1.12.1/{name}"), content);
     let (url, site) = site.serve();
     for source in [
-        Source::Mirror(url.clone()),
-        Source::Mirror(url),
-        Source::Cache,
+        SoftwareSource::Mirror(url.clone()),
+        SoftwareSource::Mirror(url),
+        SoftwareSource::Cache,
     ] {
         assert_eq!(version(source).await, "1.12.1");
     }
@@ -265,7 +269,7 @@ async fn a_cluster_can_do_without_dns_unless_the_scenario_needs_it() {
         coredns(&kubernetes, &[], false, &context).await.unwrap(),
         None
     );
-    let sources = [Source::Cache, Source::Debian];
+    let sources = [SoftwareSource::Cache, SoftwareSource::Debian];
     assert_eq!(
         coredns(&kubernetes, &sources, false, &context)
             .await
@@ -273,7 +277,7 @@ async fn a_cluster_can_do_without_dns_unless_the_scenario_needs_it() {
         None
     );
     assert!(
-        coredns(&kubernetes, &[Source::Cache], false, &context)
+        coredns(&kubernetes, &[SoftwareSource::Cache], false, &context)
             .await
             .is_err()
     );

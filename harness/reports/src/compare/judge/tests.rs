@@ -10,7 +10,7 @@ fn of(rows: &[Vec<f64>], series: usize) -> Baseline {
     of_rows(&IDS, rows, series)
 }
 
-fn judged(before: &[f64], after: &[f64]) -> Finding {
+fn judged(before: &[f64], after: &[f64]) -> FigureResult {
     compare(&baseline(before, 1), None, &baseline(after, 2))
         .unwrap()
         .findings
@@ -110,9 +110,9 @@ fn too_few_runs_prove_nothing() {
             "{before} and {after}"
         );
         let judgement = if expected.is_none() {
-            Judgement::Regressed
+            Conclusion::Regressed
         } else {
-            Judgement::Unclear
+            Conclusion::Unclear
         };
         assert!(
             found
@@ -145,21 +145,21 @@ fn direction_and_limit_decide_what_a_change_means() {
     let before = [10.0, 10.1, 9.9, 10.2, 9.8];
     let times = |factor: f64| before.map(|value| value * factor);
     for (after, expected) in [
-        (times(1.0), Judgement::Same),
-        (times(1.1), Judgement::Tolerated),
-        (times(1.5), Judgement::Regressed),
-        (times(0.5), Judgement::Improved),
-        ([10.0, 10.1, 20.0, 20.2, 20.1], Judgement::Unclear),
+        (times(1.0), Conclusion::Same),
+        (times(1.1), Conclusion::Tolerated),
+        (times(1.5), Conclusion::Regressed),
+        (times(0.5), Conclusion::Improved),
+        ([10.0, 10.1, 20.0, 20.2, 20.1], Conclusion::Unclear),
     ] {
         assert_eq!(judged(&before, &after).judgement, expected, "{after:?}");
     }
     for (worse, change, expected) in [
-        (Worse::Higher, -5.0, Judgement::Improved),
-        (Worse::Lower, -5.0, Judgement::Regressed),
-        (Worse::Lower, 5.0, Judgement::Improved),
-        (Worse::Either, -5.0, Judgement::Regressed),
-        (Worse::Either, 0.5, Judgement::Tolerated),
-        (Worse::Higher, 0.0, Judgement::Same),
+        (Worse::Higher, -5.0, Conclusion::Improved),
+        (Worse::Lower, -5.0, Conclusion::Regressed),
+        (Worse::Lower, 5.0, Conclusion::Improved),
+        (Worse::Either, -5.0, Conclusion::Regressed),
+        (Worse::Either, 0.5, Conclusion::Tolerated),
+        (Worse::Higher, 0.0, Conclusion::Same),
     ] {
         assert_eq!(
             judge(worse, change, 1.0, true),
@@ -188,7 +188,7 @@ fn a_finding_has_the_size_of_the_change() {
     );
     assert_eq!(
         (found.unit, found.judgement),
-        (Unit::Seconds, Judgement::Regressed)
+        (Unit::Seconds, Conclusion::Regressed)
     );
     assert!((found.change.unwrap() - 5.0).abs() < 1e-9 && (found.allowed - 2.5).abs() < 1e-9);
 }
@@ -204,7 +204,7 @@ fn a_figure_that_one_side_lacks_is_absent() {
         .iter()
         .map(|finding| finding.judgement)
         .collect();
-    assert_eq!(judgements, [Judgement::Same, Judgement::Absent]);
+    assert_eq!(judgements, [Conclusion::Same, Conclusion::Absent]);
 }
 
 #[test]

@@ -56,7 +56,7 @@ async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) 
             }
         }
     }
-    let sources = Sources {
+    let sources = DefaultSources {
         kubernetes: &kubernetes,
         etcd: &etcd,
         has_conda,

@@ -7,7 +7,7 @@ use crate::artifact::cache::{Cache, site_name};
 use crate::artifact::download::testing::Site;
 use crate::artifact::kubernetes::tests::{fake_program, wanted};
 use crate::artifact::source::tests::context;
-use crate::artifact::source::{Component, Source};
+use crate::artifact::source::{Component, SoftwareSource};
 use crate::model::KubernetesVersion;
 
 fn with_release(version: &str) -> Site {
@@ -37,7 +37,7 @@ fn cache() -> (tempfile::TempDir, Context) {
 
 async fn get(url: &str, version: &str, context: &Context) -> Result<String> {
     let kubernetes = wanted(version)
-        .get(&Source::Mirror(url.to_owned()), context)
+        .get(&SoftwareSource::Mirror(url.to_owned()), context)
         .await?;
     Ok(format!(
         "{} from {}",
@@ -76,7 +76,7 @@ async fn without_a_version_you_get_the_newest_proven_release() {
     let (url, _site) = with_release(&version).serve();
     let (_temp, context) = cache();
     let kubernetes = None::<KubernetesVersion>
-        .get(&Source::Mirror(url), &context)
+        .get(&SoftwareSource::Mirror(url), &context)
         .await
         .unwrap();
     assert_eq!(kubernetes.programs.version.to_string(), version);
