@@ -1,4 +1,6 @@
-//! The command `quorate`.
+//! The command `quorate`, with a module in `cli` for each subcommand.
+//!
+//! It is a library too, so that the tests on real machines can build their own copy of the command.
 
 #![allow(
     rustdoc::private_intra_doc_links,

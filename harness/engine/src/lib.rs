@@ -1,13 +1,17 @@
-//! The engine of Quorate: reads scenarios, injects faults, and judges the cluster.
+//! Reads steps, runs them on a access, and decides the verdict.
+//!
+//! [`scenario`] reads the steps, and [`plan`] refuses those that cannot work. [`run`] gets a
+//! cluster and cleans up. In between, [`engine`] takes the steps: [`fault`] injects faults, `probe`
+//! observes the access, and [`check`] judges it.
+//!
+//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
-#![allow(missing_docs, reason = "not written yet")]
 #![allow(
     rustdoc::private_intra_doc_links,
     reason = "maintainers read it with `--document-private-items`"
 )]
 
 pub mod attach;
-mod balance;
 pub mod check;
 pub mod engine;
 pub mod fault;
@@ -18,5 +22,5 @@ pub mod scenario;
 pub mod syntax;
 pub mod written;
 
-use quorate_machines::{artifact, cluster, haproxy, machine, paths, process, provision, template};
-use quorate_model::{event, history, member, model, output, problem, record};
+use quorate_machines::{access, artifact, haproxy, machine, paths, process, provision, template};
+use quorate_model::{event, history, model, output, problem, record, text};

@@ -1,6 +1,10 @@
-//! The plain data of Quorate: topologies, events, and the history that events add up to.
+//! The plain data that all parts of Quorate share. Nothing here talks to a machine.
+//!
+//! A run [`record`]s each [`event`], and the [`history`] computes the state of the cluster from
+//! them. [`model`] has topologies, targets and what steps do.
+//!
+//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
-#![allow(missing_docs, reason = "not written yet")]
 #![allow(
     rustdoc::private_intra_doc_links,
     reason = "maintainers read it with `--document-private-items`"
@@ -9,7 +13,6 @@
 pub mod comparison;
 pub mod event;
 pub mod history;
-pub mod member;
 pub mod model;
 pub mod output;
 pub mod problem;
@@ -17,4 +20,3 @@ pub mod record;
 pub mod slowness;
 pub mod source;
 pub mod text;
-pub mod unit;

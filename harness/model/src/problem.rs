@@ -17,6 +17,7 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// A problem and its fix, both as lowercase fragments.
     pub fn new(what: impl Display, fix: impl Display) -> Self {
         Self {
             what: what.to_string(),

@@ -18,7 +18,9 @@ pub const MAX_BYTES: u64 = 1 << 20;
 /// The text of a file, without a byte order mark.
 #[derive(Debug, Clone)]
 pub struct Source {
+    /// The path of the file, as messages show it.
     pub path: PathBuf,
+    /// Its content.
     pub text: String,
     /// Paths in the file are relative to this.
     folder: PathBuf,
@@ -27,6 +29,7 @@ pub struct Source {
 }
 
 impl Source {
+    /// A file with this text. Does not read the path.
     pub fn new(path: &Path, text: &str) -> Arc<Self> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_owned();
         let line_starts = iter::once(0)
@@ -177,8 +180,11 @@ fn may_read(path: &Path, folder: &Path) -> bool {
 /// A part of a file.
 #[derive(Clone)]
 pub struct Place {
+    /// The file.
     pub source: Arc<Source>,
+    /// The offset of its first byte.
     pub start: usize,
+    /// The offset after its last byte.
     pub end: usize,
 }
 

@@ -1,6 +1,9 @@
-//! The reports of Quorate, all computed from the events of a run.
+//! Everything that people and CI systems read about a run, computed from its events.
+//!
+//! [`report`] describes one run, [`series`] several, and [`compare`] tells a regression from noise.
+//!
+//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
-#![allow(missing_docs, reason = "not written yet")]
 #![allow(
     rustdoc::private_intra_doc_links,
     reason = "maintainers read it with `--document-private-items`"
@@ -12,4 +15,4 @@ pub mod series;
 
 use quorate_engine::{check, fault};
 use quorate_machines::paths;
-use quorate_model::{event, history, member, model, output, problem};
+use quorate_model::{event, history, model, output, problem};

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use quorate_engine::fault::FaultContext;
 use quorate_engine::fault::active::Active;
-use quorate_machines::cluster::Access;
+use quorate_machines::access::Access;
 use quorate_machines::machine::capability::Capability;
 use quorate_model::model::{Layout, Verb};
 use quorate_model::record::Recorder;

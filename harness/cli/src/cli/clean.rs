@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::{Exit, fail};
-use crate::artifact;
 use crate::output;
 use crate::problem::Problem;
 use crate::run::retention::{self, Retention};
@@ -70,7 +69,9 @@ pub(crate) async fn run(args: Args) -> Exit {
         }
     }
     if let Some(idle) = args.unused_for {
-        for removal in artifact::remove_unused(idle, &CancellationToken::new()).await? {
+        for removal in
+            quorate_machines::unused::remove_unused(idle, &CancellationToken::new()).await?
+        {
             match removal {
                 Ok(removed) => drop(writeln!(out, "{removed}")),
                 Err(error) => code = fail(error),

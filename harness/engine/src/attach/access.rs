@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use super::Error;
-use crate::balance;
-use crate::cluster::{Access, only_certificates};
+use super::balancer;
+use crate::access::{Access, only_certificates};
 use crate::machine::Fleet;
 use crate::model::{Attachment, Layout, MachineName, Topology};
 
@@ -72,7 +72,7 @@ pub(crate) async fn api(topology: &Topology, attachment: &Attachment) -> std::io
                 .map(|master| (master.ip, attachment.api_port).into());
             Ok(format!(
                 "https://{}",
-                balance::start(servers.collect()).await?
+                balancer::start(servers.collect()).await?
             ))
         }
     }

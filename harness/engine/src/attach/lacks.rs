@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::access::credentials;
 use super::facts::LOGIN;
 use super::{Error, visited};
-use crate::cluster::Access;
+use crate::access::Access;
 use crate::machine::attached::Attached;
 use crate::model::{MachineName, Topology};
 

@@ -2,6 +2,7 @@
 //! nothing.
 
 mod access;
+mod balancer;
 mod facts;
 mod file;
 mod lacks;
@@ -15,7 +16,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
-use crate::cluster::Access;
+use crate::access::Access;
 use crate::machine::attached::Attached;
 use crate::machine::capability::Capability;
 use crate::machine::{Fleet, vagrant};

@@ -10,7 +10,7 @@ use crate::event::Pod;
 use crate::fault;
 use crate::history::{History, Request};
 use crate::model::{App, MachineName};
-use crate::syntax::problem::{Problems, listed, quoted};
+use crate::syntax::diagnostic::{Problems, listed, quoted};
 use crate::syntax::table::{Field, Fields, Table, text, text_schema};
 use crate::syntax::target::{self, Scope};
 use crate::syntax::{duration, name, share};

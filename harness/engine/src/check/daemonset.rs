@@ -5,10 +5,10 @@ use serde_json::json;
 
 use super::definition::{CheckSpec, Definition};
 use super::key::Key;
-use super::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use super::statement::Check;
 use super::{key, pods};
 use crate::event::Pod;
+use crate::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use crate::history::History;
 use crate::model::{Doubt, Judgement, NetworkPlugin, Placement, Service, Topology};
 use crate::syntax::name;
@@ -48,6 +48,7 @@ pub(super) static KEY: Key = Key {
 pub struct DaemonSet {
     /// The DaemonSet: `NAME`, or `NAMESPACE/NAME` outside of `default`.
     pub name: String,
+    /// The machines that must have one of its pods.
     pub pods: Placement,
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use tokio_util::sync::CancellationToken;
 
 use super::evidence;
-use crate::cluster::Access;
+use crate::access::Access;
 use crate::history::History;
 use crate::machine::Fleet;
 use crate::model::{Doubt, Judgement, MachineName, Obstacle, Role, Service, Target, Topology};

@@ -10,10 +10,10 @@ use super::key::{Given, Key};
 use super::statement::Check;
 use crate::event::{Etcd, Silence};
 use crate::history::History;
-use crate::member::named;
 use crate::model::{Doubt, Judgement, Obstacle, Service, Topology};
-use crate::syntax::problem::Problems;
+use crate::syntax::diagnostic::Problems;
 use crate::syntax::table::{Field, Words, number, number_schema};
+use crate::text::member::named;
 use crate::written;
 
 /// The states, given the expected number of members.

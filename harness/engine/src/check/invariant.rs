@@ -7,12 +7,14 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::statement::Check;
-use super::{api, app, names, registry, writes};
+use super::{api, app, registry, writes};
+use crate::event::names;
 use crate::history::SHORTEST_OUTAGE;
 use crate::model::App;
 use crate::probe::ANSWER_TIMEOUT;
+use crate::syntax::diagnostic::{Problems, listed};
 use crate::syntax::duration::{self, format_duration};
-use crate::syntax::problem::{Problems, listed};
+use crate::syntax::share::Share;
 use crate::syntax::table::{Field, Fields, Table, Words, list};
 use crate::syntax::target::{self, Scope};
 use crate::syntax::yaml::Node;
@@ -78,10 +80,6 @@ pub enum Traffic {
     /// Attempts to use an application.
     App(App),
 }
-
-/// A percentage.
-#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
-pub struct Share(pub(crate) f64);
 
 static TRUE: Words<()> = Words {
     what: "`true`",
@@ -449,12 +447,6 @@ impl fmt::Display for Traffic {
             Self::Watch => f.write_str("the watch"),
             Self::App(app) => app.fmt(f),
         }
-    }
-}
-
-impl fmt::Display for Share {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} %", self.0)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use super::statement::Check;
 use crate::model::{MachineName, Role, Target};
+use crate::syntax::diagnostic::{Problems, quoted};
 use crate::syntax::name;
-use crate::syntax::problem::{Problems, quoted};
 use crate::syntax::table::{Field, Fields, Words};
 use crate::syntax::target::{self, Scope};
 use crate::syntax::yaml::Node;

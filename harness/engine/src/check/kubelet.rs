@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use super::evidence::is_older;
-use super::names::LEASES;
+use crate::event::names::LEASES;
 use crate::event::{Pod, Ready};
 use crate::fault::VerbExt;
 use crate::history::History;

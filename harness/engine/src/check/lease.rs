@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, IN_A_STEP};
 use super::key::Key;
-use super::names::COMPONENT_LEASES;
 use super::statement::Check;
+use crate::event::names::COMPONENT_LEASES;
 use crate::fault::VerbExt;
 use crate::history::History;
 use crate::model::{Doubt, Judgement, Obstacle, Service, Topology};

@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use super::evidence::{ANSWER, is_older};
-use super::invariant::{Invariant, Share, Traffic, Violation};
+use super::invariant::{Invariant, Traffic, Violation};
 use super::{api, app, stream, writes};
 use crate::history::{BlindSpot, History, Outage, Request, between, percentile};
 use crate::model::{Doubt, Obstacle};
 use crate::process::slowness;
 use crate::syntax::duration::format_duration;
+use crate::syntax::share::Share;
 
 /// For how long `hold` and `always` go on without evidence. After a fault, a kubelet may take 21 s
 /// to confirm its pods.

@@ -4,10 +4,10 @@ use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, targeted};
 use super::key::Key;
-use super::names::{LEASES, NODES};
 use super::statement::Check;
 use super::{key, kubelet};
 use crate::event::Ready;
+use crate::event::names::{LEASES, NODES};
 use crate::history::History;
 use crate::model::named::named;
 use crate::model::{Doubt, Judgement, Service, Target, Topology};
@@ -61,6 +61,7 @@ pub(super) static SOME: Key = Key {
 pub struct NodesAre {
     /// The node, or the chosen nodes; all by default.
     pub node: Option<Target>,
+    /// The state that they must be in.
     pub is: NodeState,
 }
 

@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested};
 use super::key::Key;
-use super::names::PODS;
 use super::statement::Check;
+use crate::event::names::PODS;
 use crate::history::History;
 use crate::model::{Judgement, MachineName, Obstacle, Topology};
 use crate::probe::pod::doubt;

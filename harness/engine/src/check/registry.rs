@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::key::{Given, Key};
 use super::statement::Check;
+use crate::syntax::diagnostic::Problems;
 use crate::syntax::duration;
-use crate::syntax::problem::Problems;
 use crate::syntax::table::{Choice, Field, Table};
 use crate::syntax::target::Scope;
 use crate::syntax::yaml::Node;

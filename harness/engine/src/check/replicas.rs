@@ -5,14 +5,14 @@ use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, targeted};
 use super::key::{Given, Key};
-use super::names::{LEASES, NODES, PODS};
 use super::statement::Check;
 use super::{key, pods};
+use crate::event::names::{LEASES, NODES, PODS};
 use crate::event::{Pod, Ready};
 use crate::history::History;
 use crate::model::named::named;
 use crate::model::{Doubt, Judgement, Machine, Target, Topology};
-use crate::syntax::problem::Problems;
+use crate::syntax::diagnostic::Problems;
 use crate::syntax::table::{Field, number, number_schema};
 use crate::syntax::{name, target};
 use crate::written;

@@ -228,7 +228,7 @@ async fn most_pods(
 fn component_leader(service: Service, history: &History, since: f64) -> Option<String> {
     let listed = history
         .listed
-        .get(crate::check::names::COMPONENT_LEASES)?
+        .get(crate::event::names::COMPONENT_LEASES)?
         .at?;
     let holder = history
         .leaders

@@ -12,6 +12,7 @@ use crate::event::{INTERRUPTED, Verdict, What};
 use crate::problem::Problem;
 use crate::record::Span;
 
+/// The result of a part of a run.
 pub type Result<T, E = Failure> = std::result::Result<T, E>;
 
 /// Why a run did not pass.
@@ -28,6 +29,7 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// The verdict of a run that ends this way.
     pub fn verdict(&self) -> Verdict {
         match self {
             Self::Failed(_) | Self::Violated(_) => Verdict::Failed,
@@ -36,6 +38,7 @@ impl Failure {
         }
     }
 
+    /// The reason for the verdict, as reports show it.
     pub fn reason(&self) -> String {
         match self {
             Self::Failed(reason) | Self::Violated(reason) | Self::Broken(reason) => reason.clone(),

@@ -88,6 +88,7 @@ pub(crate) fn record_plan(scenario: &Scenario, recorder: &Recorder) {
 }
 
 impl<'a> Engine<'a> {
+    /// An engine that has not taken a step yet.
     pub fn new(
         scenario: &'a Scenario,
         world: &'a dyn World,

@@ -8,7 +8,7 @@ use super::etcd;
 use super::key::{Given, Key, ON, Shape};
 use crate::machine::capability::Capability;
 use crate::model::{ETCD_DISK, Service, Verb};
-use crate::syntax::problem::Problems;
+use crate::syntax::diagnostic::Problems;
 use crate::syntax::table::Field;
 use crate::syntax::{format_size, size};
 use crate::written;

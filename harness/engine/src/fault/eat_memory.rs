@@ -5,7 +5,7 @@ use serde_json::json;
 use super::definition::{FaultSpec, Script, args};
 use super::key::{Given, Key, ON, Shape};
 use crate::model::Verb;
-use crate::syntax::problem::Problems;
+use crate::syntax::diagnostic::Problems;
 use crate::syntax::table::Field;
 use crate::syntax::{format_size, size};
 use crate::written;

@@ -8,7 +8,7 @@ use super::etcd;
 use super::key::{Given, Key, ON, Shape};
 use super::tools::FaultTools;
 use crate::model::{Certificate, MachineName, Role, Service, Verb};
-use crate::syntax::problem::Problems;
+use crate::syntax::diagnostic::Problems;
 use crate::syntax::table::{Field, Words};
 use crate::written;
 

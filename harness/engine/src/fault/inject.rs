@@ -10,7 +10,7 @@ use super::network;
 use super::registry::VerbExt;
 use super::rules::describe;
 use super::tools::{FaultTools, LIMIT, OtherFaults};
-use crate::cluster::Access;
+use crate::access::Access;
 use crate::event::What;
 use crate::machine::Fleet;
 use crate::model::{Layout, MachineName, Verb};
@@ -43,6 +43,7 @@ pub struct FaultContext<'a> {
     pub cancel: &'a CancellationToken,
     /// The step of the scenario; none at the end of a run.
     pub step: Option<usize>,
+    /// The faults that are active now.
     pub active: &'a Active,
     /// Where Kubernetes keeps its services.
     pub layout: &'static Layout,

@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 
 use super::definition::FaultSpec;
 use crate::model::{MachineName, Service, Target, Verb};
-use crate::syntax::problem::{Problems, listed};
+use crate::syntax::diagnostic::{Problems, listed};
 use crate::syntax::source::Place;
 use crate::syntax::table::{Field, Fields, Table};
 use crate::syntax::target::{self, Scope};

@@ -7,7 +7,7 @@ use super::definition::{FaultSpec, Script, args};
 use super::key::{Given, Key, ON, Shape};
 use crate::machine::Fleet;
 use crate::model::{Direction, MachineName, Peers, Role, Target, Verb};
-use crate::syntax::problem::Problems;
+use crate::syntax::diagnostic::Problems;
 use crate::syntax::table::{Field, Words, list, number, number_schema};
 use crate::syntax::target;
 use crate::written;

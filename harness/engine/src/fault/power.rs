@@ -11,7 +11,6 @@ use tokio_util::sync::CancellationToken;
 use super::definition::{Done, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::Key;
-use super::registry::VerbExt;
 use super::tools::FaultTools;
 use crate::machine::MachineError;
 use crate::machine::capability::Capability;
@@ -110,6 +109,7 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
 
 /// Switches a machine as the verb says, and waits until it is in the new state.
 async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+    let name = spec(verb).expect("only verbs of this module get here").name;
     let restarts = matches!(verb, Verb::Reboot | Verb::Crash);
     if restarts && !tools.fleet.can([machine], Capability::Power).await {
         return restart_from_inside(tools, machine, verb).await;
@@ -133,9 +133,9 @@ async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> R
         return Err(FaultError::Gone(format!("{machine} was already {to}")));
     }
     if before.state != from {
-        let (verb, proof) = (verb.as_str(), before.proof);
+        let proof = before.proof;
         return Err(FaultError::Refused(format!(
-            "`{verb}` would do nothing to {machine}: {proof}"
+            "`{name}` would do nothing to {machine}: {proof}"
         )));
     }
     let begun = Timestamp::now();
@@ -167,8 +167,7 @@ async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> R
     // Every boot has its own time in the proof, so a reboot that changed nothing did not happen.
     if state != to || proof == before.proof {
         return Err(FaultError::Other(format!(
-            "`{}` had no effect on {machine}: {proof}",
-            verb.as_str()
+            "`{name}` had no effect on {machine}: {proof}"
         )));
     }
     Ok(Done { begun, proof })

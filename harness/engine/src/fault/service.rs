@@ -7,7 +7,7 @@ use serde_json::json;
 use super::definition::{FaultSpec, Script, args};
 use super::key::{Decode, Given, Key, ON, Shape};
 use crate::model::{Keeper, Service, Verb};
-use crate::syntax::problem::{Problems, quoted};
+use crate::syntax::diagnostic::{Problems, quoted};
 use crate::syntax::table::{Field, Words, text};
 use crate::written;
 

@@ -5,7 +5,7 @@ use std::fmt;
 use super::registry::KEYS;
 use super::rules::describe;
 use crate::model::{Target, Verb};
-use crate::syntax::problem::Problems;
+use crate::syntax::diagnostic::Problems;
 use crate::syntax::target::Scope;
 use crate::syntax::yaml::Node;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::error::{FaultError, Result};
-use crate::cluster::Access;
+use crate::access::Access;
 use crate::machine::Fleet;
 use crate::model::{Layout, MachineName, Verb};
 use crate::process::ProcessError;

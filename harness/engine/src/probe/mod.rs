@@ -18,6 +18,7 @@ mod virtual_address;
 mod watch;
 mod writer;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,14 +31,13 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::access::{Access, AccessError};
 use crate::check::Doubt;
-use crate::cluster::{Access, AccessError};
 use crate::event::{What, WritesAudit};
 use crate::machine::Fleet;
 use crate::model::{App, MachineName, Role, Topology};
 use crate::process::{ProcessError, slowness};
 use crate::record::Recorder;
-use crate::scenario::Scenario;
 pub(crate) use answer::{NoAnswer, chain, within};
 use certificates::ServerCertificates;
 use etcd::{Member, Poller};
@@ -141,14 +141,27 @@ struct Writing {
     stop: CancellationToken,
 }
 
+/// What the observers look at.
+pub(crate) struct Subjects<'a> {
+    pub(crate) topology: &'a Topology,
+    /// The applications to send requests to.
+    pub(crate) apps: BTreeSet<&'a App>,
+    /// Whether to watch objects outside the `default` namespace.
+    pub(crate) all_namespaces: bool,
+    /// Whether to watch for restarts of the control plane.
+    pub(crate) restarts: bool,
+    /// How many writes per second keep the cluster busy.
+    pub(crate) writes: Option<u32>,
+}
+
 impl Observers {
     pub(crate) async fn start(
         access: &Access,
-        scenario: &Scenario,
+        subjects: Subjects<'_>,
         recorder: &Recorder,
         fleet: &Arc<Fleet>,
     ) -> Result<Self, AccessError> {
-        let topology = &scenario.topology;
+        let topology = subjects.topology;
         let (refresh, refreshed) = tokio::sync::watch::channel(0);
         let cancel = CancellationToken::new();
         let context = ObserverContext {
@@ -158,12 +171,7 @@ impl Observers {
         };
         let mut tasks = JoinSet::new();
         let balancer = access.through_balancer().await?;
-        watch::start(
-            &mut tasks,
-            &balancer,
-            scenario.needs_all_namespaces(),
-            &context,
-        );
+        watch::start(&mut tasks, &balancer, subjects.all_namespaces, &context);
         let certificates = ServerCertificates::default();
         let connector = access.balancer_connector().await?;
         let api = Endpoint::Api {
@@ -171,7 +179,7 @@ impl Observers {
             certificates: certificates.clone(),
         };
         tasks.spawn(requests::sample(None, api, context.clone()));
-        let mut apps = scenario.apps();
+        let mut apps = subjects.apps;
         apps.insert(&App::ReusedConnection);
         for app in apps {
             let (name, address) = (app.to_string(), address(app, topology));
@@ -209,7 +217,7 @@ impl Observers {
                 tasks.spawn(watch);
             }
         }
-        if scenario.has_procedure() {
+        if subjects.restarts {
             for machine in topology.masters().chain(topology.of_role(Role::Etcd)) {
                 tasks.spawn(restarts::watch(
                     topology.layout,
@@ -251,7 +259,7 @@ impl Observers {
             members.push(member);
         }
         tasks.spawn(hash::compare(members, context.clone()));
-        let load = scenario.load.writes.map(|per_second| {
+        let load = subjects.writes.map(|per_second| {
             AbortOnDropHandle::new(tokio::spawn(load::write(
                 balancer.clone(),
                 per_second,

@@ -13,9 +13,9 @@ use tokio::task::JoinSet;
 use super::answer::{NoAnswerCause, within};
 use super::certificates::ServerCertificates;
 use super::{ANSWER_TIMEOUT, ObserverContext};
-use crate::check::names;
-use crate::cluster::{self, AccessError};
+use crate::access::{self, AccessError};
 use crate::event::What;
+use crate::event::names;
 use crate::process::slowness;
 
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -85,7 +85,7 @@ impl Endpoint {
             .map_or("/", |path| path.as_str())
             .to_owned();
         Ok(Self::Http {
-            connector: cluster::connector_for(url)?,
+            connector: access::connector_for(url)?,
             path,
         })
     }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::answer::chain;
 use super::{ObserverContext, REPEAT};
 use crate::check::Replicated;
-use crate::check::names::{COMPONENT_LEASES, DAEMON_SETS, LEASES, NODES, PODS};
+use crate::event::names::{COMPONENT_LEASES, DAEMON_SETS, LEASES, NODES, PODS};
 use crate::event::{self, Ready, What};
 use crate::process::slowness;
 use crate::record::Recorder;

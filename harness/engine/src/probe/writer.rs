@@ -15,8 +15,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
 use super::{ANSWER_TIMEOUT, ObserverContext};
-use crate::check::names;
 use crate::event::What;
+use crate::event::names;
 use crate::process::slowness;
 
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -9,9 +9,9 @@ use super::session::Session;
 use super::store::Folder;
 use super::testbed::Testbed;
 use super::world::RealWorld;
-use super::{Link, attach, build, code, diagnosis, evidence, reuse, settings, watchdog};
+use super::{Link, attach, build, code, diagnosis, evidence, finally, reuse, settings, watchdog};
+use crate::access::Access;
 use crate::artifact::{self, NodeImage};
-use crate::cluster::Access;
 use crate::engine::failure::{Failure, Result, broken, end, stopped};
 use crate::engine::{Engine, Monitor};
 use crate::event::{self, FileRole, Phase, REMOVE_MACHINES, What};
@@ -276,7 +276,7 @@ impl Session {
         diagnosis::record(&testbed, &ended).await;
         let reverted = testbed.revert_faults().await;
         evidence::collect(&testbed).await;
-        let finished = testbed.finish().await;
+        let finished = finally::run(&testbed).await;
         let finished = finished.and(code::clean_up(&testbed).await);
         testbed.fleet.close().await;
         let cleaned_up = reverted.and(finished);
@@ -296,7 +296,7 @@ async fn on_cluster(
     testbed.fill_database().await?;
     let observers = Observers::start(
         &testbed.access,
-        &testbed.scenario,
+        testbed.scenario.subjects(),
         &testbed.recorder,
         &testbed.fleet,
     )

@@ -13,8 +13,8 @@ use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
 use super::host::HostId;
-use super::{attach, trust};
-use crate::event::{REMOVAL_LOG, What};
+use super::trust;
+use crate::event::What;
 use crate::fault;
 use crate::fault::Verb;
 use crate::history::log;
@@ -39,6 +39,7 @@ const STARTED: &str = "%Y%m%d-%H%M%S";
 /// it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
+#[allow(missing_docs, reason = "each variant explains its fields")]
 pub enum Entry {
     /// Machines and their network.
     Machines { provider: String },
@@ -58,6 +59,7 @@ pub enum Entry {
         /// What the cluster was built from.
         #[serde(rename = "made")]
         fingerprint: String,
+        /// The network of its machines.
         network: Ipv4Net,
     },
     /// A later run has taken the cluster.
@@ -83,7 +85,13 @@ pub enum StoreError {
         format!("run {} left machines on another host, {host}", folder.run),
         format!("run `quorate clean` there. If that host no longer exists, delete {}", folder.path.display()),
     ))]
-    OtherHost { host: String, folder: Folder },
+    OtherHost {
+        /// The name of that host.
+        host: String,
+        /// The folder of the run.
+        folder: Folder,
+    },
+    /// Any other problem, as a message.
     #[error("{0}")]
     Other(String),
 }
@@ -173,7 +181,7 @@ impl Folder {
 
     /// All runs in a folder, oldest first.
     pub(super) fn all_in(path: &Path) -> Result<Vec<Self>, StoreError> {
-        trust::check([path])?;
+        trust::check([path]).map_err(StoreError::Other)?;
         let entries = match std::fs::read_dir(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.map_err(StoreError::file(path))?,
@@ -188,10 +196,12 @@ impl Folder {
         Ok(folders)
     }
 
+    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
+    /// The id of its run.
     pub fn run(&self) -> &str {
         &self.run
     }
@@ -382,66 +392,7 @@ impl Folder {
         Ok(remains)
     }
 
-    /// Removes everything in the ledger, newest first, and the credentials, but not the evidence.
-    /// The caller must hold the run's lock. Returns what happened to each fault in a cluster
-    /// that somebody else built.
-    pub async fn remove(&self) -> Result<Vec<String>, StoreError> {
-        let ledger = self.ledger()?;
-        let mut notes = Vec::new();
-        for entry in ledger.iter().rev() {
-            match entry {
-                Entry::Machines { provider } => {
-                    let removed = async {
-                        let (provider, log) =
-                            (providers::by_name(provider)?, self.path.join(REMOVAL_LOG));
-                        crate::machine::remove(provider.as_ref(), &self.run, &self.path, &log).await
-                    };
-                    removed.await.map_err(|error| self.machines(&error))?;
-                }
-                Entry::Sockets => remove_folder(&self.sockets())?,
-                // Restoring the cluster releases its lock.
-                Entry::Locked { file } if !self.has_changed_cluster() => {
-                    attach::unlock(self, file).await
-                }
-                Entry::Attached { file } => {
-                    let released = attach::release(self, file, active_faults(&ledger)).await;
-                    notes.extend(released.map_err(|error| {
-                        let (file, run) = (file.display(), &self.run);
-                        let fix = format!(
-                            "if the cluster no longer exists, delete {}",
-                            self.path.display()
-                        );
-                        Problem::new(
-                            format!(
-                                "cannot restore the cluster of {file} after run {run}: {error}"
-                            ),
-                            fix,
-                        )
-                    })?);
-                }
-                _ => {}
-            }
-        }
-        remove_folder(&self.credentials())?;
-        if !ledger.is_empty() {
-            self.enter(&Entry::Removed)?;
-        }
-        Ok(notes)
-    }
-
-    /// Removes what a run left behind, if the run has ended. Returns the same as [`Self::remove`].
-    pub async fn remove_orphan(&self) -> Result<Vec<String>, StoreError> {
-        let in_progress = || {
-            Problem::new(
-                format!("run {} is still in progress", self.run),
-                "stop it first with Ctrl-C",
-            )
-        };
-        let _alive = self.hold()?.ok_or_else(in_progress)?;
-        self.remove().await
-    }
-
-    fn machines(&self, error: &MachineError) -> StoreError {
+    pub(super) fn machines(&self, error: &MachineError) -> StoreError {
         StoreError::Other(format!(
             "cannot list or remove the machines of run {}: {error}",
             self.run
@@ -474,7 +425,7 @@ impl Folder {
 
     fn check_trust(&self) -> Result<(), StoreError> {
         let runs = self.path.parent().unwrap_or(&self.path);
-        trust::check([runs, &self.path, &self.path.join(LEDGER)])
+        trust::check([runs, &self.path, &self.path.join(LEDGER)]).map_err(StoreError::Other)
     }
 
     /// The file that is locked while the run is in progress.
@@ -498,7 +449,7 @@ fn whole_lines(bytes: &[u8]) -> usize {
 }
 
 /// The faults that are active in a cluster that somebody else built.
-fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, Verb)> {
+pub(super) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, Verb)> {
     let latest = ledger.iter().rev().find_map(|entry| match entry {
         Entry::Faults { active } => Some(active.clone()),
         _ => None,
@@ -512,7 +463,7 @@ pub fn runs() -> PathBuf {
 }
 
 /// Removes a folder if it exists.
-fn remove_folder(path: &Path) -> Result<(), StoreError> {
+pub(super) fn remove_folder(path: &Path) -> Result<(), StoreError> {
     match std::fs::remove_dir_all(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed.map_err(StoreError::file(path)),

@@ -5,18 +5,17 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
-use super::procedure;
 use super::store::Folder;
-use crate::cluster::Access;
-use crate::engine::failure::{Failure, Result, broken, end, stopped};
-use crate::engine::{Monitor, known_machines};
+use crate::access::Access;
+use crate::engine::Monitor;
+use crate::engine::failure::{Failure, Result, end, stopped};
 use crate::event::Phase;
 use crate::fault::active::Active;
 use crate::fault::{self, FaultContext};
 use crate::machine::Fleet;
 use crate::model::MachineName;
 use crate::record::Recorder;
-use crate::scenario::{Action, Scenario};
+use crate::scenario::Scenario;
 
 /// The shared state of a run that has a cluster.
 pub(super) struct Testbed {
@@ -100,45 +99,6 @@ impl Testbed {
                 Err(Failure::Broken(problems.join("; ")))
             },
         )
-    }
-
-    /// Runs the steps of `finally`, whatever has happened. Without a cluster, there is nothing to
-    /// clean up.
-    pub(super) async fn finish(&self) -> Result<()> {
-        let mut finished = Ok(());
-        for (index, step) in self
-            .scenario
-            .finally
-            .iter()
-            .enumerate()
-            .filter(|_| self.proven.get())
-        {
-            let Action::Run(procedure) = &step.action else {
-                continue;
-            };
-            let span = self.recorder.span(Phase::CleanUp, step.to_string());
-            let on = procedure.on.as_ref().and_then(|on| {
-                known_machines(on, &self.scenario.topology, &self.monitor.history())
-            });
-            let name = format!("finally-{}", index + 1);
-            let ended = procedure::run(
-                self,
-                &name,
-                procedure,
-                on.as_deref(),
-                &CancellationToken::new(),
-            )
-            .await;
-            let ended = ended.map_err(|failure| {
-                broken(format!(
-                    "a step of `finally` failed (line {}): {}",
-                    step.line(),
-                    failure.reason()
-                ))
-            });
-            finished = finished.and(end(&span, ended));
-        }
-        finished
     }
 
     /// A machine by its name.

@@ -6,18 +6,18 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use super::store::StoreError;
+use crate::paths::explain;
 use crate::problem::Problem;
 
 /// Refuses paths that another user owns or can write to. Each path must be inside the previous one.
 /// Missing paths are allowed.
-pub(super) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(), StoreError> {
+pub(super) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(), String> {
     let me = rustix::process::geteuid().as_raw();
     let mut private = false;
     for path in paths {
         let found = match path.metadata() {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-            found => found.map_err(StoreError::file(path))?,
+            found => found.map_err(|error| format!("{}: {}", path.display(), explain(&error)))?,
         };
         if let Some(problem) = distrust(path, found.uid(), found.mode(), me, private) {
             return Err(problem.into());

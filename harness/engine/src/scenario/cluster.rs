@@ -5,19 +5,19 @@ use std::path::Path;
 use indexmap::IndexMap;
 use serde_json::json;
 
-use super::file::finish;
 use super::{machine, network};
 use crate::model::{
     API_PORT, Attachment, Handle, Layout, Login, MachineName, Origin, PowerCommands, Role, Topology,
 };
 use crate::syntax::{
-    Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, listed, name, number,
-    number_schema, text, text_schema, yaml,
+    Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, listed, name,
+    number, number_schema, text, text_schema, yaml,
 };
 
 /// The value of `api` for clusters without a balancer.
 pub(crate) const MASTERS: &str = "masters";
 
+/// The keys of a cluster file.
 pub static CLUSTER: Table = Table {
     what: "a cluster",
     fields: &[
@@ -65,47 +65,7 @@ pub static CLUSTER: Table = Table {
         Field::required(
             "machines: { master1: { role: master, ip: 10.0.0.11, ssh: root@10.0.0.11 } }",
             "Machines that Quorate may break, by the names of their nodes",
-            || json!({ "type": "object", "additionalProperties": MACHINE.schema(), "minProperties": 1 }),
-        ),
-    ],
-};
-
-pub(super) static MACHINE: Table = Table {
-    what: "a machine",
-    fields: &[
-        machine::ROLE_KEY,
-        machine::IP_KEY,
-        Field::optional(
-            "vagrant: master1",
-            "Vagrant's name of the machine",
-            text_schema,
-        ),
-        Field::optional(
-            "ssh: root@10.0.0.11",
-            "How to log in without Vagrant",
-            text_schema,
-        ),
-        Field::optional(
-            "power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }",
-            "Commands that switch the machine, if Vagrant cannot",
-            || POWER.schema(),
-        ),
-    ],
-};
-
-static POWER: Table = Table {
-    what: "`power`",
-    fields: &[
-        Field::required(
-            "off: virsh destroy m1",
-            "Cuts the power at once",
-            text_schema,
-        ),
-        Field::required("on: virsh start m1", "Switches the machine on", text_schema),
-        Field::required(
-            "state: virsh domstate m1",
-            "Prints whether it is on or off",
-            text_schema,
+            || json!({ "type": "object", "additionalProperties": machine::ATTACHED.schema(), "minProperties": 1 }),
         ),
     ],
 };
@@ -259,7 +219,7 @@ fn decode_handle(
 }
 
 fn decode_power(node: &Node, problems: &mut Problems) -> Option<PowerCommands> {
-    let fields = POWER.open(node, problems)?;
+    let fields = machine::POWER.open(node, problems)?;
     let mut command = |name| fields.read(name, problems, |n, p| text(n, p).map(str::to_owned));
     let off = command("off");
     let on = command("on");

@@ -8,9 +8,9 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use super::file::{decode_scenario, finish};
+use super::file::decode_scenario;
 use super::{LoadOptions, Loaded, Step, format_duration, step};
-use crate::syntax::{MapEntry, Node, Place, Problems, Scope, Source, Value, target};
+use crate::syntax::{MapEntry, Node, Place, Problems, Scope, Source, Value, finish, target};
 use crate::written::{Check, merged};
 
 /// A part of a scenario, and the code that has written it.

@@ -2,26 +2,23 @@
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
-use ipnet::Ipv4Net;
-
 use super::{
-    Action, Procedure, Scenario, background, cluster, library, shipped, step, topology, upgrade,
+    Action, LoadOptions, Procedure, Scenario, background, cluster, library, shipped, step,
+    topology, upgrade,
 };
 use crate::check::invariant;
-use crate::model::{
-    DEFAULT_NETWORK, KubernetesVersion, Machine, NetworkPlugin, Origin, Role, Topology, Workload,
-    relocate,
-};
+use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Topology, Workload, relocate};
 use crate::syntax::{
-    Field, Node, Place, Problems, Scope, Source, Table, at_most, name, target, text, text_schema,
-    yaml,
+    Field, Node, Place, Problems, Scope, Source, Table, at_most, finish, name, target, text,
+    text_schema, yaml,
 };
 
 const MOST_INVARIANTS: usize = 100;
 
+/// The keys of a scenario file.
 pub static SCENARIO: Table = Table {
     what: "a scenario",
     fields: &[
@@ -64,23 +61,12 @@ pub static SCENARIO: Table = Table {
     ],
 };
 
-/// What the command line overrides.
-#[derive(Debug, Clone, Default)]
-pub struct LoadOptions {
-    /// Moves all machines to another network of the same size.
-    pub network: Option<Ipv4Net>,
-    pub kubernetes_version: Option<KubernetesVersion>,
-    /// The Kubernetes version before an upgrade.
-    pub upgraded_from: Option<KubernetesVersion>,
-    pub network_plugin: Option<NetworkPlugin>,
-    /// The file of a cluster that somebody else built, to run on instead of the topology.
-    pub cluster: Option<PathBuf>,
-}
-
 /// A scenario with the warnings about it.
 #[derive(Debug, Clone)]
 pub struct Loaded {
+    /// What the file says.
     pub scenario: Scenario,
+    /// Problems that do not keep it from running.
     pub warnings: Problems,
 }
 
@@ -151,20 +137,6 @@ fn decode(
         let scenario = decode_scenario(&node, false, options, problems)?;
         let topology = scenario.topology.clone();
         Some((Some(scenario), topology))
-    }
-}
-
-/// Runs `decode`. Returns the result and its warnings, or all problems if one of them is an error.
-/// So after an error, it does not matter what a decoder returns.
-pub(super) fn finish<T>(
-    decode: impl FnOnce(&mut Problems) -> Option<T>,
-) -> Result<(T, Problems), Problems> {
-    let mut problems = Problems::default();
-    let value = decode(&mut problems);
-    problems.sort();
-    match value {
-        Some(value) if !problems.has_errors() => Ok((value, problems)),
-        _ => Err(problems),
     }
 }
 

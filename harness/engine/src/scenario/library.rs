@@ -1,9 +1,7 @@
-//! Finds topologies and workloads by name or path, and merges topologies with those that they
-//! extend.
+//! Merges topologies with those that they extend.
 
-use std::collections::BTreeMap;
 use std::mem;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use indexmap::IndexMap;
@@ -11,98 +9,12 @@ use ipnet::Ipv4Net;
 
 use super::shipped::TOPOLOGIES;
 use crate::model::relocate;
-use crate::syntax::{
-    MapEntry, Node, Place, Problems, Source, Value, did_you_mean, listed, quoted, yaml,
-};
+use crate::syntax::{MapEntry, Node, Problems, Source, Value, yaml};
 
 const DEFAULT: &str = "stacked-3";
 
 /// The most files in a chain of `extends`.
 const LONGEST_CHAIN: usize = 10;
-
-/// A kind of file that others refer to by name or path.
-pub(super) struct FileKind {
-    /// What it is called in messages.
-    pub(super) what: &'static str,
-    /// The folder with these files, next to the file that refers to them.
-    pub(super) folder: &'static str,
-    /// The names and texts of those that ship with Quorate.
-    pub(super) shipped: &'static [(&'static str, &'static str)],
-}
-
-impl FileKind {
-    /// Reads the file with this name or path, which `by` refers to.
-    pub(super) fn find(
-        &self,
-        name: &str,
-        by: &Place,
-        problems: &mut Problems,
-    ) -> Option<Arc<Source>> {
-        let folder = by.source.folder();
-        let own = self.own(folder);
-        let is_path = name.contains('/')
-            || [".yaml", ".yml", ".json"]
-                .iter()
-                .any(|end| name.ends_with(end));
-        let path = if is_path {
-            Some(folder.join(name))
-        } else {
-            own.get(name).cloned()
-        };
-        if let Some(path) = path {
-            return crate::syntax::file::read_named(&path, by, self.what, problems);
-        }
-        let found = self.shipped(name);
-        if found.is_none() {
-            let known = self
-                .shipped
-                .iter()
-                .map(|(name, _)| *name)
-                .chain(own.keys().map(String::as_str));
-            let fix = did_you_mean(name, known.clone()).unwrap_or_else(|| {
-                format!(
-                    "write its path, such as `./{}.yaml`, or one of these names: {}",
-                    self.what,
-                    listed(known)
-                )
-            });
-            problems
-                .error(by, format!("unknown {} {}", self.what, quoted(name)))
-                .fix(fix);
-        }
-        found
-    }
-
-    fn shipped(&self, name: &str) -> Option<Arc<Source>> {
-        let (name, text) = self.shipped.iter().find(|(known, _)| *known == name)?;
-        Some(Source::new(&shipped_path(self.folder, name), text))
-    }
-
-    /// The user's own files by name: those in the folder of this kind below `folder`, or in
-    /// `folder` itself if that is its name.
-    fn own(&self, folder: &Path) -> BTreeMap<String, PathBuf> {
-        let itself = folder
-            .file_name()
-            .is_some_and(|name| name == self.folder)
-            .then(|| folder.to_owned());
-        let folders = itself.into_iter().chain([folder.join(self.folder)]);
-        let files = folders
-            .filter_map(|folder| folder.read_dir().ok())
-            .flatten()
-            .flatten()
-            .map(|file| file.path());
-        let named = files.filter_map(|path| {
-            Some((
-                path.file_name()?
-                    .to_str()?
-                    .strip_suffix(".yaml")?
-                    .to_owned(),
-                path,
-            ))
-        });
-        named.collect()
-    }
-}
 
 /// A topology merged with the one that it extends.
 pub(super) struct MergedTopology {
@@ -118,8 +30,8 @@ pub(super) fn find(
     problems: &mut Problems,
 ) -> Option<MergedTopology> {
     let Some(name) = reference.scalar() else {
-        problems
-            .expected("a topology", reference)
+        reference
+            .expected("a topology", problems)
             .fix("write its name or path, for example `topology: stacked-3`");
         return None;
     };
@@ -212,13 +124,6 @@ fn move_addresses(base: &mut Node, network: Ipv4Net) {
 
 pub(super) fn default() -> Option<Arc<Source>> {
     TOPOLOGIES.shipped(DEFAULT)
-}
-
-/// The path of a file that ships with Quorate and exists only in the command.
-pub(super) fn shipped_path(folder: &str, name: &str) -> PathBuf {
-    Path::new("<shipped>")
-        .join(folder)
-        .join(format!("{name}.yaml"))
 }
 
 /// Overrides the keys of a mapping with those of another, and merges the mappings in them.

@@ -6,11 +6,11 @@ use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 use serde_json::{Value as Json, json};
 
-use super::{cluster, network};
+use super::network;
 use crate::model::{Machine, MachineName, Role};
 use crate::syntax::{
     Field, MapEntry, Node, Problems, Scope, Table, Words, at_most, format_size, name, number,
-    number_schema, quoted, size, target,
+    number_schema, quoted, size, target, text_schema,
 };
 
 const MOST_MACHINES: usize = 250;
@@ -26,12 +26,12 @@ static ROLE: Words<Role> = Words {
     ],
 };
 
-pub(super) const ROLE_KEY: Field = Field::required(
+const ROLE_KEY: Field = Field::required(
     "role: master",
     "Role of the machine; `control-plane` is another word for `master`",
     || ROLE.schema(),
 );
-pub(super) const IP_KEY: Field = Field::required(
+const IP_KEY: Field = Field::required(
     "ip: 172.27.11.50",
     "Address on the private network",
     network::address_schema,
@@ -44,6 +44,47 @@ pub(super) static MACHINE: Table = Table {
         IP_KEY,
         Field::required("memory: 2GiB", "Memory", size::schema),
         Field::required("cpus: 2", "Number of CPUs", || number_schema(1, 256)),
+    ],
+};
+
+/// A machine in a cluster file.
+pub(super) static ATTACHED: Table = Table {
+    what: "a machine",
+    fields: &[
+        ROLE_KEY,
+        IP_KEY,
+        Field::optional(
+            "vagrant: master1",
+            "Vagrant's name of the machine",
+            text_schema,
+        ),
+        Field::optional(
+            "ssh: root@10.0.0.11",
+            "How to log in without Vagrant",
+            text_schema,
+        ),
+        Field::optional(
+            "power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }",
+            "Commands that switch the machine, if Vagrant cannot",
+            || POWER.schema(),
+        ),
+    ],
+};
+
+pub(super) static POWER: Table = Table {
+    what: "`power`",
+    fields: &[
+        Field::required(
+            "off: virsh destroy m1",
+            "Cuts the power at once",
+            text_schema,
+        ),
+        Field::required("on: virsh start m1", "Switches the machine on", text_schema),
+        Field::required(
+            "state: virsh domstate m1",
+            "Prints whether it is on or off",
+            text_schema,
+        ),
     ],
 };
 
@@ -66,8 +107,7 @@ pub(super) fn decode(
     problems: &mut Problems,
 ) -> Option<IndexMap<MachineName, Machine>> {
     let Some(entries) = node.entries() else {
-        problems
-            .expected("a mapping of names to machines", node)
+        node.expected("a mapping of names to machines", problems)
             .fix("write `master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 }`");
         return None;
     };
@@ -120,12 +160,7 @@ fn decode_one(
 ) -> Option<Machine> {
     let attached = scope.attached;
     let role = scope.machines.entry(name.clone()).or_default();
-    let fields = if attached {
-        &cluster::MACHINE
-    } else {
-        &MACHINE
-    }
-    .open_part(node, complete, problems)?;
+    let fields = if attached { &ATTACHED } else { &MACHINE }.open_part(node, complete, problems)?;
     *role = fields.read("role", problems, |n, p| ROLE.decode(n, p));
     let ip = fields.read("ip", problems, |node, problems| {
         let ip = network::decode_address(node, problems)?;

@@ -7,12 +7,14 @@ mod background;
 mod cluster;
 mod code;
 mod file;
+mod kind;
 mod kubernetes;
 mod library;
 mod load_balancer;
 mod machine;
 mod network;
 mod network_plugin;
+mod options;
 mod procedure;
 mod shipped;
 mod step;
@@ -30,13 +32,14 @@ use crate::fault::Fault;
 use crate::fault::VerbExt;
 use crate::machine::capability::Capability;
 use crate::model::{App, Part, Target, Topology};
+use crate::probe::Subjects;
 use crate::problem::Problem;
 use crate::syntax::Scope;
+pub use crate::syntax::diagnostic::Problems;
+pub use crate::syntax::diagnostic::Rendering;
 pub(crate) use crate::syntax::duration::format_duration;
 pub use crate::syntax::duration::parse_duration;
 pub(crate) use crate::syntax::format_size;
-pub use crate::syntax::problem::Problems;
-pub use crate::syntax::problem::Rendering;
 pub use crate::syntax::size::parse_size;
 pub(crate) use crate::syntax::source::Place;
 pub use cluster::CLUSTER;
@@ -46,17 +49,19 @@ pub(crate) use code::place;
 pub use code::{Declaration, Written};
 pub use file::Loaded;
 pub use file::SCENARIO;
-pub use file::{LoadOptions, load, load_topology, validate};
+pub use file::{load, load_topology, validate};
+pub use options::LoadOptions;
 pub use procedure::Procedure;
 pub(crate) use procedure::Snapshot;
+pub use procedure::UpgradeStep;
 pub use shipped::SCENARIOS;
 pub use shipped::Shipped;
 pub use topology::schema as topology_schema;
-pub use upgrade::UpgradeStep;
 
 /// A scenario and its topology.
 #[derive(Debug, Clone)]
 pub struct Scenario {
+    /// Its name in reports and baselines.
     pub name: String,
     /// Its file.
     pub path: PathBuf,
@@ -178,6 +183,17 @@ impl Scenario {
                 .any(|step| matches!(step.action, Action::Run(_)))
     }
 
+    /// What the observers must look at.
+    pub(crate) fn subjects(&self) -> Subjects<'_> {
+        Subjects {
+            topology: &self.topology,
+            apps: self.apps(),
+            all_namespaces: self.needs_all_namespaces(),
+            restarts: self.has_procedure(),
+            writes: self.load.writes,
+        }
+    }
+
     /// Whether a step upgrades Kubernetes.
     pub(crate) fn upgrades(&self) -> bool {
         self.steps.iter().any(|step| step.upgrade().is_some())
@@ -257,6 +273,7 @@ impl Step {
 pub enum Action {
     /// Waits until a check is true.
     Expect {
+        /// What must become true.
         check: Check,
         /// The time limit.
         within: Duration,

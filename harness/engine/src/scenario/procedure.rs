@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::UpgradeStep;
 use crate::fault::Fault;
-use crate::model::Target;
+use crate::model::{KubernetesVersion, Target};
 use crate::syntax::table::Fields;
 use crate::syntax::{
     Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, duration, quoted,
@@ -38,6 +37,13 @@ pub struct Procedure {
     pub cleans_up: bool,
     /// Present if this is the step `upgrade`, whose command is Quorate's own.
     pub upgrade: Option<Box<UpgradeStep>>,
+}
+
+/// What only the step `upgrade` has.
+#[derive(Debug, Clone)]
+pub struct UpgradeStep {
+    /// The new version, if the step names it.
+    pub to: Option<KubernetesVersion>,
 }
 
 /// What has happened to a snapshot of etcd once a command has succeeded.

@@ -4,12 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::library::{FileKind, shipped_path};
+use super::kind::{FileKind, shipped_path};
 use crate::syntax::{Diagnostic, Problems, Source, did_you_mean, quoted};
 
 /// A scenario that ships with Quorate.
 #[derive(Debug)]
 pub struct Shipped {
+    /// The name by which commands find it.
     pub name: &'static str,
     /// What a run answers.
     pub question: &'static str,

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use super::procedure::{AT_ONCE, FAILS_WITH, WHILE, decode_common};
+use super::procedure::{AT_ONCE, FAILS_WITH, UpgradeStep, WHILE, decode_common};
 use super::{LoadOptions, Procedure, Scenario, kubernetes};
-use crate::model::{KubernetesVersion, Origin};
+use crate::model::Origin;
 use crate::problem::Problem;
 use crate::syntax::{Field, Node, Problems, Scope, Table, target};
 use crate::written;
@@ -14,13 +14,6 @@ use crate::written;
 /// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run
 /// a second time.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
-
-/// What only the step `upgrade` has.
-#[derive(Debug, Clone)]
-pub struct UpgradeStep {
-    /// The new version, if the step names it.
-    pub to: Option<KubernetesVersion>,
-}
 
 pub(super) static UPGRADE: Table = Table {
     what: "`upgrade`",

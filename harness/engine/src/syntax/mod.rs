@@ -2,12 +2,12 @@
 //!
 //! Text becomes a tree in which every value has a position ([`yaml`]). Decoders read the tree with
 //! the help of tables ([`table`]), which also produce the JSON Schemas and the reference. Errors
-//! are collected, so that users see all of them at once ([`problem`]).
+//! are collected, so that users see all of them at once ([`diagnostic`]).
 
+pub mod diagnostic;
 pub(crate) mod duration;
 pub(crate) mod file;
 pub(crate) mod name;
-pub mod problem;
 pub(crate) mod rate;
 pub(crate) mod share;
 pub mod size;
@@ -15,11 +15,11 @@ pub mod table;
 pub(crate) mod target;
 pub(crate) mod yaml;
 
-pub use problem::Problems;
-pub(crate) use problem::{Diagnostic, did_you_mean, listed, quoted};
+pub use diagnostic::Problems;
+pub(crate) use diagnostic::{Diagnostic, did_you_mean, finish, listed, quoted};
 pub(crate) use quorate_model::source;
 pub(crate) use quorate_model::text::format_size;
-use quorate_model::unit;
+use quorate_model::text::unit;
 pub(crate) use source::Place;
 pub use source::Source;
 pub use table::{Choice, text};

@@ -1,9 +1,20 @@
 //! Percentages: `5%`, `0.5%`.
 
+use std::fmt;
+
 use serde_json::{Value as Json, json};
 
 use super::{Node, Problems};
-use crate::check::Share;
+
+/// A percentage.
+#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
+pub struct Share(pub(crate) f64);
+
+impl fmt::Display for Share {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} %", self.0)
+    }
+}
 
 /// Reads a percentage above 0.
 pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<Share> {

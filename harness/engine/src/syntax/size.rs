@@ -23,6 +23,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
     parse(text).ok_or_else(|| FIX.to_owned())
 }
 
+/// The JSON Schema of a size.
 pub fn schema() -> Json {
     json!({ "type": "string", "pattern": "^[0-9]+(KiB|MiB|GiB|TiB)$", "examples": ["512MiB", "2GiB"] })
 }

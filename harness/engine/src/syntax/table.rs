@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use super::problem::{nearest, suggest};
+use super::diagnostic::{nearest, suggest};
 use super::{MapEntry, Node, Problems, Value, listed, quoted};
 
 /// How many keys of an unknown mapping are searched for a typo. No step or check has more.
@@ -12,11 +12,14 @@ const MOST_KEYS: usize = 10;
 /// A key of a mapping.
 #[derive(Clone, Copy)]
 pub struct Field {
+    /// The key, as it is written in files.
     pub name: &'static str,
     pub(crate) doc: &'static str,
+    /// Whether it is an error to leave it out.
     pub required: bool,
     /// The key with a value, for error messages.
     pub example: &'static str,
+    /// The JSON Schema of its value.
     pub schema: fn() -> Json,
 }
 
@@ -57,6 +60,7 @@ impl Field {
 pub struct Table {
     /// What the mapping is, in messages: `a machine`.
     pub what: &'static str,
+    /// Its keys, in the order of the reference.
     pub fields: &'static [Field],
 }
 
@@ -134,6 +138,7 @@ impl Table {
         self.fields.iter().map(|field| field.name)
     }
 
+    /// The JSON Schema of the mapping.
     pub fn schema(&self) -> Json {
         let describe = |field: &Field| {
             let mut schema = (field.schema)();
@@ -164,7 +169,7 @@ fn not_a_mapping(what: &str, example: &str, node: &Node, problems: &mut Problems
         }
         _ => format!("for example, write `{example}`"),
     };
-    problems.expected(what, node).fix(fix);
+    node.expected(what, problems).fix(fix);
 }
 
 /// Names the nearest known key with an example, or else all known keys.
@@ -216,6 +221,7 @@ impl<'a> Fields<'a> {
 pub struct Choice {
     /// What all of them are, in messages: `a check`.
     pub what: &'static str,
+    /// A valid example, for messages.
     pub example: &'static str,
     pub(crate) tables: Vec<Table>,
 }
@@ -264,6 +270,7 @@ impl Choice {
         Some((key, table.open(node, problems)?))
     }
 
+    /// The JSON Schema of all alternatives.
     pub fn schema(&self) -> Json {
         json!({ "oneOf": self.tables.iter().map(Table::schema).collect::<Vec<_>>() })
     }
@@ -326,7 +333,7 @@ pub(crate) fn number<T: TryFrom<u32>>(
 pub(crate) fn list<'a>(node: &'a Node, problems: &mut Problems) -> Option<&'a [Node]> {
     if node.items().is_none() {
         let fix = "start each item on its own line with `- `, or write `[ITEM, ITEM]`";
-        problems.expected("a list", node).fix(fix);
+        node.expected("a list", problems).fix(fix);
     }
     node.items()
 }

@@ -150,7 +150,7 @@ pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
         }
         _ => {
             let fix = "write a machine or a group, such as `master2` or `masters`";
-            problems.expected("a machine or a group", node).fix(fix);
+            node.expected("a machine or a group", problems).fix(fix);
             None
         }
     }

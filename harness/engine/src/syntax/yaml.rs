@@ -9,33 +9,54 @@ use serde_saphyr::granit_parser::{
     self, ErrorKind, Event, Parser, ScalarStyle, ScanError, Span, StrInput,
 };
 
-use super::{Place, Problems, Source, quoted};
+use super::{Diagnostic, Place, Problems, Source, quoted};
 
 /// A value with its position.
 #[derive(Debug, Clone)]
 pub struct Node {
+    /// Where it is written.
     pub place: Place,
+    /// What it contains.
     pub value: Value,
 }
 
+/// The content of a [`Node`].
 #[derive(Debug, Clone)]
 pub enum Value {
+    /// No value.
     Null,
     /// A string, number or boolean as it was written: as a number, `1.20` would become `1.2`.
     Scalar(String),
+    /// A list.
     List(Vec<Node>),
+    /// A mapping, in the order of the file.
     Map(Vec<MapEntry>),
 }
 
 /// A key with its value.
 #[derive(Debug, Clone)]
 pub struct MapEntry {
+    /// The text of the key.
     pub key: String,
+    /// Where the key is written.
     pub place: Place,
+    /// The value of the key.
     pub value: Node,
 }
 
 impl Node {
+    /// Reports that this value is of the wrong kind.
+    pub(crate) fn expected<'a>(
+        &self,
+        what: &str,
+        problems: &'a mut Problems,
+    ) -> &'a mut Diagnostic {
+        problems.error(
+            &self.place,
+            format!("expected {what}, found {}", self.describe()),
+        )
+    }
+
     /// The value in a message.
     pub fn describe(&self) -> String {
         match &self.value {
@@ -119,7 +140,7 @@ impl Node {
     ) -> Option<T> {
         let value = self.scalar().and_then(parse);
         if value.is_none() {
-            problems.expected(what, self).fix(fix);
+            self.expected(what, problems).fix(fix);
         }
         value
     }

@@ -14,30 +14,29 @@ use tokio_util::sync::CancellationToken;
 
 use super::error::{ArtifactError, Result};
 use super::parse_version;
-use super::source::Context;
-use crate::machine::memory::gib;
 use crate::paths;
+use crate::text::gib;
 
 const LOCK_RETRY: Duration = Duration::from_millis(200);
 const ORIGIN: &str = "origin";
 /// A log that is larger than this is deleted before its next use.
 const LOG_SIZE: u64 = 4 << 20;
 /// The folders with releases.
-pub(super) const RELEASES: [&str; 5] = ["kubernetes", "etcd", "containerd", "coredns", "calico"];
+pub(crate) const RELEASES: [&str; 5] = ["kubernetes", "etcd", "containerd", "coredns", "calico"];
 /// The folder for the Debian tree, the boxes, the bundles, and the scripts that build them.
-pub(super) const NODE: &str = "node";
-/// The folder that records when each part of the cache was last used, see [`super::unused`].
-pub(super) const USED: &str = "used";
+pub(crate) const NODE: &str = "node";
+/// The folder that records when each part of the cache was last used, see [`crate::unused`].
+pub(crate) const USED: &str = "used";
 
 /// The user's cache.
 #[derive(Debug, Clone)]
-pub(super) struct Cache {
+pub(crate) struct Cache {
     root: PathBuf,
 }
 
 impl Cache {
     /// The user's cache, which may not exist yet.
-    pub(super) fn of_user() -> Result<Self> {
+    pub(crate) fn of_user() -> Result<Self> {
         let root = paths::cache();
         Ok(Self {
             root: std::path::absolute(&root).map_err(ArtifactError::file("find", &root))?,
@@ -45,7 +44,7 @@ impl Cache {
     }
 
     /// Creates the folders that are missing.
-    pub(super) fn create(self) -> Result<Self> {
+    pub(crate) fn create(self) -> Result<Self> {
         RELEASES
             .iter()
             .chain(&[NODE, USED, "log"])
@@ -54,7 +53,7 @@ impl Cache {
     }
 
     #[cfg(test)]
-    pub(super) fn at(root: &Path) -> Self {
+    pub(crate) fn at(root: &Path) -> Self {
         Self {
             root: root.to_owned(),
         }
@@ -63,7 +62,7 @@ impl Cache {
     }
 
     /// A folder of the cache. For releases, `name` is the name of the component.
-    pub(super) fn folder(&self, name: &str) -> PathBuf {
+    pub(crate) fn folder(&self, name: &str) -> PathBuf {
         self.root.join(name.to_lowercase())
     }
 
@@ -150,60 +149,13 @@ pub(super) fn origin(release: &Path) -> Result<String> {
     std::fs::read_to_string(&path).map_err(ArtifactError::file("read", &path))
 }
 
-/// A release on a download site.
-pub(super) struct Remote<'a> {
-    pub(super) component: &'a str,
-    pub(super) url: &'a str,
-    pub(super) version: &'a Version,
-    /// The space that it needs while it is downloaded and unpacked, rounded up.
-    pub(super) space: u64,
-}
-
-impl Remote<'_> {
-    /// Returns its folder in the cache. If it is missing or not complete, `download` fills a new
-    /// one, which may already hold files of an interrupted attempt.
-    pub(super) async fn get(
-        &self,
-        context: &Context,
-        is_complete: impl Fn(&Path) -> bool,
-        download: impl AsyncFnOnce(&Path) -> Result<()>,
-    ) -> Result<PathBuf> {
-        let Self {
-            component,
-            url,
-            version,
-            space,
-        } = self;
-        let (folder, site) = (context.cache.folder(component), site_name(url));
-        let release = folder.join(format!("{site}-v{version}"));
-        if is_complete(&release) {
-            return Ok(release);
-        }
-        let wait = || {
-            context.span().progress(
-                "waiting for another quorate process that is downloading from the same site",
-            )
-        };
-        let _lock = lock(&folder.join(format!("{site}.lock")), &context.cancel, wait).await?;
-        // The other process may have downloaded it.
-        if is_complete(&release) {
-            return Ok(release);
-        }
-        context
-            .span()
-            .progress(format!("downloading {component} {version}"));
-        context
-            .cache
-            .require_space(&format!("download {component} {version}"), *space)?;
-        let part = folder.join(format!("{site}-v{version}.part"));
-        create_folder(&part)?;
-        download(&part).await?;
-        if release.exists() {
-            std::fs::remove_dir_all(&release).map_err(ArtifactError::file("remove", &release))?;
-        }
-        keep(&part, &release, url)?;
-        Ok(release)
+/// Marks images or files as used now, by name.
+pub(crate) fn mark(cache: &Cache, names: &[String]) -> Result<()> {
+    for name in names {
+        let path = cache.folder(USED).join(name.replace(['/', ':'], "-"));
+        std::fs::write(&path, name).map_err(ArtifactError::file("write", &path))?;
     }
+    Ok(())
 }
 
 /// Moves a complete release to its place.

@@ -10,13 +10,14 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
-use super::cache::{self, Remote};
+use super::cache;
+use super::context::Context;
 use super::download::{self, checksums};
 use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
 use super::parse_version;
-use super::programs::Programs;
-use super::source::{Component, Context, SoftwareSource, upstream_url, user_folder};
+use super::release::{Programs, Remote};
+use super::source::{Component, SoftwareSource, upstream_url, user_folder};
 use crate::model::CalicoRelease;
 
 const UPSTREAM: &str = "https://github.com/projectcalico/calico/releases/download";

@@ -6,8 +6,8 @@ use std::time::Duration;
 use semver::Version;
 
 use super::cache::keep;
+use super::context::Context;
 use super::error::{ArtifactError, Result};
-use super::source::Context;
 use crate::process::{Command, is_on_path};
 
 /// The channel, and the name of its releases in the cache.

@@ -14,8 +14,8 @@ use ureq::http::header::{CONTENT_RANGE, RANGE};
 use ureq::http::uri::Scheme;
 use ureq::http::{StatusCode, Uri};
 
+use super::context::Context;
 use super::error::{ArtifactError, Result};
-use super::source::Context;
 use crate::process::Command;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::problem::Problem;
 use crate::process::ProcessError;
 
-pub(super) type Result<T, E = ArtifactError> = std::result::Result<T, E>;
+pub(crate) type Result<T, E = ArtifactError> = std::result::Result<T, E>;
 
 /// Why something could not be downloaded or built.
 #[derive(Debug, thiserror::Error)]
@@ -24,12 +24,12 @@ pub enum ArtifactError {
 }
 
 impl ArtifactError {
-    pub(super) fn new(problem: impl Display, fix: impl Display) -> Self {
+    pub(crate) fn new(problem: impl Display, fix: impl Display) -> Self {
         Self::Failed(Problem::new(problem, fix).into())
     }
 
     /// For `map_err`: adds the operation and the file to an I/O error.
-    pub(super) fn file(what: &str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
+    pub(crate) fn file(what: &str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         let problem = format!("failed to {what} {}", path.display());
         move |error| match error.kind() {
             std::io::ErrorKind::StorageFull => Self::new(format!("{problem}: {error}"), DISK_FULL),
@@ -39,7 +39,7 @@ impl ArtifactError {
 
     /// For `map_err`: adds the purpose of a program to its error, and the fix if its output
     /// contains a known error.
-    pub(super) fn command(what: &str) -> impl FnOnce(ProcessError) -> Self {
+    pub(crate) fn command(what: &str) -> impl FnOnce(ProcessError) -> Self {
         let problem = format!("failed to {what}");
         move |error| match error.tail().iter().find_map(|line| known_fix(line)) {
             _ if error.is_cancelled() => Self::Cancelled,
@@ -103,7 +103,7 @@ fn known_fix(line: &str) -> Option<&'static str> {
 const DISK_FULL: &str = "the disk is full: free some space, or move the cache with QUORATE_CACHE. The next attempt continues \
                          from here";
 
-pub(super) const NEEDS_ROOT: &str = "building the node image needs root for chroot and mounts: run this as root, allow sudo \
+pub(crate) const NEEDS_ROOT: &str = "building the node image needs root for chroot and mounts: run this as root, allow sudo \
                                      without a password, or run `sudo -v` first";
 
 #[cfg(test)]

@@ -5,15 +5,17 @@ mod apt;
 pub(crate) mod cache;
 mod calico;
 mod conda;
+mod context;
+mod default;
 mod download;
-mod error;
+pub(crate) mod error;
 mod kubernetes;
-mod node;
+pub(crate) mod node;
 mod programs;
+mod release;
 mod script;
 mod source;
 pub(crate) mod tools;
-mod unused;
 mod upgrade;
 
 use std::path::PathBuf;
@@ -23,23 +25,23 @@ use tokio_util::sync::CancellationToken;
 
 use self::apt::Apt;
 use self::cache::Cache;
+use self::context::Context;
 use self::error::Result;
 use self::programs::Needed;
-use self::source::{Context, obtain};
+use self::source::obtain;
 use crate::event::{Artifact, What};
 use crate::model::{CalicoRelease, KubernetesVersion};
 use crate::record::Recorder;
 
 pub use self::calico::Calico;
 pub(crate) use self::calico::CalicoImage;
+pub(crate) use self::default::DefaultKubernetes;
 pub(crate) use self::error::ArtifactError;
-pub(crate) use self::kubernetes::DefaultKubernetes;
 pub use self::kubernetes::Kubernetes;
 pub(crate) use self::node::BOX;
 pub use self::node::Form;
-pub use self::programs::Programs;
+pub use self::release::Programs;
 pub use self::source::SoftwareSource;
-pub use self::unused::remove_unused;
 pub use self::upgrade::Upgrade;
 
 /// The sources of each component. They are tried in this order. An empty list means the default
@@ -166,7 +168,9 @@ fn or_default<'a>(
 /// The software in a node image that does not come from Debian's packages.
 #[derive(Debug, Clone)]
 pub struct Software {
+    /// The Kubernetes that the cluster starts with.
     pub kubernetes: Kubernetes,
+    /// The programs of etcd.
     pub etcd: Programs,
     /// The container runtime.
     pub containerd: Programs,
@@ -332,7 +336,7 @@ fn mark_used(software: &Software, reference: &str, builds: bool, context: &Conte
     if builds {
         names.push(node::tree_name());
     }
-    if let Err(error) = unused::mark(&context.cache, &names) {
+    if let Err(error) = cache::mark(&context.cache, &names) {
         context.recorder.notice(format!(
             "`quorate clean --unused-for` may remove what this run uses: {error}"
         ));

@@ -6,33 +6,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use semver::Version;
-use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
-use super::cache::{self, Remote};
+use super::cache;
+use super::context::Context;
 use super::download::{self, architecture, checksums};
 use super::error::{ArtifactError, Result};
-use super::kubernetes::{Kubernetes, require_files};
-use super::source::{Component, Context, SoftwareSource, try_all, upstream_url, user_folder};
+use super::kubernetes::Kubernetes;
+use super::release::{Programs, Remote};
+use super::source::{Component, SoftwareSource, require_files, try_all, upstream_url, user_folder};
 use super::{conda, or_default, parse_version};
 use crate::process::Command;
 
 /// The space that a release needs while it is unpacked, rounded up.
 const SPACE: u64 = 1 << 28;
-
-/// The programs of one release.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Programs {
-    /// Its version, e.g. `3.6.8`.
-    pub version: Version,
-    /// Where it came from, as reports show it.
-    pub source: String,
-    /// The folder with the programs. None for Debian's, which are in the node image.
-    #[serde(skip)]
-    pub folder: Option<PathBuf>,
-    /// The SHA-256 sums of its files in lower-case hexadecimal, by name. Empty for Debian's.
-    pub sha256: BTreeMap<String, String>,
-}
 
 /// A project, and where to get its programs.
 pub(super) struct Project {

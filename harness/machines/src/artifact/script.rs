@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use super::context::Context;
 use super::error::{ArtifactError, NEEDS_ROOT, Result};
-use super::source::Context;
 use crate::process::{Command, ProcessError};
 
 /// The time limit for a script, even on a slow machine.

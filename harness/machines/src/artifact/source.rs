@@ -19,16 +19,12 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::LazyLock;
 
-use tokio_util::sync::CancellationToken;
-
-use super::cache::Cache;
+use super::context::Context;
 use super::download;
 use super::error::{ArtifactError, Result};
-use crate::event::{Phase, Verdict};
 use crate::problem::Problem;
-use crate::record::{Recorder, Span};
 
 /// A source of Kubernetes, or of other software of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,56 +96,6 @@ pub(super) fn upstream_url(project: &'static str) -> &'static str {
         .map_or(project, |url| url.trim_end_matches('/'))
 }
 
-/// What downloads and builds need.
-#[derive(Debug, Clone)]
-pub(super) struct Context {
-    pub(super) cache: Cache,
-    pub(super) recorder: Recorder,
-    pub(super) cancel: CancellationToken,
-    title: &'static str,
-    span: Arc<OnceLock<Span>>,
-}
-
-impl Context {
-    pub(super) fn new(cache: Cache, recorder: &Recorder, cancel: &CancellationToken) -> Self {
-        Self {
-            cache,
-            recorder: recorder.clone(),
-            cancel: cancel.clone(),
-            title: "",
-            span: Arc::default(),
-        }
-    }
-
-    /// The same for a step of the work.
-    pub(super) fn step(&self, title: &'static str) -> Self {
-        Self {
-            title,
-            span: Arc::default(),
-            ..self.clone()
-        }
-    }
-
-    /// The span of this step. It starts with the first call, so a step that finds everything in the
-    /// cache has none.
-    pub(super) fn span(&self) -> &Span {
-        self.span
-            .get_or_init(|| self.recorder.span(Phase::Prepare, self.title))
-    }
-
-    /// Ends the step with the result of its work.
-    pub(super) fn end<T>(&self, result: Result<T>) -> Result<T> {
-        if let Some(span) = self.span.get() {
-            match &result {
-                Ok(_) => span.end(Verdict::Passed, None),
-                Err(ArtifactError::Cancelled) => span.end(Verdict::Interrupted, None),
-                Err(error) => span.end(Verdict::Broken, Some(error.to_string())),
-            }
-        }
-        result
-    }
-}
-
 /// The wanted version of Kubernetes, etcd, containerd, CoreDNS or Calico.
 pub(super) trait Component {
     type Found;
@@ -199,6 +145,26 @@ pub(super) async fn try_all<C: Component>(
     ))
 }
 
+/// Fails unless a user's folder has these files.
+pub(super) fn require_files(folder: &Path, names: &[&str]) -> Result<()> {
+    if !folder.is_dir() {
+        return Err(ArtifactError::Unavailable("is not a folder".into()));
+    }
+    let missing: Vec<&str> = names
+        .iter()
+        .copied()
+        .filter(|name| !folder.join(name).is_file())
+        .collect();
+    if missing.is_empty() {
+        Ok(())
+    } else {
+        Err(ArtifactError::Unavailable(format!(
+            "lacks {}",
+            missing.join(", ")
+        )))
+    }
+}
+
 /// The absolute path of a user's folder, and its description for reports.
 pub(super) fn user_folder(path: &Path) -> Result<(PathBuf, String)> {
     let path = std::path::absolute(path).map_err(ArtifactError::file("find", path))?;
@@ -208,8 +174,12 @@ pub(super) fn user_folder(path: &Path) -> Result<(PathBuf, String)> {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use tokio_util::sync::CancellationToken;
+
     use super::*;
+    use crate::artifact::cache::Cache;
     use crate::artifact::kubernetes::tests::{fake_programs, wanted};
+    use crate::record::Recorder;
 
     pub(in crate::artifact) fn context(cache: &Cache) -> Context {
         Context::new(

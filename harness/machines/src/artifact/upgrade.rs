@@ -3,9 +3,10 @@
 
 use semver::Version;
 
+use super::context::Context;
 use super::error::{ArtifactError, Result};
 use super::programs::Needed;
-use super::source::{Context, try_all};
+use super::source::try_all;
 use super::{Programs, Software, SoftwareRequest, SoftwareSource, or_default};
 use crate::model::{KubernetesVersion, RELEASES, Release};
 

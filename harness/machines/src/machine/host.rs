@@ -20,6 +20,7 @@ pub struct Host {
 }
 
 impl Host {
+    /// The host that Quorate runs on.
     pub fn here() -> Self {
         Self {
             root: "/".into(),

@@ -3,8 +3,7 @@
 use super::finding::{Finding, Status};
 use super::host::Host;
 use crate::model::Topology;
-
-const GIB: f64 = (1_u64 << 30) as f64;
+use crate::text::gib;
 
 /// Compares the free memory of a host with what the machines may use. `shortage` is the status if
 /// there is too little: virtual machines soon use all of their memory, but containers do not.
@@ -32,12 +31,6 @@ fn available(meminfo: &str) -> Option<u64> {
         .lines()
         .find_map(|line| line.strip_prefix("MemAvailable:"))?;
     Some(line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
-}
-
-/// A size with one decimal.
-#[expect(clippy::cast_precision_loss, reason = "one decimal is shown")]
-pub(crate) fn gib(bytes: u64) -> String {
-    format!("{:.1} GiB", bytes as f64 / GIB)
 }
 
 #[cfg(test)]

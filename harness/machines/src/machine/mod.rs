@@ -14,7 +14,7 @@ pub mod doctor;
 pub mod finding;
 pub mod host;
 pub mod libvirt;
-pub(crate) mod memory;
+mod memory;
 pub mod network;
 pub mod power;
 pub mod provider;
@@ -116,6 +116,7 @@ fn cannot<E: Display>(action: impl Display) -> impl FnOnce(E) -> MachineError {
 /// How the machines that a run has created are controlled.
 #[derive(Debug)]
 pub struct Built {
+    /// The provider of the machines.
     pub provider: Box<dyn Provider>,
     /// Where they are.
     pub site: Site,

@@ -36,6 +36,7 @@ pub trait Power: std::fmt::Debug + Send + Sync {
 /// What can be done to the power of a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Switch {
+    /// Powers the machine on.
     On,
     /// Cuts the power.
     Off,
@@ -48,6 +49,7 @@ pub enum Switch {
 /// The state of a machine, as the provider reported it.
 #[derive(Debug, Clone)]
 pub struct MachineState {
+    /// The state of the machine.
     pub state: State,
     /// The provider's own words.
     pub proof: String,

@@ -1,11 +1,14 @@
 //! Lists all providers, and chooses one for a run.
 
+use tokio_util::sync::CancellationToken;
+
 use super::MachineError;
 use super::finding::{Finding, Status};
 use super::host::Host;
 use super::provider::Provider;
 use super::vm::Vms;
-use super::{docker, libvirt, network, tools, virtualbox};
+use super::{docker, libvirt, network, site, tools, vagrant, virtualbox};
+use crate::artifact::BOX;
 use crate::model::Topology;
 
 /// All providers, the preferred ones first.
@@ -42,9 +45,27 @@ pub(super) async fn findings(
     provider.findings(host, Some(&topology)).await
 }
 
+/// Removes a box that Quorate built, and what the provider copied from it. Fails while there are
+/// machines that may use it.
+pub(crate) async fn remove_box(
+    name: &str,
+    provider: &str,
+    cancel: &CancellationToken,
+) -> Result<(), MachineError> {
+    let hypervisor = by_name(provider)?;
+    let all = hypervisor.list(&site::prefix("")).await?;
+    if let Some(machine) = all.iter().find(|it| !it.contains(BOX)) {
+        let fix = "remove the machines with `quorate clean --kept`";
+        return Err(MachineError::new(format!("{machine} may use it"), fix));
+    }
+    hypervisor.remove(name).await?;
+    vagrant::remove_box(name, provider, cancel).await
+}
+
 /// The provider of a run.
 #[derive(Debug)]
 pub struct ChosenProvider {
+    /// The provider that was chosen.
     pub provider: Box<dyn Provider>,
     /// Why it was chosen.
     pub reason: &'static str,

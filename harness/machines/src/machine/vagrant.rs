@@ -9,9 +9,8 @@ use minijinja::{Environment, UndefinedBehavior, context};
 use tokio_util::sync::CancellationToken;
 
 use super::MachineError;
-use super::providers;
-use super::site::{self, Site, VmBox};
-use crate::artifact::{BOX, cache};
+use super::site::{Site, VmBox};
+use crate::artifact::cache;
 use crate::model::{Machine, MachineName, Topology};
 use crate::paths;
 use crate::process::{Command, ProcessError, slowness};
@@ -250,20 +249,12 @@ pub async fn ensure_box(
     add.deadline(DOWNLOAD).run_async(cancel).await.map(drop)
 }
 
-/// Removes a box that Quorate built, and what the provider copied from it. Fails while there are
-/// machines that may use it.
-pub(crate) async fn remove_box(
+/// Removes a box from Vagrant, if it has it.
+pub(super) async fn remove_box(
     name: &str,
     provider: &str,
     cancel: &CancellationToken,
 ) -> Result<(), MachineError> {
-    let hypervisor = providers::by_name(provider)?;
-    let all = hypervisor.list(&site::prefix("")).await?;
-    if let Some(machine) = all.iter().find(|it| !it.contains(BOX)) {
-        let fix = "remove the machines with `quorate clean --kept`";
-        return Err(MachineError::new(format!("{machine} may use it"), fix));
-    }
-    hypervisor.remove(name).await?;
     let command = || command("box").env("VAGRANT_CWD", "/");
     if has_box(
         &command().arg("list").run_async(cancel).await?.stdout,

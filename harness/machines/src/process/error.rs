@@ -10,6 +10,7 @@ pub enum ProcessError {
     /// It could not be started.
     #[error("cannot start {program}: {source}")]
     Start {
+        /// The name of the program.
         program: String,
         /// The system's error.
         source: std::io::Error,
@@ -19,6 +20,7 @@ pub enum ProcessError {
     Status {
         /// The command line.
         command: String,
+        /// How the program ended.
         status: ExitStatus,
         /// The last lines of its output.
         tail: Vec<String>,

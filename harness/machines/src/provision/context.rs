@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use crate::access::Access;
 use crate::artifact::NodeImage;
-use crate::cluster::Access;
 use crate::event::{FileRole, Phase, Verdict};
 use crate::haproxy::Haproxy;
 use crate::machine::Fleet;
@@ -26,20 +26,25 @@ use crate::record::{Recorder, Span};
 /// Everything that the steps need.
 #[derive(Debug)]
 pub struct Provisioner {
+    /// The cluster to build.
     pub topology: Topology,
     /// What is installed on them.
     pub recipe: Recipe,
     /// The configuration of the balancer.
     pub haproxy: Haproxy,
+    /// Its machines.
     pub fleet: Arc<Fleet>,
     /// The software for the machines.
     pub image: NodeImage,
     /// The folder for the credentials of the cluster.
     pub access: Access,
+    /// What machines need to join the cluster.
     pub secrets: Secrets,
+    /// Records the progress.
     pub recorder: Recorder,
     /// Whether etcd's data gets its own small file system, which a scenario can fill.
     pub etcd_disk: bool,
+    /// Stops the work when the run is interrupted.
     pub cancel: CancellationToken,
     /// The run's folder.
     pub folder: PathBuf,
@@ -55,6 +60,7 @@ pub struct Secrets {
 }
 
 impl Secrets {
+    /// New secrets for one cluster.
     pub fn random() -> Self {
         const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";
         let token = format!("{}.{}", random(LETTERS, 6), random(LETTERS, 16));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::context::{Provisioner, Result, save};
 use super::kubeadm;
-use crate::cluster::only_certificates;
+use crate::access::only_certificates;
 use crate::event::What;
 use crate::model::Machine;
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::context::{Provisioner, Secrets};
+use crate::access::Access;
 use crate::artifact::{Kubernetes, NodeImage, Programs, Software};
-use crate::cluster::Access;
 use crate::haproxy::Haproxy;
 use crate::machine::Fleet;
 use crate::machine::providers;

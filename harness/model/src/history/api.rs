@@ -160,7 +160,9 @@ impl Outage {
 /// A time in which a client sent no requests, so that an outage would have gone unnoticed.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct BlindSpot {
+    /// When it began, in seconds since the run started.
     pub start: f64,
+    /// When it ended, in seconds since the run started.
     pub end: f64,
     /// The longest outage that it could be a part of: the seconds between the answers before and
     /// after it.

@@ -37,6 +37,7 @@ fn unreadable(path: &Path) -> impl Fn(std::io::Error) -> String {
     |error| format!("cannot read {}: {error}", path.display())
 }
 
+/// Reads a log from any source. `path` is only for messages.
 pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
     let mut events: Vec<Event> = Vec::new();
     let mut line = Vec::new();

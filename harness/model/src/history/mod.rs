@@ -150,6 +150,7 @@ pub struct NodeStatus {
 pub struct Election {
     /// When a member first reported it, in seconds since the run started.
     pub at: f64,
+    /// The Raft term of the leader.
     pub term: u64,
     /// The id of the new leader, in hexadecimal.
     pub leader: String,
@@ -184,6 +185,7 @@ pub struct WatchDeliveries {
 pub struct LastFault {
     /// The step that injected it.
     pub step: Option<usize>,
+    /// What the step did.
     pub verb: Verb,
     /// Who held the lease of each control plane component when it began.
     pub leaders: BTreeMap<String, String>,

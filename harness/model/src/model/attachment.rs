@@ -28,6 +28,7 @@ pub struct Attachment {
 /// How to log in to a machine, and how to switch it.
 #[derive(Debug, Clone)]
 pub struct Handle {
+    /// How to log in to the machine.
     pub login: Login,
     /// The user's own commands. Without them, Quorate can only switch the machines of Vagrant.
     pub power: Option<PowerCommands>,

@@ -21,7 +21,9 @@ pub enum Judgement {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(from = "StoredDoubt")]
 pub struct Doubt {
+    /// What keeps Quorate from looking.
     pub obstacle: Obstacle,
+    /// The details, for the user.
     pub reason: String,
     /// When the last evidence arrived, in seconds since the run started, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -72,6 +74,7 @@ impl From<StoredDoubt> for Doubt {
 }
 
 impl Doubt {
+    /// A doubt without a time of the last evidence.
     pub fn new(obstacle: Obstacle, reason: impl Into<String>) -> Self {
         Self {
             obstacle,

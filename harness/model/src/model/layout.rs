@@ -29,6 +29,7 @@ const MASTER: &[Service] = &[
 ];
 
 impl Layout {
+    /// The layout of clusters that kubeadm builds.
     pub const KUBEADM: &'static Self = &Self {
         name: "kubeadm",
         manifests: "/etc/kubernetes/manifests",

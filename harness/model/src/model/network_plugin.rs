@@ -10,6 +10,7 @@ use semver::Version;
 pub enum NetworkPlugin {
     /// A bridge on each machine and static routes between them.
     Bridge,
+    /// This release of Calico.
     Calico(CalicoRelease),
 }
 

@@ -36,6 +36,7 @@ pub enum Keeper {
 }
 
 impl Service {
+    /// All services.
     pub fn all() -> Vec<Self> {
         Self::WORDS.iter().map(|(_, service)| *service).collect()
     }

@@ -12,6 +12,7 @@ pub enum Target {
     Machines(Vec<MachineName>),
     /// Machines chosen when the step runs.
     Part {
+        /// The part that the machine plays.
         part: Part,
         /// The workload, for [`Part::WorkerOf`].
         of: Option<String>,

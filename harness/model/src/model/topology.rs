@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use indexmap::IndexMap;
 use ipnet::Ipv4Net;
-use serde::{Deserialize, Serialize};
 
 use super::named::named;
-use super::{Attachment, KubernetesVersion, Layout, NetworkPlugin};
+use super::{
+    Attachment, KubernetesVersion, Layout, Machine, MachineName, NetworkPlugin, Role, Roles,
+};
 use crate::source::Source;
 
 /// The network of a topology that names none. If it is in use, the machines move to another one.
@@ -23,36 +24,10 @@ pub const API_PORT: u16 = 6443;
 /// fills it. It has room for a database and several write-ahead logs of 64 MB.
 pub const ETCD_DISK: u64 = 512 << 20;
 
-/// The name of a machine and of its node: a lower-case DNS label.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct MachineName(pub String);
-
-impl MachineName {
-    /// The name as text.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
-    /// Joins names with commas.
-    pub fn list(names: &[Self]) -> String {
-        names
-            .iter()
-            .map(Self::as_str)
-            .collect::<Vec<_>>()
-            .join(", ")
-    }
-}
-
-impl fmt::Display for MachineName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
-    }
-}
-
 /// A cluster of machines.
 #[derive(Debug, Clone)]
 pub struct Topology {
+    /// Its name in reports.
     pub name: String,
     /// The private network that all machines share.
     pub network: Ipv4Net,
@@ -235,81 +210,6 @@ pub fn relocate(ip: Ipv4Addr, net: Ipv4Net) -> Ipv4Addr {
     Ipv4Addr::from_bits((ip.to_bits() & net.hostmask().to_bits()) | net.network().to_bits())
 }
 
-/// One machine of a topology.
-#[derive(Debug, Clone)]
-pub struct Machine {
-    pub name: MachineName,
-    pub role: Role,
-    /// Its address on the private network.
-    pub ip: Ipv4Addr,
-    /// Its memory in bytes.
-    pub memory: u64,
-    /// Its number of CPUs.
-    pub cpus: u32,
-}
-
-named! {
-    /// The role of a machine.
-    #[derive(Hash)]
-    pub enum Role {
-        /// HAProxy in front of the API servers.
-        Balancer = "balancer",
-        /// A control plane node, with an etcd member unless etcd has its own machines.
-        Master = "master",
-        /// Only an etcd member. Not a node of the cluster.
-        Etcd = "etcd",
-        /// A node without a control plane.
-        Worker = "worker",
-    }
-}
-
-impl Role {
-    pub const ALL: [Self; 4] = [Self::Balancer, Self::Master, Self::Etcd, Self::Worker];
-
-    /// What several machines with this role are called.
-    pub fn plural(self) -> &'static str {
-        match self {
-            Self::Balancer => "balancers",
-            Self::Master => "masters",
-            Self::Etcd => "etcd machines",
-            Self::Worker => "workers",
-        }
-    }
-}
-
-/// The roles of the machines that run etcd and the balancers. Without machines of their own, both
-/// run on the masters.
-#[derive(Debug, Clone, Copy)]
-pub struct Roles {
-    pub etcd: Role,
-    pub balancer: Role,
-}
-
-impl Roles {
-    /// `exists` says whether the cluster has a machine with a role.
-    pub fn new(exists: impl Fn(Role) -> bool) -> Self {
-        let or_master = |role| if exists(role) { role } else { Role::Master };
-        Self {
-            etcd: or_master(Role::Etcd),
-            balancer: or_master(Role::Balancer),
-        }
-    }
-}
-
-named! {
-    /// The state of a machine.
-    pub enum State {
-        /// It runs.
-        Running = "running",
-        /// It is off.
-        Stopped = "stopped",
-        /// It is frozen.
-        Paused = "paused",
-        /// It does not exist.
-        Absent = "absent",
-    }
-}
-
 named! {
     /// The machines that run the pods of a DaemonSet.
     pub enum Placement {
@@ -330,6 +230,7 @@ pub struct Kubernetes {
     pub upgraded_from: Option<KubernetesVersion>,
     /// The network of the pods.
     pub pod_subnet: Ipv4Net,
+    /// What connects the pods.
     pub network_plugin: NetworkPlugin,
 }
 
@@ -351,7 +252,9 @@ pub enum Workload {
     ShCgi,
     /// A custom manifest.
     Manifest {
+        /// The file of the manifest.
         path: PathBuf,
+        /// The content of the file.
         text: String,
         /// The kinds and names of the objects that checks can name.
         objects: Vec<(String, String)>,

@@ -14,6 +14,7 @@ use super::{MachineName, Role, Service, Target};
 /// What a step does to a machine: it injects a fault or reverts one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verb", rename_all = "kebab-case")]
+#[allow(missing_docs, reason = "each variant explains its fields")]
 pub enum Verb {
     /// Powers the machine off at once.
     Kill,

@@ -9,7 +9,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
-use super::{Difference, Unit, figure};
+pub use super::figure::{Allow, BaselineEntry, Worse};
+use super::{Difference, figure};
 use crate::event::Verdict;
 use crate::problem::Problem;
 use crate::report::Summary;
@@ -34,51 +35,6 @@ pub struct Baseline {
     pub runs: Vec<String>,
     /// The figures by id.
     pub figures: IndexMap<String, BaselineEntry>,
-}
-
-/// One figure of a baseline.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-#[schemars(rename = "Entry")]
-pub struct BaselineEntry {
-    /// Unit of the samples.
-    pub unit: Unit,
-    /// The direction in which it gets worse.
-    pub worse: Worse,
-    /// How much worse it may get.
-    pub allow: Allow,
-    /// The value in each run; `null` if a run has none.
-    #[schemars(with = "Vec<Option<f64>>")]
-    pub samples: FlowSeq<Vec<Option<f64>>>,
-}
-
-/// The direction in which a figure gets worse.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Worse {
-    /// Higher is worse.
-    Higher,
-    /// Lower is worse.
-    Lower,
-    /// Any change is worse.
-    Either,
-}
-
-/// How much worse a figure may get: the larger of both values.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Allow {
-    /// Percentage of the median of the baseline.
-    pub percent: f64,
-    /// Absolute value, in the unit of the figure.
-    pub at_least: f64,
-}
-
-impl Allow {
-    /// How much worse a figure with this median may get.
-    pub fn of(self, median: f64) -> f64 {
-        (median.abs() * self.percent / 100.0).max(self.at_least)
-    }
 }
 
 impl Baseline {

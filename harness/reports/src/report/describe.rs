@@ -15,6 +15,7 @@ use crate::event::{
 };
 use crate::history::History;
 use crate::output::without_number;
+use quorate_model::text::member;
 
 /// How many events before a failure are highlights.
 const LAST: usize = 8;
@@ -253,9 +254,7 @@ impl Describer {
                 format!("etcd on {machine} cannot be reached{}", because(error))
             }
             What::Etcd(Etcd { machine, error, .. }) => {
-                let error = error
-                    .as_ref()
-                    .map(|error| crate::member::named(error, member));
+                let error = error.as_ref().map(|error| member::named(error, member));
                 format!("etcd on {machine} is not healthy{}", because(&error))
             }
             What::EtcdHash(EtcdHash {

@@ -24,6 +24,7 @@ pub struct Line {
     pub at: f64,
     /// The unit or pod that wrote it, or `quorate`.
     pub source: String,
+    /// The text of the line.
     pub text: String,
 }
 

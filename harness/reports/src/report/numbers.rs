@@ -3,7 +3,6 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Summary;
 use super::span::{Fault, Outcome, Span};
 use crate::event::{CHECK_INVARIANTS, Phase, Ready, rounded};
 use crate::history::{History, percentile};
@@ -65,11 +64,11 @@ impl Name {
     }
 }
 
-/// All durations that can be computed.
+/// All durations that can be computed. `end` is when the run ended, if it did.
 pub(super) fn numbers(
-    Summary {
-        run, spans, faults, ..
-    }: &Summary,
+    end: Option<f64>,
+    spans: &[Span],
+    faults: &[Fault],
     history: &History,
 ) -> Vec<Number> {
     let mut numbers = Vec::new();
@@ -124,7 +123,7 @@ pub(super) fn numbers(
     );
     add(
         Name::LastCheckToExit,
-        last.filter(|_| run.ended).map(|last| run.seconds - last),
+        last.zip(end).map(|(last, end)| end - last),
         None,
     );
     numbers
@@ -229,6 +228,7 @@ fn lease_renewal(history: &History) -> Option<f64> {
 mod tests {
     use super::*;
     use crate::event::{Verdict, What};
+    use crate::report::Summary;
     use crate::report::testing::{LogBuilder, Work, work};
 
     #[test]

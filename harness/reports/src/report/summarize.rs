@@ -69,7 +69,8 @@ impl Summary {
         summary.observed = observed(&history, from, to);
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);
-        summary.numbers = numbers(&summary, &history);
+        let end = summary.run.ended.then_some(summary.run.seconds);
+        summary.numbers = numbers(end, &summary.spans, &summary.faults, &history);
         summary.caveats = caveats(&summary);
         summary.caveats.extend(durability::note(events, &summary));
         summary.failure = Failure::of(events, &summary);

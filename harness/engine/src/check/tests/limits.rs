@@ -1,11 +1,12 @@
 //! When a limit has enough evidence, and what is to blame if it has not.
 
 use super::*;
+use crate::check::Doubt;
 use crate::check::Obstacle::{Cluster, Quorate, TooEarly};
-use crate::check::{Doubt, Share};
 use crate::event::StreamState::{Cut, Delivers};
 use crate::model::App;
 use crate::process::slowness;
+use crate::syntax::share::Share;
 
 const SHARE: Invariant = Invariant::ErrorShareBelow(Traffic::Api, Share(5.0));
 const LATENCY: Invariant = Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2));

@@ -5,12 +5,12 @@ use serde_json::json;
 
 use super::*;
 use crate::check::PodsConnected;
-use crate::check::Share;
 use crate::event::StreamState::{self, Cut, Delivers};
 use crate::event::{Etcd, Readyz, Silence, Test, WritesAudit};
 use crate::fault::Verb;
 use crate::history::History;
 use crate::model::{App, Service};
+use crate::syntax::share::Share;
 
 impl Story {
     pub(super) fn write(self, seq: u64, sent: f64, done: f64, acknowledged: bool) -> Self {

@@ -5,7 +5,8 @@ use std::path::Path;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::check::{Check, Invariant};
-use crate::check::{DaemonSet, Doubt, Judgement, judge, names};
+use crate::check::{DaemonSet, Doubt, Judgement, judge};
+use crate::event::names;
 use crate::event::{Etcd, EtcdHash, Event, Pod, Ready, Silence, What};
 use crate::fault::Verb;
 use crate::fault::reverts;

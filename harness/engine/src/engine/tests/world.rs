@@ -11,9 +11,10 @@ use serde_json::Value as Json;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::check::{Check, Doubt, Judgement, Obstacle, Replicated, Tested, names};
+use crate::check::{Check, Doubt, Judgement, Obstacle, Replicated, Tested};
 use crate::engine::failure::{Failure, Result};
 use crate::engine::{Inspection, World};
+use crate::event::names;
 use crate::event::{Etcd, EtcdHash, Pod, Ready, Readyz, Silence, StreamState, What, WritesAudit};
 use crate::fault::VerbExt;
 use crate::fault::active::ActiveFaults;

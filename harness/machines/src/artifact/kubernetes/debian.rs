@@ -10,9 +10,9 @@ use sha2::{Digest, Sha256};
 use super::{Wanted, is_wanted};
 use crate::artifact::apt::Apt;
 use crate::artifact::cache::lock;
+use crate::artifact::context::Context;
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::script::{self, as_user};
-use crate::artifact::source::Context;
 use crate::artifact::tools;
 use crate::process::Command;
 
@@ -20,7 +20,7 @@ use crate::process::Command;
 const SCRIPT: &str = include_str!("build.sh");
 const SUITE: &str = "bookworm";
 /// The version in [`SUITE`], which will no longer change.
-pub(super) const VERSION: Version = Version::new(1, 20, 2);
+pub(crate) const VERSION: Version = Version::new(1, 20, 2);
 /// The space that the compiler, the sources, Go's build cache and the programs need, rounded up.
 const SPACE: u64 = 3 << 30;
 const WHAT: &str = "build Kubernetes from Debian's source package";

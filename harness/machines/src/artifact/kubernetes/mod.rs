@@ -1,8 +1,7 @@
 //! Kubernetes: a folder with its programs, and the version and images that they report.
 
-mod debian;
-mod default;
-mod release;
+pub(super) mod debian;
+pub(super) mod release;
 
 use std::path::{Path, PathBuf};
 
@@ -10,18 +9,17 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
+use super::context::Context;
 use super::download::checksums;
 use super::error::{ArtifactError, Result};
-use super::programs::Programs;
-use super::source::{Component, Context, SoftwareSource, upstream_url, user_folder};
+use super::release::Programs;
+use super::source::{Component, SoftwareSource, require_files, upstream_url, user_folder};
 use super::{cache, conda, parse_version};
 use crate::model::{KubernetesVersion, Release};
 use crate::process::Command;
 
-pub(crate) use default::DefaultKubernetes;
-
 /// <https://kubernetes.io/releases/download/#binaries>
-const UPSTREAM: &str = "https://dl.k8s.io";
+pub(super) const UPSTREAM: &str = "https://dl.k8s.io";
 
 /// The programs that machines and their container images contain.
 const PROGRAMS: [&str; 7] = [
@@ -40,6 +38,7 @@ const WORKLOAD_IMAGE: &str = "docker.io/hectorvido/sh-cgi:latest";
 /// A Kubernetes release that machines can run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kubernetes {
+    /// Its programs, such as kubeadm and kubelet.
     pub programs: Programs,
     /// The container images that kubeadm needs, and that of the workload.
     pub images: Vec<String>,
@@ -139,26 +138,6 @@ async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
     conda::install("kubernetes", &packages, &PROGRAMS, context, version).await
 }
 
-/// Fails unless a user's folder has these files.
-pub(super) fn require_files(folder: &Path, names: &[&str]) -> Result<()> {
-    if !folder.is_dir() {
-        return Err(ArtifactError::Unavailable("is not a folder".into()));
-    }
-    let missing: Vec<&str> = names
-        .iter()
-        .copied()
-        .filter(|name| !folder.join(name).is_file())
-        .collect();
-    if missing.is_empty() {
-        Ok(())
-    } else {
-        Err(ArtifactError::Unavailable(format!(
-            "lacks {}",
-            missing.join(", ")
-        )))
-    }
-}
-
 impl Kubernetes {
     /// What its minor release needs.
     pub fn release(&self) -> &'static Release {
@@ -181,7 +160,7 @@ impl Kubernetes {
 
     /// A release in the cache. Inspecting it takes seconds, so the result is kept beside the
     /// programs, which never change.
-    async fn in_cache(folder: &Path, cancel: &CancellationToken) -> Result<Self> {
+    pub(super) async fn in_cache(folder: &Path, cancel: &CancellationToken) -> Result<Self> {
         let record = folder.join("kubernetes.json");
         let known = std::fs::read(&record)
             .ok()

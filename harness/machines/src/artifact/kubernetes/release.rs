@@ -8,11 +8,11 @@ use semver::Version;
 use tokio_util::sync::CancellationToken;
 
 use super::{PROGRAMS, Wanted, require_files};
-use crate::artifact::cache::Remote;
+use crate::artifact::context::Context;
 use crate::artifact::download::{self, architecture};
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::parse_version;
-use crate::artifact::source::Context;
+use crate::artifact::release::Remote;
 use crate::model::Release;
 
 /// The space that a release needs, rounded up.
@@ -64,7 +64,7 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
 }
 
 /// The newest patch release of a minor release.
-pub(super) async fn newest_patch(
+pub(in crate::artifact) async fn newest_patch(
     url: &str,
     release: &Release,
     cancel: &CancellationToken,

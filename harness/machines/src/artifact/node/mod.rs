@@ -15,9 +15,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::apt::{self, Apt};
 use super::cache::{Cache, NODE, require_space};
+use super::context::Context;
 use super::error::ArtifactError;
 use super::script::{self, as_root};
-use super::source::Context;
 use super::{Software, tools};
 use crate::process::{Command, ProcessError};
 
@@ -30,7 +30,7 @@ const BOX_SPACE: u64 = 6 << 30;
 /// The space that the bundle needs: packages and images, and again as an archive.
 const BUNDLE_SPACE: u64 = 3 << 29;
 /// The prefix of the names of all node images.
-pub(super) const REPOSITORY: &str = "quorate/node:";
+pub(crate) const REPOSITORY: &str = "quorate/node:";
 /// The prefix of the names of all boxes.
 pub(crate) const BOX: &str = "quorate-node-";
 /// The length of the hash in names.
@@ -259,7 +259,7 @@ impl Form {
 }
 
 /// The id of the image with this name, if it exists.
-pub(super) async fn image_id(
+pub(crate) async fn image_id(
     reference: &str,
     cancel: &CancellationToken,
 ) -> Result<Option<String>, ArtifactError> {

@@ -12,25 +12,16 @@ use std::time::{Duration, SystemTime};
 
 use tokio_util::sync::CancellationToken;
 
-use super::cache::{Cache, NODE, RELEASES, USED};
-use super::error::{ArtifactError, Result};
-use super::node;
-use crate::machine::vagrant;
+use crate::artifact::cache::{Cache, NODE, RELEASES, USED};
+use crate::artifact::error::{ArtifactError, Result};
+use crate::artifact::node;
+use crate::machine::providers;
 use crate::process::Command;
 
 /// The extension of a folder that is being removed, so that it is not mistaken for a complete one.
 const REMOVED: &str = "removed";
 /// The time limit for the removal of one item.
 const DEADLINE: Duration = Duration::from_secs(600);
-
-/// Marks images or files as used now, by name.
-pub(super) fn mark(cache: &Cache, names: &[String]) -> Result<()> {
-    for name in names {
-        let path = cache.folder(USED).join(name.replace(['/', ':'], "-"));
-        std::fs::write(&path, name).map_err(ArtifactError::file("write", &path))?;
-    }
-    Ok(())
-}
 
 /// What happened to an unused image, file or folder: a sentence that says whether it was removed.
 type Removal = Result<String, String>;
@@ -150,7 +141,7 @@ async fn remove_box(name: &str, cancel: &CancellationToken) -> Result<()> {
     else {
         return Ok(());
     };
-    let removed = vagrant::remove_box(name, provider, cancel).await;
+    let removed = providers::remove_box(name, provider, cancel).await;
     removed.map_err(|error| {
         ArtifactError::Failed(format!("cannot remove the Vagrant box {name}: {error}"))
     })
@@ -193,6 +184,7 @@ async fn remove_files(name: &str, paths: &[PathBuf], cancel: &CancellationToken)
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::artifact::cache::mark;
 
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 

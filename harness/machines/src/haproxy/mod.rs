@@ -38,18 +38,23 @@ pub struct Haproxy {
 /// Why a configuration cannot work.
 #[derive(Debug, thiserror::Error)]
 pub enum BadHaproxy {
+    /// The template cannot be rendered.
     #[error(transparent)]
     Template(#[from] minijinja::Error),
+    /// A tag of the template is not supported.
     #[error("{problem}")]
     Tag {
         /// The bytes of the template.
         range: Range<usize>,
+        /// What is wrong, and the fix.
         problem: Problem,
     },
+    /// The rendered configuration cannot be used.
     #[error("{problem}")]
     Config {
         /// The line of the rendered file, from 0.
         line: usize,
+        /// What is wrong, and the fix.
         problem: Problem,
     },
 }
@@ -59,6 +64,7 @@ pub enum BadHaproxy {
 pub struct Behavior {
     /// How it checks a server. Without a check, it never notices a dead one.
     pub check: Option<String>,
+    /// The algorithm that chooses an API server, such as `roundrobin`.
     pub balance: String,
     /// How often it tries to connect again.
     pub retries: u32,
@@ -89,7 +95,7 @@ impl Haproxy {
             .as_ref()
             .map(|template| template.text.as_str());
         let text = tags::render(
-            own.unwrap_or(include_str!("haproxy/default.cfg")),
+            own.unwrap_or(include_str!("default.cfg")),
             variables(topology, settings),
         )?;
         check_size(&text)?;

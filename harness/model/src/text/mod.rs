@@ -1,10 +1,13 @@
 //! Sizes, durations and the words of users, as messages show them.
 
+pub mod member;
+pub mod unit;
+
 use std::time::Duration;
 
 use jiff::fmt::friendly::{Spacing, SpanPrinter};
 
-use crate::unit::{self, Units};
+use unit::Units;
 
 /// The units of sizes, in bytes.
 pub const SIZES: &Units = &[
@@ -17,6 +20,12 @@ pub const SIZES: &Units = &[
 /// Writes a size in the largest unit that divides it.
 pub fn format_size(bytes: u64) -> String {
     unit::format(bytes, SIZES)
+}
+
+/// Writes a size in GiB, with one decimal.
+#[expect(clippy::cast_precision_loss, reason = "one decimal is shown")]
+pub fn gib(bytes: u64) -> String {
+    format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30))
 }
 
 /// Writes a duration as in scenario files, rounded down to milliseconds.

@@ -3,6 +3,8 @@
 //! Checks, reports and numbers are all computed from them. [`crate::record`] writes events, and
 //! [`crate::history`] turns them into the state of the cluster over time.
 
+pub mod names;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -39,6 +41,7 @@ pub struct Event {
     pub at: f64,
     /// The host's clock at that moment.
     pub wall: Timestamp,
+    /// What happened.
     #[serde(flatten)]
     pub what: What,
 }
@@ -128,6 +131,7 @@ pub enum Phase {
 /// The status of a node's Ready condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Ready {
+    /// The node is healthy.
     True,
     /// NotReady, reported by its kubelet.
     False,
@@ -196,11 +200,13 @@ pub struct Pod {
     pub pod: String,
     /// The node it is bound to.
     pub node: Option<String>,
+    /// Its phase, such as `Running`.
     pub phase: String,
     /// Whether its Ready condition is True.
     pub ready: bool,
     /// Whether it is being deleted.
     pub terminating: bool,
+    /// Its IP address, if it has one.
     pub address: Option<String>,
     /// When its newest container started, by the node's clock.
     pub started: Option<Timestamp>,
@@ -222,6 +228,7 @@ impl Pod {
 /// An etcd member, as it reports itself.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Etcd {
+    /// The machine of the member.
     pub machine: String,
     /// Whether it serves and has a leader.
     pub healthy: bool,
@@ -238,6 +245,7 @@ pub struct Etcd {
     /// The active alarms, for example `NOSPACE`.
     #[serde(default)]
     pub alarms: Vec<String>,
+    /// What went wrong, if anything.
     pub error: Option<String>,
     /// What Quorate saw instead of an answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -280,6 +288,7 @@ pub struct WritesAudit {
 /// A comparison of the data of the etcd members, at the same revision.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct EtcdHash {
+    /// The revision of the data that was hashed.
     pub revision: u64,
     /// The hashes by machine. Members that lag or are silent have none.
     pub hashes: BTreeMap<String, u32>,
@@ -291,9 +300,13 @@ pub struct EtcdHash {
 /// What an API server answered when it was asked directly whether it is ready.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Readyz {
+    /// The machine of the API server.
     pub machine: String,
+    /// Whether it says that it is ready.
     pub ready: bool,
+    /// The HTTP status, if it answered.
     pub status: Option<u16>,
+    /// What went wrong, if anything.
     pub error: Option<String>,
 }
 
@@ -304,6 +317,7 @@ pub struct Test {
     pub check: String,
     /// When it began, in seconds since the run started.
     pub began: f64,
+    /// The result.
     #[serde(flatten)]
     pub judgement: Judgement,
     /// What it found. Its keys depend on the check.
@@ -314,6 +328,7 @@ pub struct Test {
 /// A container or a kubelet that did not run, or kept crashing, when the run failed or broke.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Crash {
+    /// The machine on which it crashed.
     pub machine: String,
     /// The name of the container, or `kubelet`.
     #[serde(default)]
@@ -348,8 +363,11 @@ pub enum What {
     RunStarted {
         /// [`FORMAT`] of the writer.
         format: u32,
+        /// The id of the run.
         run: String,
+        /// The version of Quorate.
         version: String,
+        /// The name of the scenario.
         scenario: String,
         /// The path of the scenario file.
         path: String,
@@ -368,6 +386,7 @@ pub enum What {
         #[serde(skip_serializing_if = "Option::is_none")]
         test: Option<String>,
     },
+    /// The provider of the machines was chosen.
     Provider(Provider),
     /// A part of the cluster's software, for example `kubernetes` or `node-image`.
     Artifact(Artifact),
@@ -380,6 +399,7 @@ pub enum What {
     StepPlanned {
         /// Its index, from 0.
         step: usize,
+        /// The step in words.
         title: String,
         /// Its line in the scenario file, from 1.
         line: u32,
@@ -398,6 +418,7 @@ pub enum What {
     },
     /// A span of work starts.
     SpanStarted {
+        /// The new span.
         span: SpanId,
         /// The part of the run.
         phase: Phase,
@@ -410,6 +431,7 @@ pub enum What {
     },
     /// The progress of a span. Replaces earlier progress.
     Progress {
+        /// The span that made progress.
         span: SpanId,
         /// What it is doing or waiting for.
         message: String,
@@ -422,6 +444,7 @@ pub enum What {
     },
     /// A span of work ends.
     SpanEnded {
+        /// The span that ended.
         span: SpanId,
         /// How it ended.
         verdict: Verdict,
@@ -432,7 +455,9 @@ pub enum What {
     },
     /// A machine changed its state.
     Machine {
+        /// The name of the machine.
         machine: String,
+        /// Its new state.
         state: State,
         /// The provider's output that proves it.
         proof: String,
@@ -444,6 +469,7 @@ pub enum What {
     Fault {
         /// The scenario's step; none if the fault was reverted at the end of the run.
         step: Option<usize>,
+        /// The machine that the step acted on.
         machine: String,
         /// The step's verb and its parameters.
         #[serde(flatten)]
@@ -458,12 +484,15 @@ pub enum What {
     },
     /// A procedure of the user's has ended. It may have changed these machines.
     Procedure {
+        /// The machines that it ran on.
         machines: Vec<String>,
     },
     /// The manifest of a static pod changed, or a unit was stopped or started. Only watched in
     /// scenarios with procedures.
     Restart {
+        /// The machine of the service.
         machine: String,
+        /// The service that restarted.
         service: Service,
         /// When that happened, by the host's clock, if the machine knows it.
         since: Option<Timestamp>,
@@ -484,6 +513,7 @@ pub enum What {
     },
     /// A node's Ready condition changed.
     Node {
+        /// The name of the node.
         node: String,
         /// The status of its Ready condition.
         ready: Ready,
@@ -494,6 +524,7 @@ pub enum What {
     },
     /// A node's kubelet renewed its lease.
     NodeLease {
+        /// The name of the node.
         node: String,
         /// When, by the node's clock.
         renewed: Timestamp,
@@ -513,12 +544,16 @@ pub enum What {
     },
     /// Whether a machine has the virtual address of the API.
     VirtualAddress {
+        /// The name of the machine.
         machine: String,
+        /// Whether it has the address now.
         held: bool,
     },
+    /// A pod appeared or changed.
     Pod(Pod),
     /// A DaemonSet changed.
     DaemonSet {
+        /// The name of the DaemonSet.
         name: String,
         /// Whether it exists.
         exists: bool,
@@ -531,18 +566,22 @@ pub enum What {
     Watch {
         /// What is watched.
         of: String,
+        /// Whether the watch is connected now.
         connected: bool,
+        /// What went wrong, if anything.
         error: Option<String>,
     },
     /// One request to the API through the balancer, over a new connection.
     ApiSample {
         /// Whether it succeeded.
         ok: bool,
+        /// The HTTP status, if there was an answer.
         status: Option<u16>,
         /// Milliseconds until it succeeded or failed.
         latency_ms: f64,
         /// The machine of the server that answered, if its certificate says so.
         server: Option<String>,
+        /// What went wrong, if anything.
         error: Option<String>,
     },
     /// One attempt to use an application, or the API in another way than [`What::ApiSample`].
@@ -553,12 +592,14 @@ pub enum What {
         ok: bool,
         /// Milliseconds until it worked or failed.
         latency_ms: f64,
+        /// What went wrong, if anything.
         error: Option<String>,
     },
     /// A client could not send a request. That says nothing about what it would have used.
     Unsent {
         /// What it would have used.
         client: String,
+        /// Why it could not send the request.
         doubt: Doubt,
     },
     /// Quorate did not run for a while, for example because its host was overloaded. What it
@@ -569,6 +610,7 @@ pub enum What {
         /// When it ended.
         to: f64,
     },
+    /// An API server was asked whether it is ready.
     Readyz(Readyz),
     /// One write through the balancer.
     Write {
@@ -582,12 +624,15 @@ pub enum What {
         revision: Option<u64>,
         /// Milliseconds until it was acknowledged or failed.
         latency_ms: f64,
+        /// What went wrong, if anything.
         error: Option<String>,
     },
+    /// The writes were compared with what the cluster has stored.
     WritesAudit(WritesAudit),
     /// The watch of all writes through the balancer changed its state, or missed or repeated a
     /// write.
     Stream {
+        /// The new state of the watch.
         state: StreamState,
         /// Seconds since it had last delivered everything; 0 if it has.
         gap: f64,
@@ -601,10 +646,14 @@ pub enum What {
         repeated: u64,
         /// How often it could not resume, and everything had to be listed again.
         relisted: u64,
+        /// What went wrong, if anything.
         error: Option<String>,
     },
+    /// A check tested the cluster.
     Test(Test),
+    /// The hashes of etcd's data were read.
     EtcdHash(EtcdHash),
+    /// An etcd member was asked for its state.
     Etcd(Etcd),
     /// The run writes a file into its folder.
     File {
@@ -612,23 +661,29 @@ pub enum What {
         path: String,
         /// What it is.
         role: FileRole,
+        /// The machine that it is about, if any.
         machine: Option<String>,
         /// The text of a configuration file, without secrets.
         text: Option<String>,
     },
     /// `kubectl` can use the cluster with this file, until the machines are removed.
     Kubeconfig {
+        /// The path of the file.
         path: String,
     },
     /// Something the user should know that does not change the verdict.
     Notice {
+        /// The text for the user.
         message: String,
     },
     /// A machine or an etcd member changed, but no step of the scenario caused it.
     Unexplained {
+        /// The name of the machine.
         machine: String,
+        /// What happened to it.
         message: String,
     },
+    /// A program crashed on a machine.
     Crash(Crash),
     /// Kubernetes reported a problem: an event of the type `Warning`.
     Warning {
@@ -636,6 +691,7 @@ pub enum What {
         object: String,
         /// The event's reason, for example `FailedScheduling`.
         reason: String,
+        /// The text for the user.
         message: String,
         /// When it was last reported, by the clock of the cluster.
         since: Timestamp,
@@ -645,14 +701,18 @@ pub enum What {
     },
     /// An invariant was violated.
     Violation {
+        /// The invariant in words.
         invariant: String,
+        /// How it was violated.
         message: String,
         /// When the violation began, in seconds since the run started, if that was earlier.
         since: Option<f64>,
     },
     /// The last event of every run that was not killed. Only comparisons follow it.
     RunEnded {
+        /// The verdict of the run.
         verdict: Verdict,
+        /// The reason for the verdict.
         reason: String,
         /// Whether the reason is a [`What::Violation`]. A step can fail for another reason
         /// although there is one.
@@ -661,6 +721,7 @@ pub enum What {
     },
     /// The run was compared with a baseline.
     Compared {
+        /// The result for each figure.
         comparison: Comparison,
     },
     /// An event of another version of Quorate.

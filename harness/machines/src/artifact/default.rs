@@ -8,12 +8,13 @@ use serde::{Serialize, Serializer};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
-use super::{Kubernetes, UPSTREAM, debian, release};
-use crate::artifact::cache::{self, Cache};
-use crate::artifact::error::{ArtifactError, Result};
-use crate::artifact::programs::{ETCD, Needed};
-use crate::artifact::source::{Context, SoftwareSource, obtain, upstream_url};
-use crate::artifact::{conda, download};
+use super::cache::{self, Cache};
+use super::context::Context;
+use super::error::{ArtifactError, Result};
+use super::kubernetes::{Kubernetes, UPSTREAM, debian, release};
+use super::programs::{ETCD, Needed};
+use super::source::{SoftwareSource, obtain, upstream_url};
+use super::{conda, download};
 use crate::model::{KubernetesVersion, Release};
 use crate::record::Recorder;
 

@@ -9,7 +9,7 @@ use miette::{
     GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, Report, Severity,
 };
 
-use super::{Node, Place};
+use super::Place;
 use crate::output;
 use crate::problem::Problem;
 pub(crate) use quorate_model::text::quoted;
@@ -221,20 +221,14 @@ impl Problems {
             .dedup_by(|a, b| a.order() == b.order() && a.message == b.message);
     }
 
+    /// Adds an error about a place in a file.
     pub fn error(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
         self.push(true, Some(place), message)
     }
 
+    /// Adds a warning about a place in a file.
     pub fn warning(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
         self.push(false, Some(place), message)
-    }
-
-    /// An error about a value of the wrong kind.
-    pub(crate) fn expected(&mut self, what: &str, node: &Node) -> &mut Diagnostic {
-        self.error(
-            &node.place,
-            format!("expected {what}, found {}", node.describe()),
-        )
     }
 
     /// An error about a whole file.
@@ -265,6 +259,20 @@ impl Problems {
         self.kept.push(problem);
         let last = self.kept.len() - 1;
         &mut self.kept[last]
+    }
+}
+
+/// Runs `decode`. Returns the result and its warnings, or all problems if one of them is an error.
+/// So after an error, it does not matter what a decoder returns.
+pub(crate) fn finish<T>(
+    decode: impl FnOnce(&mut Problems) -> Option<T>,
+) -> Result<(T, Problems), Problems> {
+    let mut problems = Problems::default();
+    let value = decode(&mut problems);
+    problems.sort();
+    match value {
+        Some(value) if !problems.has_errors() => Ok((value, problems)),
+        _ => Err(problems),
     }
 }
 

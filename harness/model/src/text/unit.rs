@@ -3,6 +3,7 @@
 /// The units and their factors, the largest first.
 pub type Units = [(&'static str, u64)];
 
+/// Reads a whole number with one of these units. Returns it times the factor of the unit.
 pub fn parse(text: &str, units: &Units) -> Option<u64> {
     let (number, factor) = units
         .iter()

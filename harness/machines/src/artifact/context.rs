@@ -1,0 +1,60 @@
+//! What all downloads and builds share: the cache, and the span that shows their progress.
+
+use std::sync::{Arc, OnceLock};
+
+use tokio_util::sync::CancellationToken;
+
+use super::cache::Cache;
+use super::error::{ArtifactError, Result};
+use crate::event::{Phase, Verdict};
+use crate::record::{Recorder, Span};
+
+/// What downloads and builds need.
+#[derive(Debug, Clone)]
+pub(super) struct Context {
+    pub(super) cache: Cache,
+    pub(super) recorder: Recorder,
+    pub(super) cancel: CancellationToken,
+    title: &'static str,
+    span: Arc<OnceLock<Span>>,
+}
+
+impl Context {
+    pub(super) fn new(cache: Cache, recorder: &Recorder, cancel: &CancellationToken) -> Self {
+        Self {
+            cache,
+            recorder: recorder.clone(),
+            cancel: cancel.clone(),
+            title: "",
+            span: Arc::default(),
+        }
+    }
+
+    /// The same for a step of the work.
+    pub(super) fn step(&self, title: &'static str) -> Self {
+        Self {
+            title,
+            span: Arc::default(),
+            ..self.clone()
+        }
+    }
+
+    /// The span of this step. It starts with the first call, so a step that finds everything in the
+    /// cache has none.
+    pub(super) fn span(&self) -> &Span {
+        self.span
+            .get_or_init(|| self.recorder.span(Phase::Prepare, self.title))
+    }
+
+    /// Ends the step with the result of its work.
+    pub(super) fn end<T>(&self, result: Result<T>) -> Result<T> {
+        if let Some(span) = self.span.get() {
+            match &result {
+                Ok(_) => span.end(Verdict::Passed, None),
+                Err(ArtifactError::Cancelled) => span.end(Verdict::Interrupted, None),
+                Err(error) => span.end(Verdict::Broken, Some(error.to_string())),
+            }
+        }
+        result
+    }
+}

@@ -1,0 +1,16 @@
+//! The names of watches and clients in events.
+
+/// The watch of nodes.
+pub const NODES: &str = "nodes";
+/// The watch of the leases of nodes.
+pub const LEASES: &str = "node leases";
+/// The watch of the leases of the controller manager and the scheduler.
+pub const COMPONENT_LEASES: &str = "component leases";
+/// The watch of DaemonSets.
+pub const DAEMON_SETS: &str = "daemonsets";
+/// The watch of pods.
+pub const PODS: &str = "pods";
+/// The client that reads from the API.
+pub const API: &str = "the API";
+/// The client that writes to the API.
+pub const WRITES: &str = "writes to the API";
