@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// does not pass ends the test, even if you ignore its error. You can await several steps at once:
 /// checks and your own steps run side by side, and faults and procedures take turns.
 ///
-/// Clones are cheap, and can go to other tasks.
+/// Clones are cheap, and can go to other tasks: see [`spawn`](Self::spawn).
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -136,8 +136,11 @@ impl Cluster {
 
     /// Confirms that a check stays true for some time. In a scenario file, this is `hold`.
     ///
+    /// The time begins when the check is true, which may take 25 seconds. Faults that you inject
+    /// at the same time wait for that.
+    ///
     /// # Errors
-    /// [`Verdict::Failed`] if the check is false at any moment. [`Verdict::Broken`] if Quorate
+    /// [`Verdict::Failed`] if the check is false during the time. [`Verdict::Broken`] if Quorate
     /// could not look.
     #[track_caller]
     pub fn hold(
@@ -251,6 +254,33 @@ impl Cluster {
         self.own_step(title, within, progress, attempts)
     }
 
+    /// Runs your code in the background until the test ends, for example your controller.
+    ///
+    /// If it returns an error or panics, the test fails. With `tokio::spawn`, Quorate would not
+    /// notice that.
+    ///
+    /// ```no_run
+    /// # async fn run_operator(client: kube::Client) -> quorate::Result { Ok(()) }
+    /// # fn test(cluster: quorate::Cluster) {
+    /// cluster.spawn(run_operator(cluster.client()));
+    /// # }
+    /// ```
+    #[track_caller]
+    pub fn spawn(&self, code: impl Future<Output = Result> + Send + 'static) {
+        let at = Location::caller();
+        let requests = self.requests.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = requests.closed() => {}
+                Err(error) = panic::catch(code) => {
+                    // If the run has just ended, its verdict stands.
+                    let _ = requests.send(error.into_request(at));
+                }
+            }
+        });
+    }
+
     /// Runs the test's own code while the engine follows it. `progress` says what is still missing.
     #[track_caller]
     fn own_step<T, C>(
@@ -267,7 +297,7 @@ impl Cluster {
         let step = OwnStep {
             title: title.to_owned(),
             within,
-            line: Location::caller().line(),
+            at: Location::caller().into(),
             progress,
             ended,
         };

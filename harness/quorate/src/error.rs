@@ -4,6 +4,7 @@ use std::fmt;
 use std::panic::Location;
 use std::path::{Path, PathBuf};
 
+use quorate_engine::engine::{Line, Request};
 use quorate_model::event::Verdict;
 
 /// The result of a test, or of a part of it.
@@ -26,8 +27,8 @@ pub struct Error(Box<Details>);
 struct Details {
     verdict: Verdict,
     reason: String,
-    /// The file and the line of the test's code that failed.
-    at: Option<(String, u32)>,
+    /// Where the test's code has failed.
+    at: Option<Line>,
     report: Option<PathBuf>,
 }
 
@@ -68,15 +69,22 @@ impl Error {
         self
     }
 
-    pub(crate) fn at(mut self, file: &str, line: u32) -> Self {
-        self.0.at = Some((file.to_owned(), line));
+    pub(crate) fn at(mut self, line: Line) -> Self {
+        self.0.at = Some(line);
         self
     }
 
-    /// The line of the failure, if it is in this file.
-    pub(crate) fn line_in(&self, file: &str) -> Option<u32> {
-        let (its_file, line) = self.0.at.as_ref()?;
-        (its_file == file).then_some(*line)
+    /// What the engine must know about this error of the test's code. `code` is where that begins.
+    pub(crate) fn into_request(self, code: &Location<'_>) -> Request {
+        Request::Fail {
+            reason: self.0.reason,
+            at: self.0.at.unwrap_or_else(|| code.into()),
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn line(&self) -> Option<(&str, u32)> {
+        self.0.at.as_ref().map(|at| (at.file.as_str(), at.number))
     }
 }
 
@@ -94,7 +102,7 @@ impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for Error {
             }
             source = cause.source();
         }
-        Self::new(Verdict::Failed, reason).at(at.file(), at.line())
+        Self::new(Verdict::Failed, reason).at(at.into())
     }
 }
 
@@ -124,8 +132,8 @@ mod tests {
         let parse = || -> Result<u32> { Ok("two".parse()?) };
         let line = line!() - 1;
         let error = parse().unwrap_err();
-        assert_eq!(error.line_in(file!()), Some(line));
-        assert_eq!(error.line_in("tests/other.rs"), None);
+        assert_eq!(error.line(), Some((file!(), line)));
+
         assert!(
             error.reason().ends_with(": invalid digit found in string"),
             "{error}"

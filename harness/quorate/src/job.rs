@@ -23,6 +23,19 @@ use crate::error::{Error, Result};
 use crate::interrupt;
 use crate::turn::Turn;
 
+/// The size of the main thread's stack, on which the command runs the same futures.
+const STACK: usize = 8 << 20;
+
+tokio::task_local! {
+    /// Set while the code of a test runs.
+    static IN_TEST: ();
+}
+
+/// Awaits the code of a test. If that starts another test, it fails instead of waiting forever.
+pub(crate) async fn as_code_of_test(code: impl Future<Output = Result>) -> Result {
+    IN_TEST.scope((), code).await
+}
+
 /// A test that is ready to run.
 #[derive(Debug)]
 pub(crate) struct Job {
@@ -67,6 +80,11 @@ impl Job {
 
     /// Starts its thread.
     pub(crate) fn start(self) -> Result<Running> {
+        if IN_TEST.try_with(|()| ()).is_ok() {
+            return Err(Error::broken(
+                "a test cannot run within another one, because tests take turns",
+            ));
+        }
         let (cancel, delays_exit) = interrupt::register().map_err(Error::broken)?;
         let (end, ended) = oneshot::channel();
         let cancelled = cancel.clone();
@@ -106,6 +124,13 @@ impl Job {
         {
             say(&format!("warning: {}", error.reason()));
         }
+        if self.ending() == Ending::Remove {
+            clean_up(
+                Owner::Left,
+                "this test needs a new cluster, so removing the old one",
+            )
+            .await?;
+        }
         let ended = self.run_series(cancel).await;
         let is_needed =
             self.environment.keeps_cluster || turn.is_awaited().map_err(Error::broken)?;
@@ -140,15 +165,20 @@ impl Job {
         self.conclude(&series)
     }
 
-    fn open(&mut self, cancel: &CancellationToken) -> Result<Session> {
-        let mut options = self.environment.options.clone();
-        options.test = Some(self.name.clone());
-        options.ending = match self.scenario.topology.attachment() {
+    /// What happens to the cluster of a run.
+    fn ending(&self) -> Ending {
+        match self.scenario.topology.attachment() {
             Some(_) => Ending::Restore,
             // A baseline never mixes new and reused clusters.
             None if self.is_fresh || self.baseline.is_some() => Ending::Remove,
             None => Ending::Leave,
-        };
+        }
+    }
+
+    fn open(&mut self, cancel: &CancellationToken) -> Result<Session> {
+        let mut options = self.environment.options.clone();
+        options.test = Some(self.name.clone());
+        options.ending = self.ending();
         options.reuse = options.ending == Ending::Leave;
         let session = Session::open(self.scenario.clone(), options, cancel.child_token());
         Ok(session.map_err(Error::broken)?.linked_to(self.link.take()))
@@ -178,9 +208,6 @@ impl Job {
         }
     }
 }
-
-/// The size of the main thread's stack, on which the command runs the same futures.
-const STACK: usize = 8 << 20;
 
 /// Removes what earlier tests with this owner have left: machines, faults and objects.
 async fn clean_up(owner: Owner, message: &str) -> Result {

@@ -5,6 +5,7 @@ use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
 use futures::FutureExt;
+use quorate_engine::engine::Line;
 use quorate_model::event::Verdict;
 
 use crate::error::{Error, Result};
@@ -28,7 +29,7 @@ pub(crate) async fn catch<T>(code: impl Future<Output = Result<T>>) -> Result<T>
     Err(match LOCATION.take() {
         Some((file, line, column)) => {
             let reason = format!("panicked at {file}:{line}:{column}: {message}");
-            Error::new(Verdict::Failed, reason).at(&file, line)
+            Error::new(Verdict::Failed, reason).at(Line { file, number: line })
         }
         None => Error::new(Verdict::Failed, format!("panicked: {message}")),
     })
@@ -55,11 +56,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_panic_becomes_an_error_with_its_line() {
-        let error = catch::<()>(async { panic!("{} widgets", 2) })
-            .await
-            .unwrap_err();
-        assert_eq!(error.line_in(file!()), Some(line!() - 1));
-        assert!(error.reason().ends_with(": 2 widgets"), "{error}");
+        let line = line!() + 1;
+        let error = catch::<()>(async { panic!("no widgets") }).await;
+        let error = error.unwrap_err();
+        assert_eq!(error.line(), Some((file!(), line)));
+        assert!(error.reason().ends_with(": no widgets"), "{error}");
         assert_eq!(catch(async { Ok(1) }).await.unwrap(), 1);
     }
 }

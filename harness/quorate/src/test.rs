@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::cluster::Cluster;
 use crate::environment::Environment;
 use crate::error::Result;
-use crate::job::Job;
+use crate::job::{self, Job};
 use crate::panic;
 
 /// Begins a failover test on a cluster with this topology.
@@ -76,7 +76,10 @@ impl Test {
     }
 
     /// Builds the cluster for a fault of etcd's disk, such as [`Fault::fill_disk`]. This does not
-    /// inject the fault. Other faults need no preparation.
+    /// inject the fault.
+    ///
+    /// Other faults need this only if they [name a choice](crate::Target::named) that
+    /// [`always`](Self::always) or [`finally`](Self::finally) refers to.
     #[track_caller]
     pub fn prepare_for(mut self, fault: Fault) -> Self {
         self.declaration.announced.push(Written::here(fault));
@@ -166,15 +169,12 @@ async fn drive(
     let ended = tokio::select! {
         biased;
         () = requests.closed() => return Ok(()),
-        ended = panic::catch(async { code(cluster).await }) => ended,
+        ended = panic::catch(job::as_code_of_test(async { code(cluster).await })) => ended,
     };
     // If the run has just ended, its verdict stands.
     let _ = requests.send(match ended {
         Ok(()) => Request::Pass,
-        Err(error) => Request::Fail {
-            reason: error.reason().to_owned(),
-            line: error.line_in(at.file()).unwrap_or(at.line()),
-        },
+        Err(error) => error.into_request(at),
     });
     Ok(())
 }

@@ -3,7 +3,8 @@
 //!
 //! `monitor` follows the events, and a `tracker` says what they mean for one check. `gate` proves
 //! the cluster healthy, `invariants` watches `always`, `choice` turns targets into machines, and
-//! `demand` runs the tests that some checks need.
+//! `demand` runs the tests that some checks need. `server` takes the steps that a Rust test asks
+//! for with a `request`.
 
 mod choice;
 mod demand;
@@ -11,14 +12,17 @@ pub mod failure;
 mod gate;
 mod invariants;
 mod monitor;
-mod steps;
+mod request;
+mod server;
 mod tracker;
 mod world;
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::fmt;
 use std::pin::pin;
 use std::time::Duration;
 
+use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 
 use crate::check::{self, Check, Doubt, Invariant, Judgement, Obstacle, TOLERANCE};
@@ -30,11 +34,11 @@ use crate::process::slowness;
 use crate::record::{Recorder, Span};
 use crate::scenario::{Action, Procedure, Scenario, Step, format_duration};
 pub(crate) use choice::known as known_machines;
-use failure::{Failure, Result, broken, unseen};
+use failure::{Failure, Result, broken, end, unseen};
 pub(crate) use monitor::Monitor;
 use monitor::Tracked;
-pub(crate) use steps::Server;
-pub use steps::{OwnStep, Request, Taken};
+pub use request::{Line, OwnStep, Request, Taken};
+pub(crate) use server::Server;
 use tracker::{Breach, Tracker};
 pub(crate) use world::{Inspection, World};
 
@@ -59,6 +63,30 @@ pub struct Engine<'a> {
     violation: OnceCell<String>,
     /// How often a step has chosen `next-master`.
     turns: Cell<usize>,
+    /// Shared by each `hold` whose check has not been true yet.
+    settling: RwLock<()>,
+}
+
+/// How reports name a step.
+#[derive(Debug, Clone)]
+struct Heading {
+    /// Its index, from 0.
+    index: usize,
+    /// Its line, from 1.
+    line: u32,
+    title: String,
+}
+
+impl fmt::Display for Heading {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "step {} (line {}, {})",
+            self.index + 1,
+            self.line,
+            self.title
+        )
+    }
 }
 
 /// Records the steps and the invariants of a scenario, so that reports also list those that were
@@ -107,6 +135,7 @@ impl<'a> Engine<'a> {
             invariants: RefCell::default(),
             violation: OnceCell::new(),
             turns: Cell::default(),
+            settling: RwLock::default(),
         }
     }
 
@@ -140,6 +169,34 @@ impl<'a> Engine<'a> {
         self.monitor
             .follow(self.test_during(&checks, watched))
             .await
+    }
+
+    /// Takes the steps of a scenario file. They were recorded and checked before the run.
+    pub(crate) async fn take_all(&self) -> Result<()> {
+        for (index, step) in self.scenario.steps.iter().enumerate() {
+            let heading = Heading {
+                index,
+                line: step.line(),
+                title: step.to_string(),
+            };
+            self.as_step(&heading, async |span| self.step(index, step, span).await)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Does some work as a step of the run: it has a span, and its failure names it.
+    async fn as_step<T>(
+        &self,
+        heading: &Heading,
+        work: impl AsyncFnOnce(&Span) -> Result<T>,
+    ) -> Result<T> {
+        let title = heading.title.clone();
+        let span = self
+            .recorder
+            .span_about(Phase::Scenario, title, None, Some(heading.index));
+        let ended = end(&span, work(&span).await);
+        ended.map_err(|failure| failure.map(|reason| format!("{heading}: {reason}")))
     }
 
     /// Repeats the gate after the last step, unless a fault is active.
@@ -197,7 +254,9 @@ impl<'a> Engine<'a> {
     async fn hold(&self, check: &Check, time: Duration, span: &Span) -> Result<()> {
         let tracked = self.look(check, Tracker::once_true);
         let held = async {
+            let settling = self.settling.read().await;
             self.await_true(check, &tracked, FIRST, span).await?;
+            drop(settling);
             self.wait(time, |_| self.check_breach(check, &tracked))
                 .await?
                 .map_or(Ok(()), Err)?;
@@ -214,6 +273,12 @@ impl<'a> Engine<'a> {
             confirmed.unwrap_or_else(|| Err(self.unmet(check, &confirmation.borrow())))
         };
         self.test_during(&[check], held).await
+    }
+
+    /// Waits until the check of every `hold` that is under way has been true. It would not notice a
+    /// short fault before that.
+    async fn await_holds(&self) {
+        drop(self.settling.write().await);
     }
 
     /// Tracks a check, by what the observers see from now on.

@@ -116,7 +116,12 @@ async fn missing(
     uses: &[Use<'_>],
     cancel: &CancellationToken,
 ) -> Result<Problems> {
-    let workloads = workloads(scenario);
+    // A Rust test may create its workloads itself.
+    let workloads = if scenario.test.is_some() {
+        Vec::new()
+    } else {
+        workloads(scenario)
+    };
     let mut needs = Needs::default();
     needs
         .workloads

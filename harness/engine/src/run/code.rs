@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
+use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use tokio::sync::{mpsc, oneshot};
@@ -15,16 +15,17 @@ use super::testbed::Testbed;
 use crate::engine::failure::{Result, broken, end, stopped, within};
 use crate::engine::{Engine, Request, Server};
 use crate::event::Phase;
-use crate::model::Topology;
+use crate::fault::Fault;
+use crate::model::{Target, Topology};
 use crate::plan;
 use crate::problem::Problem;
-use crate::scenario::{Scenario, Step};
-use crate::syntax::Scope;
+use crate::scenario::{Action, RustTest, Scenario, Step};
 
-/// The label of the namespaces of tests.
+/// The label of the namespaces of tests, and the beginning of their names.
 const LABEL: &str = "quorate-test";
-/// The time limit for creating a namespace, and for deleting it.
-const LIMIT: Duration = Duration::from_secs(120);
+/// The time limit for creating a namespace, and for deleting it. It is shorter than the grace period
+/// that the documentation suggests for nextest.
+const LIMIT: Duration = Duration::from_secs(60);
 /// The pause before a request is repeated.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -53,10 +54,10 @@ pub(super) async fn run(
     testbed: &Testbed,
     engine: &Engine<'_>,
     api: &Client,
-    scope: Scope,
+    test: RustTest,
     Link { ready, requests }: Link,
 ) -> Result<()> {
-    let namespace = format!("{LABEL}-{}", testbed.folder.run());
+    let namespace = namespace(testbed);
     let span = testbed
         .recorder
         .span(Phase::BringUp, "create a namespace for the test");
@@ -73,7 +74,7 @@ pub(super) async fn run(
     let has_coredns = end(&span, within(limit, &span, &testbed.cancel, prepare).await)?;
     let has_dns = has_coredns || !testbed.fleet.is_built();
 
-    let server = Server::new(engine, scope, async |step: &Step| {
+    let server = Server::new(engine, test, async |step: &Step| {
         supports(testbed, has_dns, step).await
     });
     let ended = engine.run(async {
@@ -122,7 +123,7 @@ async fn supports(testbed: &Testbed, has_dns: bool, step: &Step) -> Result<()> {
         cancel,
         ..
     } = testbed;
-    let alone = Scenario {
+    let mut alone = Scenario {
         steps: vec![step.clone()],
         always: Vec::new(),
         ..scenario.clone()
@@ -146,9 +147,13 @@ async fn supports(testbed: &Testbed, has_dns: bool, step: &Step) -> Result<()> {
         let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
         return Err(broken(Problem::new("this cluster has no DNS", fix)));
     }
-    if step.fault().is_none() {
+    let Some(Fault { verb, on }) = step.fault() else {
         return Ok(());
-    }
+    };
+    alone.steps[0].action = Action::Fault(Fault {
+        verb: verb.clone(),
+        on: candidates(testbed, on),
+    });
     let provider = fleet.as_built().ok().map(|built| built.provider.as_ref());
     let problems = plan::unsupported(&alone, provider, cancel).await;
     let problems = problems.map_err(|error| stopped(&error, cancel))?;
@@ -159,46 +164,93 @@ async fn supports(testbed: &Testbed, has_dns: bool, step: &Step) -> Result<()> {
     }
 }
 
-/// Begins to delete the namespaces of earlier tests, and returns their names.
-pub(super) async fn delete_namespaces(api: Client) -> kube::Result<Vec<String>> {
-    let namespaces: Api<Namespace> = Api::all(api);
-    let all = namespaces
-        .list(&ListParams::default().labels(LABEL))
-        .await?;
-    for namespace in all
-        .iter()
-        .filter(|it| it.metadata.deletion_timestamp.is_none())
-    {
-        namespaces
-            .delete(&namespace.name_any(), &DeleteParams::default())
-            .await?;
-    }
-    Ok(all.iter().map(ResourceExt::name_any).collect())
+/// The machines that a target may select. A choice never has a machine with a fault, to which
+/// Quorate may be unable to log in.
+fn candidates(testbed: &Testbed, target: &Target) -> Target {
+    let Target::Part { part, .. } = target else {
+        return target.clone();
+    };
+    let topology = &testbed.scenario.topology;
+    let history = testbed.monitor.history();
+    let machines = topology
+        .of_role(part.role(topology.roles()))
+        .map(|it| it.name.clone());
+    let healthy = machines.filter(|it| history.active_faults(it.as_str()).next().is_none());
+    Target::Machines(healthy.collect())
 }
 
-/// Deletes the test's namespace from a cluster that somebody else built, and waits until it is gone.
+fn namespace(testbed: &Testbed) -> String {
+    format!("{LABEL}-{}", testbed.folder.run())
+}
+
+/// Deletes the namespaces of earlier tests, and waits until their pods no longer run. The operator
+/// of one test must not do the work of the next one's.
+pub(super) async fn clear(api: &Client) -> kube::Result<()> {
+    let namespaces: Api<Namespace> = Api::all(api.clone());
+    let labeled = ListParams::default().labels(&format!("{LABEL}=true"));
+    for namespace in namespaces.list(&labeled).await? {
+        let name = namespace.name_any();
+        if !name.starts_with(&format!("{LABEL}-")) {
+            continue;
+        }
+        while delete(api, &name).await? && has_running_pods(api, &name).await? {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    Ok(())
+}
+
+async fn has_running_pods(api: &Client, namespace: &str) -> kube::Result<bool> {
+    let pods: Api<Pod> = Api::namespaced(api.clone(), namespace);
+    let running = ListParams::default().fields("status.phase=Running");
+    Ok(!pods.list_metadata(&running).await?.items.is_empty())
+}
+
+/// Begins to delete a namespace, unless that has begun. Returns whether it still exists.
+async fn delete(api: &Client, name: &str) -> kube::Result<bool> {
+    let namespaces: Api<Namespace> = Api::all(api.clone());
+    let Some(namespace) = namespaces.get_opt(name).await? else {
+        return Ok(false);
+    };
+    if namespace.metadata.deletion_timestamp.is_none() {
+        namespaces.delete(name, &DeleteParams::default()).await?;
+    }
+    // Otherwise, each pod could take half a minute to end.
+    let pods: Api<Pod> = Api::namespaced(api.clone(), name);
+    pods.delete_collection(
+        &DeleteParams::default().grace_period(1),
+        &ListParams::default(),
+    )
+    .await?;
+    Ok(true)
+}
+
+/// Deletes the test's namespace from a cluster that somebody else built, and waits until it is
+/// gone. In other clusters, the next test does that.
 pub(super) async fn clean_up(testbed: &Testbed) -> Result<()> {
     if testbed.scenario.test.is_none() || testbed.fleet.is_built() || !testbed.proven.get() {
         return Ok(());
     }
+    let name = namespace(testbed);
     let span = testbed
         .recorder
         .span(Phase::CleanUp, "delete the namespace of the test");
-    let delete = async {
+    let work = async {
         let api = testbed.access.through_balancer().await.map_err(broken)?;
         loop {
-            match delete_namespaces(api.clone()).await.as_deref() {
-                Ok([]) => return Ok(()),
-                Ok([name, ..]) => span.progress(format!(
-                    "{name} still has objects; remove their finalizers, if they have any"
+            match delete(&api, &name).await {
+                Ok(false) => return Ok(()),
+                Ok(true) => span.progress(format!(
+                    "{name} still has objects, which may have finalizers"
                 )),
                 Err(error) => span.progress(error.to_string()),
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     };
+    let limit = testbed.fleet.timeout(LIMIT);
     end(
         &span,
-        within(LIMIT, &span, &CancellationToken::new(), delete).await,
+        within(limit, &span, &CancellationToken::new(), work).await,
     )
 }

@@ -64,7 +64,7 @@ pub(super) async fn clear_until_done(client: Client, report: impl Fn(String)) ->
 /// Deletes the namespaces of tests. Deletes the one that the observers write to as well, and waits
 /// until that is gone.
 async fn clear(client: Client) -> Result<(), Error> {
-    code::delete_namespaces(client.clone()).await?;
+    code::clear(&client).await?;
     let namespaces: Api<Namespace> = Api::all(client);
     let Some(namespace) = namespaces.get_opt(NAMESPACE).await? else {
         return Ok(());

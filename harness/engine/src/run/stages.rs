@@ -320,8 +320,8 @@ async fn on_cluster(
         build::flush(testbed).await?;
         testbed.proven.set(true);
         match link.take().zip(testbed.scenario.test.clone()) {
-            Some((link, scope)) => {
-                code::run(testbed, &engine, observers.balancer(), scope, link).await
+            Some((link, test)) => {
+                code::run(testbed, &engine, observers.balancer(), test, link).await
             }
             None => engine.run(engine.take_all()).await,
         }

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::{
-    Action, LoadOptions, Procedure, Scenario, background, cluster, library, shipped, step,
-    topology, upgrade,
+    Action, LoadOptions, Procedure, RustTest, Scenario, background, cluster, library, shipped,
+    step, topology, upgrade,
 };
 use crate::check::invariant;
 use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Topology, Workload, relocate};
@@ -195,7 +195,10 @@ pub(super) fn decode_scenario(
         always: always.unwrap_or_default(),
         steps: steps?,
         finally: finally.unwrap_or_default(),
-        test: is_test.then_some(scope),
+        test: is_test.then(|| RustTest {
+            line: node.place.line_number(),
+            scope,
+        }),
     };
     upgrade::choose_versions(&mut scenario, options, problems);
     if let Some((machine, address)) = fixed_address(&scenario) {

@@ -77,9 +77,18 @@ pub struct Scenario {
     pub steps: Vec<Step>,
     /// The `run` steps at the end, which run whatever has happened.
     pub finally: Vec<Step>,
-    /// If this is a Rust test: what its steps can refer to. They arrive while it runs, and `steps`
-    /// has only those that the cluster must be built for.
-    pub test: Option<Scope>,
+    /// Present if this is a Rust test. Its steps arrive while it runs, so `steps` has only those
+    /// that the cluster must be built for.
+    pub test: Option<RustTest>,
+}
+
+/// What is needed to read the steps of a Rust test later.
+#[derive(Debug, Clone)]
+pub struct RustTest {
+    /// The line on which it begins, from 1.
+    pub(crate) line: u32,
+    /// What its steps can refer to.
+    pub(crate) scope: Scope,
 }
 
 /// What keeps a cluster busy while the steps run.

@@ -1,5 +1,7 @@
 //! Targets: the machines that a step acts on.
 
+use std::collections::BTreeMap;
+
 use indexmap::IndexMap;
 use serde_json::{Value as Json, json};
 
@@ -10,7 +12,7 @@ use crate::model::{MachineName, Part, Role, Roles, Service, Target, Workload};
 /// What steps can refer to. Parts of the topology that could not be read are missing; errors about
 /// them were reported already.
 #[derive(Debug, Clone, Default)]
-pub struct Scope {
+pub(crate) struct Scope {
     /// The machines with their roles.
     pub machines: IndexMap<MachineName, Option<Role>>,
     /// Whether there are no other machines.
@@ -22,6 +24,9 @@ pub struct Scope {
     pub runs: bool,
     /// The names that steps give to choices with `as`.
     pub(crate) choices: Vec<(String, Place)>,
+    /// The machines of choices that were made already, by their name. `None` is the latest one.
+    /// Only a Rust test reads steps that late.
+    pub(crate) chosen: BTreeMap<Option<String>, Vec<MachineName>>,
 }
 
 impl Scope {
@@ -57,6 +62,14 @@ impl Scope {
             .filter(|(_, role)| is_meant(role))
             .map(|(name, _)| name.clone())
             .collect()
+    }
+
+    /// The target for an earlier choice with this name, or for the latest one.
+    fn choice(&self, name: Option<String>) -> Target {
+        match self.chosen.get(&name) {
+            Some(machines) => Target::Machines(machines.clone()),
+            None => Target::Chosen(name),
+        }
     }
 
     fn has_choice(&self, name: &str) -> bool {
@@ -183,11 +196,11 @@ fn decode_word(
         }
         Some(Target::Machines(machines))
     } else if word == CHOSEN {
-        Some(Target::Chosen(None))
+        Some(scope.choice(None))
     } else if scope.has_machine(word) {
         Some(Target::Machines(vec![MachineName(word.to_owned())]))
     } else if scope.has_choice(word) {
-        Some(Target::Chosen(Some(word.to_owned())))
+        Some(scope.choice(Some(word.to_owned())))
     } else if let Some((part, of)) = part(choice) {
         let valid = of
             .iter()

@@ -9,11 +9,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::events_of;
 use super::world::Timeline;
-use super::world::Trouble::{ApiDown, Interrupt, Stall};
-use crate::engine::{OwnStep, Request, Server, Taken};
+use super::world::Trouble::{ApiDown, Interrupt, NotReady, Stall};
+use crate::engine::{Line, OwnStep, Request, Server, Taken};
 use crate::event::Verdict::{self, Broken, Failed, Interrupted, Passed};
 use crate::scenario::{Declaration, LoadOptions, Rendering, Written};
-use crate::written::{Check, Fault, Invariant, Target};
+use crate::written::{Check, Fault, Invariant, Procedure, Target};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -49,7 +49,7 @@ impl Code {
         let step = OwnStep {
             title: "a widget".to_owned(),
             within: MINUTE,
-            line: 7,
+            at: line(7),
             progress,
             ended,
         };
@@ -60,6 +60,13 @@ impl Code {
         join(self.ask(|reply| Request::Own { step, reply }), work)
             .await
             .0
+    }
+}
+
+fn line(number: u32) -> Line {
+    Line {
+        file: file!().to_owned(),
+        number,
     }
 }
 
@@ -107,7 +114,7 @@ fn assert_verdict<T>(
 
 #[test]
 fn each_step_is_reported_with_its_line_of_code() {
-    let line = line!();
+    let first = line!();
     let code = async |test: &Code| {
         let fault = test
             .take(Written::here(Fault::kill(Target::EtcdLeader)))
@@ -131,7 +138,7 @@ fn each_step_is_reported_with_its_line_of_code() {
             "expect all nodes Ready within 1m"
         ]
     );
-    assert!((line + 1..line + 5).contains(&summary.steps[0].line));
+    assert!((first + 1..first + 6).contains(&summary.steps[0].line));
 }
 
 #[test]
@@ -246,7 +253,7 @@ fn a_failure_between_the_steps_gets_a_step_with_its_line() {
     let code = async |test: &Code| {
         test.0.send(Request::Fail {
             reason: "panicked".to_owned(),
-            line: 9,
+            at: line(9),
         })
     };
     let summary = assert_verdict(
@@ -268,4 +275,98 @@ fn an_invalid_test_is_refused_with_its_line_of_code() {
     let text = problems.render(Rendering::Plain);
     assert!(text.contains("Written::here(\"stacked-33\")"), "{text}");
     assert!(text.contains("`stacked-3`"), "{text}");
+}
+
+/// What the library sends if the code panics, or `try_join!` returns an error, while a step of the
+/// test's own is under way: unwinding drops the step, and then `drive` reports the failure.
+#[test]
+fn a_panic_next_to_a_step_of_the_tests_own_fails_the_test() {
+    let code = async |test: &Code| {
+        let step = test.own(MINUTE / 2, Some(Ok(())));
+        let _ = tokio::time::timeout(Duration::from_secs(5), step).await;
+        test.0.send(Request::Fail {
+            reason: "panicked".to_owned(),
+            at: line(9),
+        })
+    };
+    assert_verdict(code, &[], Failed, "(line 9, the test's own code): panicked");
+}
+
+/// `chosen` means the machines that were chosen when the step began.
+#[test]
+fn a_held_check_keeps_its_machines_when_another_step_chooses() {
+    let code = async |test: &Code| {
+        test.take(Written::here(Fault::kill(Target::OneMaster)))
+            .await?;
+        let down = Check::api_unreachable_on(Target::Chosen);
+        let hold = test.take(Written::hold(down, MINUTE));
+        let look = async {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            let command = Procedure::command("true").on(Target::OneMaster);
+            test.take(Written::here(command)).await
+        };
+        join(hold, look).await.0
+    };
+    assert_verdict(code, &[], Passed, "");
+}
+
+/// The reverse: master1 is lost while it must stay Ready, but the check has moved to master2.
+#[test]
+fn a_held_check_does_not_pass_by_looking_at_another_machine() {
+    let code = async |test: &Code| {
+        let choose = || Procedure::command("true").on(Target::NextMaster);
+        test.take(Written::here(choose())).await?;
+        let hold = test.take(Written::hold(Check::node_ready(Target::Chosen), MINUTE));
+        let next = async {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            test.take(Written::here(choose())).await
+        };
+        join(hold, next).await.0
+    };
+    let lost = NotReady("master1");
+    assert_verdict(code, &[(30.0..50.0, lost)], Failed, "master1");
+}
+
+#[test]
+fn always_and_finally_can_use_a_name_that_an_announced_step_gives() {
+    let collect = Procedure::command("true").on("victim");
+    let with_finally = Declaration {
+        finally: vec![Written::here(collect)],
+        announced: vec![Written::here(Fault::kill(
+            Target::OneMaster.named("victim"),
+        ))],
+        ..declaration()
+    };
+    let loaded = with_finally.load("rust", &LoadOptions::default());
+    assert_eq!(loaded.err().map(|it| it.render(Rendering::Plain)), None);
+}
+
+#[test]
+fn a_hold_that_begins_with_a_fault_sees_it() {
+    let code = async |test: &Code| {
+        let hold = test.take(Written::hold(Check::api_reachable_on("master2"), MINUTE));
+        let outage = async {
+            let fault = test.take(Written::here(Fault::kill("master2"))).await?;
+            tokio::time::sleep(Duration::from_secs(15)).await;
+            test.revert(&fault).await
+        };
+        join(hold, outage).await
+    };
+    assert_verdict(code, &[], Failed, "master2");
+}
+
+#[test]
+fn a_step_in_another_file_names_that_file() {
+    let at = Line {
+        file: "tests/common.rs".to_owned(),
+        number: 9999,
+    };
+    let code = async |test: &Code| {
+        test.0.send(Request::Fail {
+            reason: "panicked".to_owned(),
+            at,
+        })
+    };
+    let summary = assert_verdict(code, &[], Failed, "own code at tests/common.rs:9999)");
+    assert_eq!(summary.steps[0].line, declaration().topology.at.line());
 }
