@@ -139,6 +139,7 @@ fn print(
             .iter()
             .map(|coredns| line("CoreDNS", coredns)),
     );
+    text.extend(software.crictl.iter().map(|crictl| line("crictl", crictl)));
     if let Some(Calico { programs, .. }) = &software.calico {
         text += &line("Calico", programs);
         // Users need the checksum for `--network-plugin calico:VERSION@sha256:SUM`.

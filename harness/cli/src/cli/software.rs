@@ -74,6 +74,15 @@ struct SourceOptions {
         hide_short_help = true
     )]
     coredns_from: Vec<SoftwareSource>,
+    /// Get crictl from here, in the format of --kubernetes-from. `debian` means a stand-in
+    #[arg(
+        long,
+        env = "QUORATE_CRICTL_FROM",
+        value_delimiter = ',',
+        value_name = "SOURCE",
+        hide_short_help = true
+    )]
+    crictl_from: Vec<SoftwareSource>,
     /// Get Calico from here, in the format of --kubernetes-from
     #[arg(
         long,
@@ -93,6 +102,7 @@ impl SoftwareArgs {
             etcd_from: self.sources.etcd_from.clone(),
             containerd_from: self.sources.containerd_from.clone(),
             coredns_from: self.sources.coredns_from.clone(),
+            crictl_from: self.sources.crictl_from.clone(),
             calico_from: self.sources.calico_from.clone(),
         }
     }
@@ -128,6 +138,7 @@ impl SoftwareArgs {
             ("--etcd-from", joined(&self.sources.etcd_from)),
             ("--containerd-from", joined(&self.sources.containerd_from)),
             ("--coredns-from", joined(&self.sources.coredns_from)),
+            ("--crictl-from", joined(&self.sources.crictl_from)),
             ("--calico-from", joined(&self.sources.calico_from)),
         ]
     }

@@ -22,7 +22,14 @@ const ORIGIN: &str = "origin";
 /// A log that is larger than this is deleted before its next use.
 const LOG_SIZE: u64 = 4 << 20;
 /// The folders with releases.
-pub(crate) const RELEASES: [&str; 5] = ["kubernetes", "etcd", "containerd", "coredns", "calico"];
+pub(crate) const RELEASES: [&str; 6] = [
+    "kubernetes",
+    "etcd",
+    "containerd",
+    "coredns",
+    "crictl",
+    "calico",
+];
 /// The folder for the Debian tree, the boxes, the bundles, and the scripts that build them.
 pub(crate) const NODE: &str = "node";
 /// The folder that records when each part of the cache was last used, see [`crate::unused`].

@@ -144,7 +144,8 @@ fn cannot_download(url: &str, error: &ureq::Error) -> ArtifactError {
     ArtifactError::Unavailable(format!("cannot download {url}: {error}"))
 }
 
-/// The SHA-256 sum of a file, from the file `sums` beside it.
+/// The SHA-256 sum of a file, from the file `sums` beside it. That file lists sums and names, or
+/// has nothing but the sum.
 pub(super) async fn published_checksum(
     folder: &str,
     sums: &str,
@@ -152,6 +153,10 @@ pub(super) async fn published_checksum(
     context: &Context,
 ) -> Result<String> {
     let list = text(format!("{folder}/{sums}"), &context.cancel).await?;
+    let alone = list.trim();
+    if alone.len() == 64 && alone.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Ok(alone.to_ascii_lowercase());
+    }
     let published = list.lines().find_map(|line| {
         let (sum, file) = line.split_once(char::is_whitespace)?;
         (file.trim_start_matches([' ', '*']) == name).then(|| sum.to_ascii_lowercase())

@@ -1,5 +1,5 @@
-//! The software of a cluster: Kubernetes, etcd, containerd, CoreDNS and Calico, and the node image
-//! that contains them. Everything is cached.
+//! The software of a cluster: Kubernetes, etcd, containerd, CoreDNS, crictl and Calico, and the
+//! node image that contains them. Everything is cached.
 
 mod apt;
 pub(crate) mod cache;
@@ -56,6 +56,8 @@ pub struct Sources {
     pub containerd_from: Vec<SoftwareSource>,
     /// The sources of CoreDNS.
     pub coredns_from: Vec<SoftwareSource>,
+    /// The sources of crictl. `Debian` stands for the stand-in.
+    pub crictl_from: Vec<SoftwareSource>,
     /// The sources of Calico.
     pub calico_from: Vec<SoftwareSource>,
 }
@@ -140,6 +142,7 @@ impl SoftwareRequest {
         .await?;
         let coredns =
             programs::coredns(&kubernetes, &self.sources.coredns_from, self.dns, context).await?;
+        let crictl = programs::crictl(&kubernetes, &self.sources.crictl_from, context).await?;
         let sources = or_default(
             &self.sources.calico_from,
             &[SoftwareSource::Cache, SoftwareSource::Upstream],
@@ -153,6 +156,7 @@ impl SoftwareRequest {
             etcd,
             containerd,
             coredns,
+            crictl,
             calico,
         })
     }
@@ -176,6 +180,8 @@ pub struct Software {
     pub containerd: Programs,
     /// The DNS, unless the cluster has none.
     pub coredns: Option<Programs>,
+    /// The real crictl, unless machines have the stand-in.
+    pub crictl: Option<Programs>,
     /// The network plugin, unless a bridge connects the pods.
     pub calico: Option<Calico>,
 }
@@ -192,6 +198,7 @@ impl Software {
         always
             .into_iter()
             .chain(self.coredns.iter().map(|it| ("coredns", it)))
+            .chain(self.crictl.iter().map(|it| ("crictl", it)))
             .chain(calico.map(|it| ("calico", it)))
     }
 

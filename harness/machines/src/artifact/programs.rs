@@ -1,5 +1,5 @@
-//! etcd, containerd and CoreDNS: projects that publish their programs in one archive for each
-//! release.
+//! etcd, containerd, CoreDNS and crictl: projects that publish their programs in one archive for
+//! each release.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,9 @@ use super::download::{self, architecture, checksums};
 use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
 use super::release::{Programs, Remote};
-use super::source::{Component, SoftwareSource, require_files, try_all, upstream_url, user_folder};
+use super::source::{
+    Component, SoftwareSource, obtain, require_files, try_all, upstream_url, user_folder,
+};
 use super::{conda, or_default, parse_version};
 use crate::process::Command;
 
@@ -94,6 +96,21 @@ static COREDNS: Project = Project {
 /// It works with all supported releases of Kubernetes.
 const ON_CONDA: Version = Version::new(1, 8, 4);
 
+/// <https://github.com/kubernetes-sigs/cri-tools/releases>
+static CRICTL: Project = Project {
+    name: "crictl",
+    programs: &["crictl"],
+    optional: &[],
+    prefix: "crictl version ",
+    upstream: "https://github.com/kubernetes-sigs/cri-tools/releases/download",
+    archive: |version| {
+        let name = format!("crictl-v{version}-linux-{}.tar.gz", architecture());
+        (name.clone(), name + ".sha256")
+    },
+    debian: None,
+    conda_forge: None,
+};
+
 /// The version of a project that a version of Kubernetes needs.
 pub(super) struct Needed {
     project: &'static Project,
@@ -132,6 +149,17 @@ impl Needed {
             kubernetes,
             kubernetes.image_version("coredns"),
             "1.7.0",
+        )
+    }
+
+    /// Downloads the crictl with the same minor release as Kubernetes.
+    fn crictl(kubernetes: &Kubernetes) -> Self {
+        let minor = kubernetes.programs.version.minor;
+        Self::new(
+            &CRICTL,
+            kubernetes,
+            Some(Version::new(1, minor, 0)),
+            "1.20.0",
         )
     }
 
@@ -348,51 +376,90 @@ impl Project {
     }
 }
 
-/// How long the default sources of CoreDNS are not asked again after none of them had it. Without a
-/// network, this would delay every run.
+/// How long the default sources are not asked again for an optional program that none of them had.
+/// Without a network, this would delay every run.
 const RETRY: Duration = Duration::from_secs(60 * 60);
 
+impl Needed {
+    /// The file whose age shows when no source had it.
+    fn unavailable(&self, context: &Context) -> PathBuf {
+        context.cache.folder(self.name()).join("unavailable")
+    }
+
+    fn was_unavailable_recently(&self, context: &Context) -> bool {
+        std::fs::metadata(self.unavailable(context))
+            .and_then(|file| file.modified())
+            .is_ok_and(|at| at.elapsed().is_ok_and(|age| age < RETRY))
+    }
+
+    /// Gets a program that Debian lacks. The source `debian` stands for machines without it.
+    async fn optional(
+        &self,
+        sources: &[SoftwareSource],
+        context: &Context,
+    ) -> Result<Option<Programs>> {
+        let context = context.step(self.name());
+        let found = match try_all(self, sources, &context).await {
+            Err(ArtifactError::Unavailable(_)) if sources.contains(&SoftwareSource::Debian) => {
+                if sources.contains(&SoftwareSource::Upstream) {
+                    let file = self.unavailable(&context);
+                    std::fs::write(&file, "").map_err(ArtifactError::file("write", &file))?;
+                }
+                Ok(None)
+            }
+            found => found.map(Some),
+        };
+        context.end(found)
+    }
+}
+
 /// Gets the CoreDNS for a version of Kubernetes. Unless it is required, a cluster can do without:
-/// hosts that reach only a Debian mirror cannot get it. So the source `debian` stands for a cluster
-/// without DNS.
+/// hosts that reach only a Debian mirror cannot get it.
 pub(super) async fn coredns(
     kubernetes: &Kubernetes,
     sources: &[SoftwareSource],
     is_required: bool,
     context: &Context,
 ) -> Result<Option<Programs>> {
-    // This file shows when no source had it.
-    let unavailable = context.cache.folder("coredns").join("unavailable");
-    let asked = std::fs::metadata(&unavailable).and_then(|file| file.modified());
-    let is_recent = asked.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < RETRY));
-    let default: &[SoftwareSource] = match is_recent && !is_required {
-        true => &[SoftwareSource::Cache, SoftwareSource::Debian],
-        false => &[
-            SoftwareSource::Cache,
-            SoftwareSource::Upstream,
-            SoftwareSource::CondaForge,
-            SoftwareSource::Debian,
-        ],
+    use SoftwareSource::{Cache, CondaForge, Debian, Upstream};
+
+    let needed = Needed::coredns(kubernetes);
+    let default: &[SoftwareSource] = if !is_required && needed.was_unavailable_recently(context) {
+        &[Cache, Debian]
+    } else {
+        &[Cache, Upstream, CondaForge, Debian]
     };
     let sources = or_default(sources, default);
-    let needed = Needed::coredns(kubernetes);
-    let context = context.step(needed.name());
-    let found = match try_all(&needed, sources, &context).await {
-        Err(ArtifactError::Unavailable(_))
-            if !is_required && sources.contains(&SoftwareSource::Debian) =>
-        {
-            context.recorder.notice(
-                "the cluster has no DNS, because this host has no CoreDNS. To get it, run `quorate fetch --coredns-from upstream,conda-forge`",
-            );
-            if sources.contains(&SoftwareSource::Upstream) {
-                std::fs::write(&unavailable, "")
-                    .map_err(ArtifactError::file("write", &unavailable))?;
-            }
-            Ok(None)
-        }
-        found => found.map(Some),
+    if is_required {
+        return obtain(&needed, sources, context).await.map(Some);
+    }
+    let found = needed.optional(sources, context).await?;
+    if found.is_none() {
+        context.recorder.notice(
+            "the cluster has no DNS, because this host has no CoreDNS. To get it, run \
+             `quorate fetch --coredns-from upstream,conda-forge`",
+        );
+    }
+    Ok(found)
+}
+
+/// Gets the real crictl. Without it, machines get a stand-in. Neither Debian nor conda-forge has
+/// it, so by default only hosts that got Kubernetes from upstream try to download it.
+pub(super) async fn crictl(
+    kubernetes: &Kubernetes,
+    sources: &[SoftwareSource],
+    context: &Context,
+) -> Result<Option<Programs>> {
+    use SoftwareSource::{Cache, Debian, Upstream};
+
+    let needed = Needed::crictl(kubernetes);
+    let downloads = kubernetes.is_from_upstream() && !needed.was_unavailable_recently(context);
+    let default: &[SoftwareSource] = if downloads {
+        &[Cache, Upstream, Debian]
+    } else {
+        &[Cache, Debian]
     };
-    context.end(found)
+    needed.optional(or_default(sources, default), context).await
 }
 
 #[cfg(test)]

@@ -56,6 +56,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         etcd: programs("3.5.16"),
         containerd: programs("1.7.24"),
         coredns: Some(programs("1.8.4")),
+        crictl: None,
         calico: None,
     };
     let recipe = topology.recipe().expect("Quorate builds it").clone();

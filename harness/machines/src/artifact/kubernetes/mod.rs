@@ -144,6 +144,11 @@ impl Kubernetes {
         Release::of(&self.programs.version).expect("other versions are refused when they are found")
     }
 
+    /// Whether it was downloaded from the project's own site, now or earlier.
+    pub(super) fn is_from_upstream(&self) -> bool {
+        self.programs.source == upstream_url(UPSTREAM)
+    }
+
     /// The version of an image that kubeadm needs. Tags of etcd also have a build number, as in
     /// `3.6.8-0`.
     pub(super) fn image_version(&self, name: &str) -> Option<Version> {

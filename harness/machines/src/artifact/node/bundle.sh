@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
-# Builds the bundle for virtual machines: bundle.sh WORK TREE KUBERNETES CONTAINERD ETCD COREDNS TOOLS OUT NAME...
+# Builds the bundle for virtual machines: bundle.sh WORK TREE KUBERNETES CONTAINERD ETCD COREDNS CRICTL TOOLS OUT NAME...
 #
 # The bundle OUT is an archive with Debian packages, the programs of Kubernetes, the container images NAME, and install.sh, which
-# installs all of them without a network. CONTAINERD is the folder with the programs of containerd, or empty for Debian's. The other
-# arguments are those of images.sh.
+# installs all of them without a network. The other arguments are those of image.sh.
 #
 # APT_CONFIG names the configuration of apt. WORK keeps the downloads if this is interrupted. Run this as root in its own
 # mount and process namespace, so that nothing stays mounted or running when it is killed.
@@ -11,8 +10,8 @@ set -euo pipefail
 export LC_ALL=C.UTF-8
 umask 022
 
-work=$1 tree=$2 kubernetes=$3 containerd=$4 etcd=$5 coredns=$6 tools=$7 out=$8
-shift 8
+work=$1 tree=$2 kubernetes=$3 containerd=$4 etcd=$5 coredns=$6 crictl=$7 tools=$8 out=$9
+shift 9
 parts=$work/bundle
 
 say() { printf '@say %s\n' "$*"; }
@@ -87,6 +86,6 @@ take_lock
 packages
 index
 configuration
-bash "$tools/programs.sh" "$parts/files" "$kubernetes" "$containerd" "$etcd" "$tools" "$@"
+bash "$tools/programs.sh" "$parts/files" "$kubernetes" "$containerd" "$etcd" "$crictl" "$tools" "$@"
 bash "$tools/images.sh" "$tree" "$kubernetes" "$etcd" "$coredns" "$tools" "$parts/images" "$@"
 archive

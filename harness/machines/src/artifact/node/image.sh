@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Builds the node image: image.sh WORK TREE KUBERNETES CONTAINERD ETCD COREDNS TOOLS PROVIDER OUT NAME...
+# Builds the node image: image.sh WORK TREE KUBERNETES CONTAINERD ETCD COREDNS CRICTL TOOLS PROVIDER OUT NAME...
 #
 # TREE        the Debian tree of tree.sh
 # KUBERNETES  the folder with the programs of Kubernetes
 # CONTAINERD  the folder with the programs of containerd, or empty for Debian's containerd
 # ETCD        the folder with the programs of etcd, or empty for Debian's etcd
 # COREDNS     the folder with coredns, or empty for a cluster without DNS
+# CRICTL      the folder with crictl, or empty for the stand-in
 # TOOLS       the folder of this script
 # PROVIDER    the provider of the machines. For `docker`, this builds a container image, for others a Vagrant box
 # OUT         the name of the new container image, or the file of the new box
@@ -16,8 +17,8 @@ set -euo pipefail
 export LC_ALL=C.UTF-8
 umask 022
 
-work=$1 tree=$2 kubernetes=$3 containerd=$4 etcd=$5 coredns=$6 tools=$7 provider=$8 out=$9
-shift 9
+work=$1 tree=$2 kubernetes=$3 containerd=$4 etcd=$5 coredns=$6 crictl=$7 tools=$8 provider=$9 out=${10}
+shift 10
 extra=$work/extra
 state=var/lib/containerd
 layers=usr/lib/quorate/layers
@@ -105,7 +106,7 @@ import() {
 }
 
 take_lock
-bash "$tools/programs.sh" "$extra" "$kubernetes" "$containerd" "$etcd" "$tools" "$@"
+bash "$tools/programs.sh" "$extra" "$kubernetes" "$containerd" "$etcd" "$crictl" "$tools" "$@"
 bash "$tools/images.sh" "$tree" "$kubernetes" "$etcd" "$coredns" "$tools" "$work/archives" "$@"
 preload
 share_layers

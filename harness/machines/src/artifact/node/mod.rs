@@ -43,7 +43,6 @@ const TREE_FILES: &[(&str, &str)] = &[
     ("configure.sh", include_str!("configure.sh")),
     ("packages.txt", include_str!("packages.txt")),
     ("files.txt", include_str!("files.txt")),
-    ("crictl", include_str!("files/crictl")),
     ("crictl.yaml", include_str!("files/crictl.yaml")),
     ("dpkg-quorate", include_str!("dpkg-quorate")),
     ("journald.conf", include_str!("files/journald.conf")),
@@ -64,6 +63,7 @@ const IMAGE_FILES: &[(&str, &str)] = &[
     ("images.sh", include_str!("images.sh")),
     ("programs.sh", include_str!("programs.sh")),
     ("containerd.toml", include_str!("files/containerd.toml")),
+    ("crictl", include_str!("files/crictl")),
     ("pause.c", include_str!("pause.c")),
     ("sh-cgi-index", include_str!("files/sh-cgi-index")),
 ];
@@ -307,14 +307,15 @@ pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, Artifa
     Ok(out)
 }
 
-/// The folders with the programs of Kubernetes, containerd, etcd and CoreDNS. Empty for Debian's
-/// programs, which are in the tree, and without CoreDNS.
-fn program_folders(software: &Software) -> [&Path; 4] {
+/// The folders with the programs of Kubernetes, containerd, etcd, CoreDNS and crictl. Empty for
+/// Debian's programs, which are in the tree, and for those that the machines do without.
+fn program_folders(software: &Software) -> [&Path; 5] {
     let programs = [
         Some(&software.kubernetes.programs),
         Some(&software.containerd),
         Some(&software.etcd),
         software.coredns.as_ref(),
+        software.crictl.as_ref(),
     ];
     programs.map(|it| {
         it.and_then(|programs| programs.folder.as_deref())
@@ -358,6 +359,9 @@ fn write_scripts(cache: &Cache) -> Result<TempDir, ArtifactError> {
 }
 
 #[cfg(test)]
+mod stand_in_tests;
+
+#[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
 
@@ -380,6 +384,7 @@ mod tests {
             containerd: etcd.clone(),
             etcd,
             coredns: None,
+            crictl: None,
             calico: None,
         };
         change(&mut software);
@@ -416,6 +421,12 @@ mod tests {
         );
         let others = [
             coredns(Version::new(1, 8, 4)),
+            software(|it| {
+                it.crictl = Some(Programs {
+                    sha256: [("crictl".to_owned(), "ae".to_owned())].into(),
+                    ..it.etcd.clone()
+                });
+            }),
             software(|it| {
                 it.kubernetes.programs.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into()
             }),

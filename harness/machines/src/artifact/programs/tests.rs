@@ -290,3 +290,45 @@ async fn a_cluster_can_do_without_dns_unless_the_scenario_needs_it() {
         "{error}"
     );
 }
+
+/// A site like that of cri-tools, whose checksum files have nothing but the sum.
+fn crictl_site(change: impl FnOnce(&mut Vec<u8>)) -> SoftwareSource {
+    let program = "#!/bin/sh\necho crictl version v1.36.0\n".to_owned();
+    let mut content = archive([("crictl".to_owned(), program)].into_iter());
+    let sum = format!("{:x}\n", Sha256::digest(&content));
+    change(&mut content);
+    let path = format!("/v1.36.0/crictl-v1.36.0-linux-{}.tar.gz", architecture());
+    let mut site = Site::default();
+    site.files.insert(format!("{path}.sha256"), sum.into());
+    site.files.insert(path, content);
+    SoftwareSource::Mirror(site.serve().0)
+}
+
+#[tokio::test]
+async fn machines_get_the_stand_in_for_crictl_until_the_real_one_is_downloaded() {
+    let (_temp, cache) = cache();
+    let context = context(&cache);
+    let kubernetes = kubernetes("1.36.2", &[]);
+    assert_eq!(crictl(&kubernetes, &[], &context).await.unwrap(), None);
+    let real = crictl(&kubernetes, &[crictl_site(|_| {})], &context).await;
+    let real = real.unwrap().unwrap();
+    assert_eq!(real.version, Version::new(1, 36, 0));
+    assert_eq!(
+        crictl(&kubernetes, &[], &context).await.unwrap(),
+        Some(real)
+    );
+    let stand_in = crictl(&kubernetes, &[SoftwareSource::Debian], &context).await;
+    assert_eq!(stand_in.unwrap(), None);
+}
+
+#[tokio::test]
+async fn a_crictl_with_the_wrong_checksum_is_an_error() {
+    let (_temp, cache) = cache();
+    let sources = [
+        crictl_site(|archive| archive.push(0)),
+        SoftwareSource::Debian,
+    ];
+    let found = crictl(&kubernetes("1.36.2", &[]), &sources, &context(&cache)).await;
+    let error = found.unwrap_err().to_string();
+    assert!(error.contains("has the wrong checksum"), "{error}");
+}

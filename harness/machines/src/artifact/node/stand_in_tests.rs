@@ -1,0 +1,85 @@
+//! Tests which calls the stand-in for crictl accepts.
+
+const STAND_IN: &str = include_str!("files/crictl");
+
+/// What the stand-in prints to its standard error, on a machine without containers.
+fn errors(call: &str) -> String {
+    let script = format!("ctr() {{ :; }}; jq() {{ cat; }}; {STAND_IN}");
+    let args = ["-c", &script, "crictl"].into_iter();
+    let output = duct::cmd("bash", args.chain(call.split_whitespace()))
+        .stdin_null()
+        .stdout_null()
+        .stderr_capture()
+        .unchecked()
+        .run()
+        .unwrap();
+    let errors = String::from_utf8(output.stderr).unwrap();
+    assert!(errors.is_empty() || !output.status.success(), "{call}");
+    errors
+}
+
+#[test]
+fn the_calls_of_kubeadm_and_of_our_scripts_and_docs_are_accepted() {
+    // kubeadm 1.20 and 1.30. Later releases do not call crictl.
+    for endpoints in ["-r /run/c.sock", "-r unix:///c.sock -i unix:///c.sock"] {
+        for call in [
+            "info",
+            "pods -q",
+            "-D=false pods -q",
+            "stopp 1f",
+            "rmp 1f",
+            "pull r/pause:3.9",
+            "inspecti r/pause:3.9",
+            "-D=false info -o go-template --template {{.config.sandboxImage}}",
+        ] {
+            let errors = errors(&format!("{endpoints} {call}"));
+            assert!(!errors.contains("does not support"), "{call}: {errors}");
+        }
+    }
+    for call in [
+        "--runtime-endpoint unix:///c.sock ps -a",
+        "--runtime-endpoint=unix:///c.sock logs 1f",
+        "ps --all --quiet",
+        "ps -aq",
+        "ps --quiet --name ^(etcd|kube-apiserver)$",
+        "ps --all --name=^etcd$",
+        "pods",
+        "images",
+        "version",
+        "inspect 1f 2e",
+        "inspect -o json 1f",
+        "logs --tail 2000 1f",
+        "logs --tail=5 -f 1f",
+    ] {
+        let errors = errors(call);
+        assert!(!errors.contains("does not support"), "{call}: {errors}");
+    }
+}
+
+#[test]
+fn everything_else_is_refused() {
+    for (call, refused) in [
+        ("", "a call without a command"),
+        ("exec 1f date", "exec 1f date"),
+        ("stats", "stats"),
+        ("--debug ps", "--debug"),
+        ("-D=true ps", "-D=true"),
+        ("ps --state exited", "ps --state"),
+        ("ps --all=false", "ps --all="),
+        ("ps -o json", "ps -o"),
+        ("ps --name", "--name without a value"),
+        ("ps etcd", "ps etcd"),
+        ("pods --name etcd", "pods --name"),
+        ("images -q", "images -q"),
+        ("logs --previous 1f", "logs --previous"),
+        ("logs", "logs"),
+        ("rmp --all", "rmp --all"),
+        ("stopp 1f 2e", "stopp 1f 2e"),
+        ("inspect -o yaml 1f", "inspect --output yaml"),
+        ("info --template {{.status}}", "info --template {{.status}}"),
+    ] {
+        let errors = errors(call);
+        let expected = format!("crictl: this stand-in does not support {refused}");
+        assert_eq!(errors.lines().next(), Some(expected.as_str()), "{call}");
+    }
+}
