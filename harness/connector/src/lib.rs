@@ -19,15 +19,16 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, RootCertStore};
+use rustls::client::Resumption;
+use rustls::pki_types::ServerName;
+use rustls::{CertificateError, ClientConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use x509_cert::certificate::{CertificateInner, Raw};
+use x509_cert::der::Decode;
 
 /// A complete response body with its trailers.
 pub type Collected = http_body_util::Collected<Bytes>;
@@ -82,7 +83,13 @@ impl RequestError {
     /// When the server's certificate has expired, if it was rejected for that.
     fn expired(&self) -> Option<u64> {
         let Self::Tls(error) = self else { return None };
-        expired(error.get_ref()?.downcast_ref()?)
+        match error.get_ref()?.downcast_ref()? {
+            rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
+                not_after,
+                ..
+            }) => Some(not_after.as_secs()),
+            _ => None,
+        }
     }
 }
 
@@ -245,6 +252,7 @@ impl Connector {
                     .and_then(|certificate| expiry(certificate))
                     .ok_or(RequestError::NoCertificate)
             }
+            // rustls does not hand out a certificate that it has rejected, only its date.
             Err(error) => error.expired().ok_or(error),
         }
     }
@@ -416,31 +424,10 @@ impl Drop for Connection {
     }
 }
 
-/// When a certificate expires, in seconds since 1970.
+/// When a certificate in DER expires, in seconds since 1970. `None` if it cannot be read.
 pub fn expiry(certificate: &[u8]) -> Option<u64> {
-    let certificate = CertificateDer::from(certificate);
-    let certificate = ParsedCertificate::try_from(&certificate).ok()?;
-    // rustls reads the date, but reports it only for certificates that have expired. At the end of
-    // time, all have.
-    let end = UnixTime::since_unix_epoch(Duration::MAX);
-    expired(
-        &verify_server_cert_signed_by_trust_anchor(
-            &certificate,
-            &RootCertStore::empty(),
-            &[],
-            end,
-            &[],
-        )
-        .err()?,
-    )
-}
-
-/// When a certificate has expired, if it was rejected for that.
-fn expired(error: &rustls::Error) -> Option<u64> {
-    match error {
-        rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
-            not_after, ..
-        }) => Some(not_after.as_secs()),
-        _ => None,
-    }
+    // Clients accept certificates that break RFC 5280, for example with a long serial number.
+    let certificate = CertificateInner::<Raw>::from_der(certificate).ok()?;
+    let not_after = certificate.tbs_certificate().validity().not_after;
+    Some(not_after.to_unix_duration().as_secs())
 }
