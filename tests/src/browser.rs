@@ -2,9 +2,8 @@
 //!
 //! Records console messages, because a page without errors prints none.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, PipeWriter, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
@@ -52,8 +51,8 @@ pub const NARROW_PHONE: Screen = Screen {
 /// A browser with one tab.
 #[derive(Debug)]
 pub struct Browser {
-    child: Child,
-    input: ChildStdin,
+    child: duct::Handle,
+    input: PipeWriter,
     messages: Receiver<Value>,
     session: Option<String>,
     last_id: u64,
@@ -65,14 +64,14 @@ impl Browser {
     /// Starts Chromium, which `./quickstart test` installs.
     pub fn start() -> Self {
         let profile = tempfile::tempdir().unwrap();
-        let mut command = Command::new("sh");
-        // Chromium reads commands from file descriptor 3 and writes answers to 4.
-        command.args([
+        let (commands, input) = std::io::pipe().unwrap();
+        let (answers, answer_writer) = std::io::pipe().unwrap();
+        let child = duct::cmd!(
+            "sh",
             "-c",
+            // Chromium reads commands from file descriptor 3 and writes answers to 4.
             "exec chromium \"$@\" 3<&0 4>&1 0</dev/null 1>/dev/null 2>\"$0\"",
-        ]);
-        command.arg(profile.path().join("chromium.log"));
-        command.args([
+            profile.path().join("chromium.log"),
             "--headless",
             "--no-sandbox",
             "--disable-gpu",
@@ -83,17 +82,16 @@ impl Browser {
             "--disable-sync",
             "--hide-scrollbars",
             "--remote-debugging-pipe",
-        ]);
-        command
-            .arg(format!("--user-data-dir={}", profile.path().display()))
-            .env("TMPDIR", profile.path());
-        let mut child = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+            format!("--user-data-dir={}", profile.path().display()),
+        )
+        .env("TMPDIR", profile.path())
+        .stdin_file(commands)
+        .stdout_file(answer_writer)
+        .unchecked()
+        .start()
+        .unwrap();
         let (sender, messages) = channel();
-        let mut output = BufReader::new(child.stdout.take().unwrap());
+        let mut output = BufReader::new(answers);
         std::thread::spawn(move || {
             let mut message = Vec::new();
             while output
@@ -110,7 +108,6 @@ impl Browser {
                 message.clear();
             }
         });
-        let input = child.stdin.take().unwrap();
         let mut browser = Self {
             child,
             input,

@@ -3,14 +3,25 @@
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::Output;
 
+use duct::{Expression, cmd};
 use rustix::process::Pid;
+
+/// Runs a command, and captures what it prints. Any exit status will do. Its standard input is
+/// empty, unless it has its own.
+pub fn capture(command: &Expression) -> std::io::Result<Output> {
+    command
+        .stdin_null()
+        .stdout_capture()
+        .stderr_capture()
+        .unchecked()
+        .run()
+}
 
 /// Runs a program that must succeed, and returns its output.
 pub fn output(program: &str, args: &[&str]) -> String {
-    let output = Command::new(program).args(args).output();
-    let output = output
+    let output = capture(&cmd(program, args))
         .unwrap_or_else(|error| panic!("cannot start {program}, which this test needs: {error}"));
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
@@ -247,18 +258,14 @@ impl Foreign {
 
     /// Whether it exists.
     pub fn exists(&self) -> bool {
-        Command::new("docker")
-            .args([self.kind, "inspect", &self.name])
-            .output()
+        capture(&cmd!("docker", self.kind, "inspect", &self.name))
             .is_ok_and(|output| output.status.success())
     }
 }
 
 impl Drop for Foreign {
     fn drop(&mut self) {
-        let _ = Command::new("docker")
-            .args([self.kind, "rm", &self.name])
-            .output();
+        let _ = capture(&cmd!("docker", self.kind, "rm", &self.name));
     }
 }
 
@@ -309,9 +316,6 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        let _ = Command::new("umount")
-            .arg("--lazy")
-            .arg(self.folder.path())
-            .output();
+        let _ = capture(&cmd!("umount", "--lazy", self.folder.path()));
     }
 }

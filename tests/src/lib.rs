@@ -11,15 +11,16 @@ pub mod fake_run;
 pub mod host;
 pub mod trials;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{ExitStatus, Output};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use duct::{Expression, Handle};
 use ipnet::Ipv4Net;
 use quorate_engine::scenario::{LoadOptions, load_topology};
 use quorate_machines::machine::host::Host;
@@ -179,10 +180,8 @@ impl Bench {
 
     /// Runs a command such as `quorate ls`.
     pub fn quorate(&self, args: &[&str]) -> Output {
-        self.command(&self.binary, &self.env)
-            .args(args)
-            .output()
-            .unwrap()
+        let command = self.command(args, &self.env);
+        host::capture(&command).unwrap()
     }
 
     /// The output of `quorate ls`.
@@ -261,19 +260,19 @@ impl Bench {
             .tempfile_in(self.folder())
             .unwrap();
         let (file, output_file) = output.keep().unwrap();
-        let mut command = self.command(self.runner.as_ref().unwrap_or(&self.binary), &self.env);
-        command
-            .current_dir(folder)
-            .envs(env.iter().cloned())
-            .arg("run")
-            .arg(scenario)
-            .arg("--verbose")
-            .args(args);
-        command
-            .stdout(file.try_clone().unwrap())
-            .stderr(file)
-            .stdin(Stdio::null());
-        let child = command.spawn().unwrap();
+        let run = ["run".as_ref(), scenario.as_os_str(), "--verbose".as_ref()];
+        let mut environment = self.environment(&self.env);
+        environment.extend(env.iter().cloned());
+        let program = self.runner.as_ref().unwrap_or(&self.binary);
+        let child = duct::cmd(program, run.iter().chain(args))
+            .dir(folder)
+            .full_env(environment)
+            .stdin_null()
+            .stdout_file(file.try_clone().unwrap())
+            .stderr_file(file)
+            .unchecked()
+            .start()
+            .unwrap();
         Running {
             bench: self,
             child: Some(child),
@@ -284,14 +283,20 @@ impl Bench {
         }
     }
 
-    fn command(&self, program: &Path, env: &[(OsString, OsString)]) -> Command {
-        let mut command = Command::new(program);
-        command
-            .current_dir(workspace())
-            .env_remove("QUORATE_PROVIDER")
-            .envs(env.iter().cloned());
-        command.env("QUORATE_STATE", &self.state);
-        command
+    /// This process's environment with additional variables. It is one map because in a chain of
+    /// duct's `env` calls, the first value of a name wins.
+    fn environment(&self, additional: &[(OsString, OsString)]) -> BTreeMap<OsString, OsString> {
+        let mut environment: BTreeMap<_, _> = std::env::vars_os().collect();
+        environment.remove(OsStr::new("QUORATE_PROVIDER"));
+        environment.extend(additional.iter().cloned());
+        environment.insert("QUORATE_STATE".into(), self.state.clone().into());
+        environment
+    }
+
+    fn command(&self, args: &[&str], env: &[(OsString, OsString)]) -> Expression {
+        duct::cmd(&self.binary, args)
+            .dir(workspace())
+            .full_env(self.environment(env))
     }
 }
 
@@ -301,10 +306,8 @@ impl Drop for Bench {
             return;
         }
         // Remove the machines, so that they do not affect other tests. The evidence stays.
-        let cleaned = self
-            .command(&self.binary, &[])
-            .args(["clean", "--kept"])
-            .output();
+        let clean = self.command(&["clean", "--kept"], &[]);
+        let cleaned = host::capture(&clean);
         let folder = self.temp.take().map(TempDir::keep).unwrap_or_default();
         eprintln!(
             "kept the files of this test in {} (state: {})",
@@ -324,7 +327,7 @@ impl Drop for Bench {
 #[derive(Debug)]
 pub struct Running<'a> {
     bench: &'a Bench,
-    child: Option<Child>,
+    child: Option<Handle>,
     before: BTreeSet<PathBuf>,
     /// Remembered, because another run may start later.
     folder: Option<PathBuf>,
@@ -374,7 +377,7 @@ impl Running<'_> {
             if let Some(found) = find() {
                 return found;
             }
-            if let Some(status) = self.child.as_mut().unwrap().try_wait().unwrap() {
+            if let Some(status) = self.status() {
                 panic!(
                     "the run ended ({status}) before {description}:\n{}",
                     self.output()
@@ -392,13 +395,14 @@ impl Running<'_> {
     /// Sends a signal to the process.
     pub fn signal(&self, signal: Signal) {
         let child = self.child.as_ref().unwrap();
-        kill_process(Pid::from_child(child), signal).unwrap();
+        let pid = Pid::from_raw(child.pids()[0].try_into().unwrap()).unwrap();
+        kill_process(pid, signal).unwrap();
     }
 
     /// Waits until the process ends.
     pub fn finish(mut self) -> Finished {
         let status = loop {
-            if let Some(status) = self.child.as_mut().unwrap().try_wait().unwrap() {
+            if let Some(status) = self.status() {
                 break status;
             }
             assert!(
@@ -427,6 +431,12 @@ impl Running<'_> {
         }
     }
 
+    /// How the process has ended, if it has.
+    fn status(&self) -> Option<ExitStatus> {
+        let ended = self.child.as_ref().unwrap().try_wait().unwrap();
+        ended.map(|output| output.status)
+    }
+
     fn output(&self) -> String {
         std::fs::read_to_string(&self.output_file).unwrap_or_default()
     }
@@ -434,7 +444,7 @@ impl Running<'_> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        let Some(mut child) = self.child.take() else {
+        let Some(child) = self.child.take() else {
             return;
         };
         // `Bench` removes the machines.

@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used)]
 
 use std::ops::RangeInclusive;
-use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -20,22 +19,17 @@ fn longest_outage(url: &str, stopped: &AtomicBool) -> RangeInclusive<f64> {
     let mut requests = Vec::new();
     while !stopped.load(Ordering::Relaxed) {
         let sent = begun.elapsed();
-        let mut curl = Command::new("curl");
-        let mut curl = curl
-            .args([
-                "--silent",
-                "--fail",
-                "--connect-timeout",
-                "3",
-                "--max-time",
-                "4",
-                url,
-            ])
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap();
+        let limits = ["--connect-timeout", "3", "--max-time", "4"];
+        let curl = duct::cmd(
+            "curl",
+            limits.into_iter().chain(["--silent", "--fail", url]),
+        )
+        .stdout_null()
+        .unchecked()
+        .start()
+        .unwrap();
         requests.push(std::thread::spawn(move || {
-            (sent, curl.wait().unwrap().success(), begun.elapsed())
+            (sent, curl.wait().unwrap().status.success(), begun.elapsed())
         }));
         std::thread::sleep(Duration::from_millis(100));
     }

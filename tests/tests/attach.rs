@@ -3,8 +3,9 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
+use duct::{Expression, cmd};
 use quorate_machines::artifact::{Form, SoftwareRequest, node_image};
 use quorate_machines::machine::network::Reservation;
 use quorate_model::event::{Verdict, What};
@@ -49,14 +50,10 @@ impl Tutorial {
             .prefix("tutorial-")
             .tempdir()
             .unwrap();
-        let copy = ["-r", "Vagrantfile", "provision"].map(str::to_owned);
-        let copied = Command::new("cp")
-            .current_dir(workspace().join("examples/tutorial"))
-            .args(copy)
-            .arg(folder.path())
-            .status()
+        cmd!("cp", "-r", "Vagrantfile", "provision", folder.path())
+            .dir(workspace().join("examples/tutorial"))
+            .run()
             .unwrap();
-        assert!(copied.success());
         let settings = [
             "vm.overcommit_memory",
             "kernel.panic",
@@ -98,14 +95,16 @@ impl Tutorial {
             .unwrap_or_else(|output| panic!("vagrant {args:?}:\n{output}"))
     }
 
+    fn vagrant_command(&self, args: &[&str]) -> Expression {
+        let vagrant = cmd("vagrant", args).dir(self.path());
+        self.env
+            .iter()
+            .fold(vagrant, |vagrant, (name, value)| vagrant.env(name, value))
+    }
+
     /// Returns the output of Vagrant, as an error if it failed.
     fn try_vagrant(&self, args: &[&str]) -> Result<String, String> {
-        let output = Command::new("vagrant")
-            .args(args)
-            .envs(self.env.clone())
-            .current_dir(self.path())
-            .output()
-            .unwrap();
+        let output = host::capture(&self.vagrant_command(args)).unwrap();
         if output.status.success() {
             Ok(text(&output))
         } else {
@@ -151,17 +150,13 @@ impl Tutorial {
 impl Drop for Tutorial {
     fn drop(&mut self) {
         // Vagrant would shut them down first.
-        let _ = Command::new("docker").arg("kill").args(self.ids()).output();
-        let destroy = ["destroy", "--force"];
-        let _ = Command::new("vagrant")
-            .args(destroy)
-            .envs(self.env.clone())
-            .current_dir(self.path())
-            .output();
+        let _ = host::capture(&cmd(
+            "docker",
+            ["kill".to_owned()].into_iter().chain(self.ids()),
+        ));
+        let _ = host::capture(&self.vagrant_command(&["destroy", "--force"]));
         let network = format!("vagrant_network_{}.0/24", self.env[1].1);
-        let _ = Command::new("docker")
-            .args(["network", "rm", &network])
-            .output();
+        let _ = host::capture(&cmd!("docker", "network", "rm", network));
         // Otherwise, Quorate restores them with its own last cluster.
         if host::output(
             "docker",
@@ -170,7 +165,7 @@ impl Drop for Tutorial {
         .trim()
         .is_empty()
         {
-            let _ = Command::new("sysctl").arg("-w").args(&self.kernel).output();
+            let _ = host::capture(&cmd("sysctl", ["-w".to_owned()].iter().chain(&self.kernel)));
         }
     }
 }
@@ -353,9 +348,8 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
 
 /// Only `--profile full` runs these tests.
 mod full {
-    use std::fs::{File, Permissions};
+    use std::fs::Permissions;
     use std::os::unix::fs::PermissionsExt;
-    use std::process::{Child, Stdio};
     use std::time::Duration;
 
     use quorate_engine::fault::LEASE;
@@ -364,19 +358,17 @@ mod full {
 
     /// An agent with the key of the tutorial's machines, as a user may have one.
     struct Agent {
-        process: Child,
+        process: duct::Handle,
         socket: PathBuf,
     }
 
     impl Agent {
         fn of(tutorial: &Tutorial) -> Self {
             let socket = tutorial.path().join("agent");
-            let process = Command::new("ssh-agent")
-                .arg("-D")
-                .arg("-a")
-                .arg(&socket)
-                .stdout(Stdio::null())
-                .spawn()
+            let process = cmd!("ssh-agent", "-D", "-a", &socket)
+                .stdout_null()
+                .unchecked()
+                .start()
                 .unwrap();
             let agent = Self { process, socket };
             let config = tutorial.vagrant(&["ssh-config", "master1"]);
@@ -388,11 +380,8 @@ mod full {
             while !agent.socket.exists() {
                 std::thread::sleep(Duration::from_millis(20));
             }
-            let added = Command::new("ssh-add")
-                .arg(key)
-                .env("SSH_AUTH_SOCK", &agent.socket)
-                .output()
-                .unwrap();
+            let add = cmd!("ssh-add", key).env("SSH_AUTH_SOCK", &agent.socket);
+            let added = host::capture(&add).unwrap();
             assert!(added.status.success(), "{}", text(&added));
             agent
         }
@@ -549,12 +538,8 @@ mod full {
     fn on_masters(tutorial: &Tutorial, script: &str) -> Vec<String> {
         let run = |container: &String| {
             let (id, _) = container.split_once(' ').unwrap();
-            let script = File::open(fixture(script)).unwrap();
-            let run = Command::new("docker")
-                .args(["exec", "--interactive", id, "bash", "-s"])
-                .stdin(script)
-                .output();
-            let run = run.unwrap();
+            let bash = cmd!("docker", "exec", "--interactive", id, "bash", "-s");
+            let run = host::capture(&bash.stdin_path(fixture(script))).unwrap();
             assert!(run.status.success(), "{}", text(&run));
             text(&run)
         };
@@ -823,7 +808,7 @@ mod full {
                 _ => &["version"],
             };
             // This may fail, for example because the master is off.
-            let _ = Command::new("docker").args(meddling).output();
+            let _ = host::capture(&cmd("docker", meddling));
             let cleaned = bench.quorate(&["clean"]);
             let story = format!(
                 "run {run}, killed {random} ms after `{first}`, then {meddling:?}:\n{}",

@@ -3,8 +3,6 @@
 
 #![allow(clippy::unwrap_used)]
 
-use std::fs::File;
-use std::process::Command;
 use std::time::Duration;
 
 use quorate_model::event::{Verdict, What};
@@ -131,13 +129,10 @@ fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept() {
     let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
     run.wait_for_start("initialize the cluster");
     let master = format!("{}-master1", run.label());
-    let script = File::open(fixture("wrong-etcd-flag.sh")).unwrap();
-    let broke = Command::new("docker")
-        .args(["exec", "-i", &master, "bash", "-s"])
-        .stdin(script)
-        .status()
+    duct::cmd!("docker", "exec", "-i", master, "bash", "-s")
+        .stdin_path(fixture("wrong-etcd-flag.sh"))
+        .run()
         .unwrap();
-    assert!(broke.success(), "{broke}");
     let run = run.finish();
     run.assert(Verdict::Broken)
         .assert_reason(&["initialize the cluster"])

@@ -4,7 +4,6 @@
 #![allow(clippy::unwrap_used)]
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::browser::{Browser, DESKTOP, NARROW_PHONE, PHONE, Screen};
@@ -19,15 +18,11 @@ fn write_report(log: &[u8]) -> (TempDir, PathBuf) {
     std::fs::write(&events, log).unwrap();
     let quorate = std::env::var_os("NEXTEST_BIN_EXE_quorate-under-test");
     let quorate = quorate.unwrap_or_else(|| env!("CARGO_BIN_EXE_quorate-under-test").into());
-    let output = Command::new(quorate)
-        .arg("report")
-        .arg(&events)
-        .args(["--format", "html"])
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{output:?}");
     let page = folder.path().join("report.html");
-    std::fs::write(&page, output.stdout).unwrap();
+    duct::cmd!(quorate, "report", events, "--format", "html")
+        .stdout_path(&page)
+        .run()
+        .unwrap();
     (folder, page)
 }
 

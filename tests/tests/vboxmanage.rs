@@ -4,7 +4,6 @@
 
 #![allow(clippy::unwrap_used)]
 
-use std::process::Command;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -83,9 +82,7 @@ impl Vm {
 impl Drop for Vm {
     fn drop(&mut self) {
         // This fails after a successful test, which removes the machine itself.
-        let _ = Command::new(TOOL)
-            .args(["unregistervm", &self.name, "--delete"])
-            .output();
+        let _ = host::capture(&duct::cmd!(TOOL, "unregistervm", &self.name, "--delete"));
     }
 }
 
@@ -165,7 +162,7 @@ fn check_synopsis(vm: &str, error: &str) -> Result<(), Failed> {
     let arguments =
         arguments.ok_or_else(|| format!("the error does not contain the command line: {error}"))?;
     // `help` exits with 1, even if it succeeds.
-    let help = Command::new(TOOL).args(["help", "controlvm"]).output()?;
+    let help = host::capture(&duct::cmd!(TOOL, "help", "controlvm"))?;
     let synopsis = String::from_utf8_lossy(&help.stdout);
     let mut lines = synopsis.lines().filter_map(|line| {
         line.trim()

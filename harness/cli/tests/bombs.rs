@@ -4,7 +4,6 @@
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
-use std::process::Command;
 
 /// What a command prints about the first of these files. With its limits, a bomb that goes off
 /// harms nobody else.
@@ -13,18 +12,16 @@ fn printed(command: &str, files: &[(&str, &str)]) -> String {
     for (name, text) in files {
         fs::write(folder.path().join(name), text).unwrap();
     }
-    let output = Command::new("prlimit")
-        .args([
-            "--data=500000000",
-            "--cpu=20",
-            "--core=0",
-            env!("CARGO_BIN_EXE_quorate"),
-            command,
-            files[0].0,
-        ])
+    let limits = ["--data=500000000", "--cpu=20", "--core=0"];
+    let quorate = [env!("CARGO_BIN_EXE_quorate"), command, files[0].0];
+    let output = duct::cmd("prlimit", [limits, quorate].concat())
         .env("TOKIO_WORKER_THREADS", "1")
-        .current_dir(&folder)
-        .output()
+        .dir(folder.path())
+        .stdin_null()
+        .stdout_capture()
+        .stderr_capture()
+        .unchecked()
+        .run()
         .unwrap();
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(

@@ -3,7 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use std::process::Command;
+mod common;
 
 /// Plans one step on a cluster of a distribution, whose machines are reached by ssh. Returns the
 /// exit code and the output.
@@ -27,12 +27,10 @@ fn plan(distribution: &str, topology: &str, step: &str) -> (Option<i32>, String)
     std::fs::write(folder.path().join("planned.yaml"), scenario).unwrap();
     let command = ["plan", "planned.yaml", "--cluster", "cluster.yaml"];
     // This is for clusters that Quorate builds, and many users have set it.
-    let mut quorate = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    let output = quorate
-        .args(command)
+    let output = common::command(command)
         .env("QUORATE_PROVIDER", "docker")
-        .current_dir(folder.path())
-        .output()
+        .dir(folder.path())
+        .run()
         .unwrap();
     (
         output.status.code(),

@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod common;
+
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use tempfile::TempDir;
 
@@ -57,12 +59,10 @@ impl State {
     }
 
     fn quorate(&self, args: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        command
-            .args(args)
+        common::command(args)
             .env("QUORATE_STATE", self.0.path())
-            .current_dir(self.0.path())
-            .output()
+            .dir(self.0.path())
+            .run()
             .unwrap()
     }
 
@@ -198,22 +198,12 @@ fn a_scenario_with_a_baseline_runs_often_enough_to_detect_a_regression() {
     for (earlier, options, expected) in [(5, &[][..], 3), (5, &["-n", "1"], 1), (2, &[], 0)] {
         let state = State::new();
         state.baseline(&state.runs("01", "kill-one-master", &BEFORE[..earlier]));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        command
-            .args([
-                "run",
-                "kill-one-master",
-                "--provider",
-                "docker",
-                "--baseline",
-                "b.yaml",
-            ])
-            .args(options);
-        command
+        let run = "run kill-one-master --provider docker --baseline b.yaml".split(' ');
+        let command = common::command(run.chain(options.iter().copied()))
             .env("PATH", "/nowhere")
             .env("QUORATE_STATE", state.0.path())
-            .current_dir(state.0.path());
-        let printed = String::from_utf8(command.output().unwrap().stderr).unwrap();
+            .dir(state.0.path());
+        let printed = String::from_utf8(command.run().unwrap().stderr).unwrap();
         assert_eq!(
             printed.matches("BROKEN  kill-one-master in").count(),
             expected,

@@ -2,16 +2,14 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod common;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 fn quorate(folder: &Path, args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate"))
-        .args(args)
-        .current_dir(folder)
-        .output()
-        .unwrap()
+    common::command(args).dir(folder).run().unwrap()
 }
 
 /// All files below a folder, with their contents.

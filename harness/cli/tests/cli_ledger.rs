@@ -2,16 +2,16 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod common;
+
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
-use std::process::Command;
 
 fn quorate(state: &Path, args: &[&str]) -> (Option<i32>, String) {
-    let result = Command::new(env!("CARGO_BIN_EXE_quorate"))
-        .args(args)
+    let result = common::command(args)
         .env("QUORATE_STATE", state)
-        .output()
+        .run()
         .unwrap();
     let output = format!(
         "{}{}",

@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used)]
 
-use std::process::{Command, Output};
+mod common;
+
+use std::process::Output;
 
 fn plan(step: &str) -> Output {
     let folder = tempfile::tempdir().unwrap();
@@ -12,10 +14,8 @@ fn plan(step: &str) -> Output {
         format!("name: planned\ntopology: stacked-3\nsteps:\n  - hold: 1s\n  - {step}\n"),
     )
     .unwrap();
-    Command::new(env!("CARGO_BIN_EXE_quorate"))
-        .args(["plan", "--provider", "docker"])
-        .arg(file)
-        .output()
+    common::command(["plan", "--provider", "docker", file.to_str().unwrap()])
+        .run()
         .unwrap()
 }
 

@@ -3,9 +3,11 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod common;
+
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use quorate_engine::scenario::Shipped;
 use tempfile::TempDir;
@@ -40,11 +42,7 @@ machines:
 ";
 
 fn quorate(folder: &TempDir, args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorate"))
-        .args(args)
-        .current_dir(folder)
-        .output()
-        .unwrap()
+    common::command(args).dir(folder.path()).run().unwrap()
 }
 
 fn text(printed: Vec<u8>) -> String {

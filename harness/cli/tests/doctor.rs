@@ -5,9 +5,11 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod common;
+
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use quorate_engine::scenario::{LoadOptions, load_topology};
 use quorate_machines::machine::doctor::{Examination, examine};
@@ -520,10 +522,6 @@ async fn a_run_says_why_it_skips_a_provider_that_is_installed() {
 
 /// Runs the real command. It uses the real host, except for the PATH.
 fn quorate(fake: &Fake, args: &[&str]) -> Output {
-    command(fake, args).output().unwrap()
-}
-
-fn command(fake: &Fake, args: &[&str]) -> Command {
     let system = fake.0.path().join("system");
     std::fs::create_dir_all(&system).unwrap();
     let path = std::env::var_os("PATH").unwrap();
@@ -533,15 +531,13 @@ fn command(fake: &Fake, args: &[&str]) -> Command {
         .unwrap();
     std::fs::remove_file(fake.path().join("setpriv")).ok();
     std::fs::copy(setpriv, fake.path().join("setpriv")).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command
-        .args(args)
+    common::command(args)
         .env("PATH", fake.path())
-        .env("QUORATE_STATE", fake.0.path().join("state"));
-    command
+        .env("QUORATE_STATE", fake.0.path().join("state"))
         .env_remove("QUORATE_PROVIDER")
-        .env_remove("QUORATE_NETWORK");
-    command
+        .env_remove("QUORATE_NETWORK")
+        .run()
+        .unwrap()
 }
 
 #[test]

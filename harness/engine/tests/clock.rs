@@ -3,8 +3,10 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod common;
+
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 /// A machine with a fake clock and one service that synchronizes it.
 struct FakeMachine {
@@ -27,23 +29,14 @@ impl FakeMachine {
 
     fn run_script(&self, args: &[&str]) -> Output {
         let harness = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let path = format!(
-            "{}:{}",
-            harness.join("tests/clock").display(),
-            std::env::var("PATH").unwrap()
-        );
         let text = |name| std::fs::read_to_string(harness.join("src/fault").join(name)).unwrap();
-        let mut command = Command::new("bash");
-        command
-            .args(["-c", &(text("common.sh") + &text("clock.sh")), "clock.sh"])
-            .args(args)
-            .env("PATH", path);
-        command
+        let script = text("common.sh") + &text("clock.sh");
+        let args = [&["-c", &script, "clock.sh"], args].concat();
+        common::bash(args, &harness.join("tests/clock"))
             .env("CLOCK", self.file("clock"))
-            .env("UNITS", self.file("units"));
-        command
+            .env("UNITS", self.file("units"))
             .env("RUNTIME_DIRECTORY", self.file("run"))
-            .output()
+            .run()
             .unwrap()
     }
 

@@ -3,9 +3,10 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod common;
+
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -74,13 +75,9 @@ fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) 
             &format!("#!/bin/sh\ncd {at}\n{script}\n"),
         );
     }
-    let path = format!("{at}/bin:{}", std::env::var("PATH").unwrap());
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/run/crashed.sh");
-    let output = Command::new("bash")
-        .arg(script)
-        .arg(folder.path())
-        .env("PATH", path)
-        .output()
+    let output = common::bash([&script, folder.path()], &folder.path().join("bin"))
+        .run()
         .unwrap();
     assert!(
         output.status.success() && output.stderr.is_empty(),

@@ -3,9 +3,11 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod common;
+
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 // Lines that `ss -Htno state established` printed on a real machine.
 /// An idle connection.
@@ -41,13 +43,8 @@ fn peers(stuck: usize) -> (Output, usize) {
 }
 
 fn run(folder: &Path) -> Output {
-    let path = format!("{}:{}", folder.display(), std::env::var("PATH").unwrap());
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/run/peers.sh");
-    Command::new("bash")
-        .arg(script)
-        .env("PATH", path)
-        .output()
-        .unwrap()
+    common::bash([script], folder).run().unwrap()
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! How long the engine waits, and what it says when the time is up.
 
-use std::process::Command;
-
 use super::world::Timeline;
 use super::world::Trouble::*;
 use super::{assert_verdict, events, play, scenario};
@@ -99,12 +97,14 @@ fn a_slow_host_gets_more_time_for_everything() {
     // A process reads its slowness once, so this test and its twin in `check` run again in one of
     // their own.
     if slowness() != 3 {
-        let mut test = Command::new(std::env::current_exe().unwrap());
-        let output = test
-            .arg("a_slow_host_gets_more_time")
-            .env("QUORATE_SLOWNESS", "3")
-            .output();
-        let output = String::from_utf8(output.unwrap().stdout).unwrap();
+        let output = duct::cmd!(
+            std::env::current_exe().unwrap(),
+            "a_slow_host_gets_more_time"
+        )
+        .env("QUORATE_SLOWNESS", "3")
+        .unchecked()
+        .read()
+        .unwrap();
         assert!(output.contains(" 2 passed"), "{output}");
         return;
     }
