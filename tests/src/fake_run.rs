@@ -27,7 +27,8 @@ impl FakeRun {
         let scenario = scenario.to_owned();
         let path = "scenarios/example.yaml".to_owned();
         let text = text.to_owned();
-        let (run, version) = ("20261123-060000-0000".to_owned(), "0.1.0".to_owned());
+        let run = "20261123-060000-0000".to_owned();
+        let version = "0.1.0".to_owned();
         log.add(
             0.0,
             What::RunStarted {
@@ -57,9 +58,11 @@ impl FakeRun {
 
     /// Adds a step. `times` are its start and end, and `line` is its line in the scenario.
     pub fn step(&mut self, line: u32, title: &str, times: (f64, f64), verdict: Verdict) {
-        let (step, title) = (self.spans as usize, title.to_owned());
+        let step = self.spans as usize;
+        let title = title.to_owned();
         self.spans += 1;
-        let (span, phase) = (SpanId(self.spans), Phase::Scenario);
+        let span = SpanId(self.spans);
+        let phase = Phase::Scenario;
         let expects = title.strip_prefix("expect ").map(str::to_owned);
         self.add(
             0.0,
@@ -132,7 +135,8 @@ impl FakeRun {
         } else {
             (Ready::Unknown, "NodeStatusUnknown")
         };
-        let (node, reason) = (node.to_owned(), reason.to_owned());
+        let node = node.to_owned();
+        let reason = reason.to_owned();
         self.add(
             at,
             What::Node {
@@ -161,7 +165,8 @@ impl FakeRun {
 
     /// Adds a log file.
     pub fn log(&mut self, at: f64, path: &str, role: FileRole, machine: &str) {
-        let (path, machine) = (path.to_owned(), Some(machine.to_owned()));
+        let path = path.to_owned();
+        let machine = Some(machine.to_owned());
         self.add(
             at,
             What::File {
@@ -254,7 +259,8 @@ pub fn hour() -> Vec<Event> {
     run.events
         .retain(|event| !matches!(event.what, What::RunEnded { .. } | What::ApiSample { .. }));
     for n in 0..50_000_u32 {
-        let (at, spread) = (12.0 + f64::from(n) * 0.0714, f64::from(n * 7919 % 97));
+        let at = 12.0 + f64::from(n) * 0.0714;
+        let spread = f64::from(n * 7919 % 97);
         run.request(
             at,
             n % 400 > 3,
@@ -262,7 +268,8 @@ pub fn hour() -> Vec<Event> {
         );
     }
     for n in 0..10_000_u32 {
-        let (at, node) = (12.0 + f64::from(n) * 0.357, format!("master{}", n % 3 + 1));
+        let at = 12.0 + f64::from(n) * 0.357;
+        let node = format!("master{}", n % 3 + 1);
         run.add(
             at,
             What::NodeLease {
@@ -272,13 +279,13 @@ pub fn hour() -> Vec<Event> {
         );
     }
     for n in 0..6_000_u32 {
-        let (at, machine) = (13.0 + f64::from(n) * 0.59, format!("master{}", n % 3 + 1));
+        let at = 13.0 + f64::from(n) * 0.59;
+        let machine = format!("master{}", n % 3 + 1);
         run.node(at, &machine, n / 3 % 2 == 0);
-        let (member, leader) = (
-            Some(machine.clone()),
-            Some(format!("master{}", n / 50 % 3 + 1)),
-        );
-        let (healthy, members) = (n % 7 != 0, Some(3));
+        let member = Some(machine.clone());
+        let leader = Some(format!("master{}", n / 50 % 3 + 1));
+        let healthy = n % 7 != 0;
+        let members = Some(3);
         let term = Some(2);
         let revision = Some(u64::from(n));
         run.add(
@@ -296,7 +303,8 @@ pub fn hour() -> Vec<Event> {
         );
     }
     for n in 0..100_u32 {
-        let (at, machine) = (100.0 + f64::from(n) * 34.0, format!("master{}", n % 3 + 1));
+        let at = 100.0 + f64::from(n) * 34.0;
+        let machine = format!("master{}", n % 3 + 1);
         run.fault(at, Verb::Kill, &machine, &[]);
         run.machine(at, &machine, State::Stopped);
         run.fault(at + 20.0, Verb::Start, &machine, &[Verb::Kill]);
@@ -304,7 +312,8 @@ pub fn hour() -> Vec<Event> {
     }
     let missing = 100_000 - 1 - u32::try_from(run.events.len()).unwrap();
     for n in 0..missing {
-        let (span, message) = (SpanId(2), format!("master2 is still Ready, {n}"));
+        let span = SpanId(2);
+        let message = format!("master2 is still Ready, {n}");
         let at = 20.0 + f64::from(n) * 0.0001;
         run.add(
             at,

@@ -52,7 +52,8 @@ pub fn fixture(name: &str) -> PathBuf {
 /// A free network for something other than a run. No run uses it until the reservation is dropped.
 pub fn free_network() -> (Ipv4Net, Reservation) {
     let mut topology = load_topology(None, &LoadOptions::default()).unwrap();
-    let (host, docker) = (Host::here(), providers::by_name("docker").unwrap());
+    let host = Host::here();
+    let docker = providers::by_name("docker").unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -151,10 +152,8 @@ impl Bench {
                 .ok()
                 .filter(|value: &String| !value.is_empty())
         };
-        let (Some(prefix), Some(slot)) = (
-            variable("QUORATE_TEST_REUSE"),
-            variable("NEXTEST_TEST_GROUP_SLOT"),
-        ) else {
+        let slot = variable("NEXTEST_TEST_GROUP_SLOT");
+        let Some((prefix, slot)) = variable("QUORATE_TEST_REUSE").zip(slot) else {
             return self;
         };
         self.state = PathBuf::from(format!("{prefix}-{slot}")).join("state");
@@ -227,7 +226,8 @@ impl Bench {
     /// Starts a scenario on a cluster that somebody else built.
     pub fn run_on(&self, scenario: &Path, cluster: &Path) -> Running<'_> {
         // A person would run it in the folder of that file.
-        let (folder, name) = (cluster.parent().unwrap(), cluster.file_name().unwrap());
+        let folder = cluster.parent().unwrap();
+        let name = cluster.file_name().unwrap();
         self.spawn(scenario, folder, &["--cluster".as_ref(), name], &[])
     }
 
@@ -339,7 +339,8 @@ impl Running<'_> {
     /// Waits for the folder of the run.
     pub fn folder(&mut self) -> PathBuf {
         if self.folder.is_none() {
-            let (state, before) = (self.bench.state.clone(), self.before.clone());
+            let state = self.bench.state.clone();
+            let before = self.before.clone();
             let find = move || runs(&state).difference(&before).next().cloned();
             self.folder = Some(self.wait_for("it created its folder", find));
         }

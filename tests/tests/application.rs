@@ -46,7 +46,8 @@ fn longest_outage(url: &str, stopped: &AtomicBool) -> RangeInclusive<f64> {
         .windows(3)
         .filter(|around| !around[1][0].1)
         .map(|around| {
-            let (before, failed) = (around[0], around[1]);
+            let before = around[0];
+            let failed = around[1];
             let after = requests
                 .iter()
                 .filter(|(sent, ok, _)| *ok && *sent > failed[0].0);
@@ -75,10 +76,8 @@ fn an_application_with_pods_on_two_workers_survives_when_one_dies() {
 fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
     let bench = Bench::new(QUORATE);
     let (network, _reservation) = free_network();
-    let (url, network) = (
-        format!("http://{}:30080/", network.hosts().nth(9).unwrap()),
-        network.to_string(),
-    );
+    let url = format!("http://{}:30080/", network.hosts().nth(9).unwrap());
+    let network = network.to_string();
     let stopped = AtomicBool::new(false);
     let (run, seen) = std::thread::scope(|scope| {
         let user = scope.spawn(|| longest_outage(&url, &stopped));

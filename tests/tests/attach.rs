@@ -33,7 +33,8 @@ impl Tutorial {
             .enable_all()
             .build()
             .unwrap();
-        let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
+        let recorder = Recorder::unwritten();
+        let cancel = CancellationToken::new();
         let request = SoftwareRequest::default();
         let image = runtime
             .block_on(node_image(Form::Image, &request, &recorder, &cancel))
@@ -185,7 +186,8 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
         });
     let containers = tutorial.containers();
     let file = tutorial.path().join("cluster.yaml");
-    let (folder, cluster) = (tutorial.path().to_str().unwrap(), file.to_str().unwrap());
+    let folder = tutorial.path().to_str().unwrap();
+    let cluster = file.to_str().unwrap();
 
     // A master asks for a command to be run on this host.
     let owned = tutorial.path().join("owned");
@@ -549,7 +551,8 @@ mod full {
     /// Writes the cluster file, and allows Quorate to break the cluster.
     fn attach(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
         let file = tutorial.path().join("cluster.yaml");
-        let (folder, cluster) = (tutorial.path().to_str().unwrap(), file.to_str().unwrap());
+        let folder = tutorial.path().to_str().unwrap();
+        let cluster = file.to_str().unwrap();
         let attached = bench.quorate(&["attach", folder, "--output", cluster]);
         assert!(attached.status.success(), "{}", text(&attached));
         let found = std::fs::read_to_string(&file).unwrap();

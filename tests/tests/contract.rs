@@ -52,7 +52,8 @@ async fn lies_are_noticed() -> Result<(), Failed> {
 fn cancelled_by_signals() -> CancellationToken {
     let cancel = CancellationToken::new();
     for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
-        let (mut signal, cancel) = (signal(kind).unwrap(), cancel.clone());
+        let mut signal = signal(kind).unwrap();
+        let cancel = cancel.clone();
         tokio::spawn(async move {
             signal.recv().await;
             cancel.cancel();

@@ -126,7 +126,8 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else() {
 
     let mut killed = bench.start(&file, &["--provider", "docker"]);
     killed.wait_for_start("initialize the cluster");
-    let (label, folder) = (killed.label(), killed.folder());
+    let label = killed.label();
+    let folder = killed.folder();
     killed.signal(Signal::KILL);
     let killed = killed.finish();
     assert_eq!(

@@ -160,7 +160,8 @@ mod full {
             }
             _ => None,
         });
-        let (before, after) = (seen.clone().next().unwrap(), seen.next_back().unwrap());
+        let before = seen.clone().next().unwrap();
+        let after = seen.next_back().unwrap();
         assert_eq!(after.len(), 6, "{after:?}");
         let mut expiry = before.values().zip(after.values());
         assert!(

@@ -89,10 +89,8 @@ fn scenarios_are_planned_by_name_like_their_copies() {
             quorate(&folder, &["scenarios", name]).stdout,
         )
         .unwrap();
-        let (planned, planned_copy) = (
-            quorate(&folder, &["plan", name]),
-            quorate(&folder, &["plan", &copy]),
-        );
+        let planned = quorate(&folder, &["plan", name]);
+        let planned_copy = quorate(&folder, &["plan", &copy]);
         assert!(
             planned.status.success() && planned.stdout == planned_copy.stdout,
             "{planned:?} {planned_copy:?}"

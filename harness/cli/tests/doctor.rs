@@ -248,7 +248,9 @@ async fn vagrant_must_support_the_version_of_virtualbox() {
 #[tokio::test]
 async fn doctor_finds_what_virtualbox_needs() {
     let fake = || Fake::virtualbox("2.4.9", "7.0.20r163906");
-    let (missing, unusable, conflict) = (Status::Missing, Status::Unusable, Status::Conflict);
+    let missing = Status::Missing;
+    let unusable = Status::Unusable;
+    let conflict = Status::Conflict;
     let cases: [Case<'_>; 13] = [
         ("build tools", Status::Limited, "qemu-utils", &|fake| {
             fake.remove("bin/qemu-img")
@@ -355,7 +357,8 @@ async fn virtualbox_conflicts_with_kvm() {
 
 #[tokio::test]
 async fn doctor_finds_what_libvirt_needs() {
-    let (missing, unusable) = (Status::Missing, Status::Unusable);
+    let missing = Status::Missing;
+    let unusable = Status::Unusable;
     let version = "echo 'Using library: libvirt 9.0.0'";
     let cases: [Case<'_>; 8] = [
         ("libvirt", missing, "libvirt-daemon-system", &|fake| {
@@ -397,7 +400,9 @@ async fn doctor_finds_what_libvirt_needs() {
 
 #[tokio::test]
 async fn doctor_finds_what_docker_needs() {
-    let (missing, unusable, limited) = (Status::Missing, Status::Unusable, Status::Limited);
+    let missing = Status::Missing;
+    let unusable = Status::Unusable;
+    let limited = Status::Limited;
     let cases: [Case<'_>; 9] = [
         ("docker", missing, "apt-get install", &|fake| {
             fake.remove("bin/docker")
@@ -548,7 +553,8 @@ fn the_exit_code_says_whether_a_run_can_start() {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let schema = quorate(&fake, &["schema", "doctor"]).stdout;
-    let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
+    let mut schemas = boon::Schemas::new();
+    let mut compiler = boon::Compiler::new();
     compiler
         .add_resource("schema.json", serde_json::from_slice(&schema).unwrap())
         .unwrap();

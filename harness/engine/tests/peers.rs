@@ -21,7 +21,8 @@ const STUCK: &str = "0      1362   172.27.11.20:2380  172.27.11.30:39456 timer:(
 /// number of calls.
 fn peers(stuck: usize) -> (Output, usize) {
     let folder = tempfile::tempdir().unwrap();
-    let (ss, calls) = (folder.path().join("ss"), folder.path().join("calls"));
+    let ss = folder.path().join("ss");
+    let calls = folder.path().join("calls");
     let print_connections = format!(
         "printf '%s\\n' '{IDLE}' '{WAITING}'\n[ $(wc -l < '{0}') -gt {stuck} ] || echo '{STUCK}'\n",
         calls.display()

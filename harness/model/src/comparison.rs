@@ -103,7 +103,8 @@ impl Spread {
     /// The distribution of some values. None if there are none.
     pub fn of(mut values: Vec<f64>) -> Option<Self> {
         values.sort_by(f64::total_cmp);
-        let (count, upper) = (values.len(), values.len() / 2);
+        let count = values.len();
+        let upper = values.len() / 2;
         let median = f64::midpoint(*values.get(upper)?, values[(count - 1) / 2]);
         Some(Self {
             count,

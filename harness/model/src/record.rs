@@ -116,7 +116,8 @@ impl Recorder {
 
     /// Records a log file at `path` in the run's folder.
     pub fn log_file(&self, path: impl Into<String>, role: FileRole, machine: Option<&str>) {
-        let (path, machine) = (path.into(), machine.map(str::to_owned));
+        let path = path.into();
+        let machine = machine.map(str::to_owned);
         self.record(What::File {
             path,
             role,
@@ -127,7 +128,8 @@ impl Recorder {
 
     /// Records a configuration file at `path` in the run's folder.
     pub fn config_file(&self, path: impl Into<String>, machine: Option<&str>, text: &str) {
-        let (machine, text) = (machine.map(str::to_owned), Some(text.to_owned()));
+        let machine = machine.map(str::to_owned);
+        let text = Some(text.to_owned());
         self.record(What::File {
             path: path.into(),
             role: FileRole::Config,

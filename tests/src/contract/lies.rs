@@ -161,7 +161,8 @@ async fn test_lies(rig: &Rig, current: &Lies, report: &mut Report) -> Result<(),
 
 /// Repairs the machine after a lie. `reconnect` asks for a new ssh connection.
 async fn repair(rig: &Rig, reconnect: bool) -> Result<(), String> {
-    let (id, cancel) = (rig.id()?, &rig.cancel);
+    let id = rig.id()?;
+    let cancel = &rig.cancel;
     if rig.real_provider.state(&id).await.map_err(message)?.state == State::Paused {
         rig.real_provider
             .switch(&id, Switch::Resume)
@@ -254,7 +255,8 @@ impl Power for Liar {
             return Ok(());
         }
         if to == Switch::Off && self.tells(Lie::KillsLate) {
-            let (honest, id) = (named(self.name()), id.to_owned());
+            let honest = named(self.name());
+            let id = id.to_owned();
             tokio::spawn(async move {
                 tokio::time::sleep(LATE).await;
                 honest.switch(&id, Switch::Off).await

@@ -37,7 +37,8 @@ async fn pause_and_resume(
     findings: &mut Findings,
 ) -> Result<(), String> {
     counter.wait_for(1, TIMEOUT).await?;
-    let (started, first) = (Instant::now(), counter.last());
+    let started = Instant::now();
+    let first = counter.last();
     counter.wait_for(first + 10, TIMEOUT).await?;
     let ticks_per_second = (counter.last() - first) as f64 / started.elapsed().as_secs_f64();
 
@@ -46,10 +47,12 @@ async fn pause_and_resume(
         .await
         .map_err(message)?;
     tokio::time::sleep(ARRIVAL).await;
-    let (paused, at_pause) = (Instant::now(), counter.last());
+    let paused = Instant::now();
+    let at_pause = counter.last();
     findings.add(Point::PauseReported, rig.expect_state(State::Paused).await);
     tokio::time::sleep(PAUSE.saturating_sub(paused.elapsed())).await;
-    let (at_resume, length) = (counter.last(), paused.elapsed().as_secs_f64());
+    let at_resume = counter.last();
+    let length = paused.elapsed().as_secs_f64();
 
     rig.fleet
         .resume(rig.subject(), &rig.cancel)
@@ -63,7 +66,8 @@ async fn pause_and_resume(
             .await
             .map(|()| "the counter continues"),
     );
-    let (first, late) = (counter.last(), resumed.elapsed().as_secs_f64());
+    let first = counter.last();
+    let late = resumed.elapsed().as_secs_f64();
     // If the machine had kept running during the pause, its counter would now be above this limit.
     let limit = at_pause as f64 + ticks_per_second * (late + length / 2.0) + 2.0;
     let frozen = at_resume == at_pause && (first as f64) < limit;

@@ -55,13 +55,12 @@ async fn destroyed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
 }
 
 async fn nothing_left(rig: &Rig, resources: &Resources) -> Result<String, String> {
-    let (left, listed) = (
-        resources.list(),
-        rig.provider()
-            .list(&rig.site.prefix())
-            .await
-            .map_err(message)?,
-    );
+    let left = resources.list();
+    let listed = rig
+        .provider()
+        .list(&rig.site.prefix())
+        .await
+        .map_err(message)?;
     match (left.as_slice(), listed.as_slice()) {
         ([], []) => Ok(format!("no {}", resources.kinds())),
         ([], listed) => Err(format!(

@@ -71,7 +71,8 @@ impl Rig {
         let reservation =
             reserve_network(&Host::here(), real_provider.as_ref(), &mut topology).await;
         let recorder = Recorder::unwritten();
-        let (form, request) = (real_provider.form(false), SoftwareRequest::default());
+        let form = real_provider.form(false);
+        let request = SoftwareRequest::default();
         let image = node_image(form, &request, &recorder, cancel)
             .await
             .map_err(message)?;
@@ -225,7 +226,8 @@ impl Rig {
             }
             if started.elapsed() > self.fleet.timeout(within) {
                 let can = if reached { "cannot" } else { "can still" };
-                let (subject, witness) = (self.subject(), self.witness());
+                let subject = self.subject();
+                let witness = self.witness();
                 return Err(format!(
                     "{witness} {can} reach {subject} after {:.1} s",
                     asked.as_secs_f64()
@@ -304,7 +306,8 @@ pub(super) struct Counter {
 
 impl Counter {
     pub(super) fn start(ssh: &Ssh) -> Self {
-        let (count, cancel): (Arc<AtomicU64>, _) = (Arc::default(), CancellationToken::new());
+        let count: Arc<AtomicU64> = Arc::default();
+        let cancel = CancellationToken::new();
         let counted = Arc::clone(&count);
         let command: Command = ssh
             .script(TICKS, &[])

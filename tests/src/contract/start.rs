@@ -36,7 +36,8 @@ pub(super) async fn check(rig: &Rig, findings: &mut Findings) -> bool {
 
 /// Whether a machine has its address and prefix length.
 pub(super) async fn address(rig: &Rig, name: &MachineName) -> Result<String, String> {
-    let (ip, network) = (rig.topology().machines[name].ip, rig.topology().network);
+    let ip = rig.topology().machines[name].ip;
+    let network = rig.topology().network;
     let output = rig
         .run(
             name,

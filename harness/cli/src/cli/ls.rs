@@ -30,10 +30,8 @@ pub(crate) async fn run(_args: Args) -> Exit {
             .as_ref()
             .map_or_else(|_| "unknown".to_owned(), Owner::to_string);
         let age = Timestamp::now().duration_since(folder.started().unwrap_or_else(Timestamp::now));
-        let (scenario, age) = (
-            folder.scenario().unwrap_or("unknown scenario".to_owned()),
-            text::time(age.as_secs_f64()),
-        );
+        let scenario = folder.scenario().unwrap_or("unknown scenario".to_owned());
+        let age = text::time(age.as_secs_f64());
         let _ = writeln!(
             out,
             "{}  {state:<9} {scenario}, started {age} ago",

@@ -109,8 +109,8 @@ impl SoftwareArgs {
 
     /// The options for loading a scenario or topology. `network` replaces the one in the topology.
     pub(super) fn load_options(&self, network: Option<Ipv4Net>) -> LoadOptions {
-        let (kubernetes_version, network_plugin) =
-            (self.kubernetes_version.clone(), self.network_plugin.clone());
+        let kubernetes_version = self.kubernetes_version.clone();
+        let network_plugin = self.network_plugin.clone();
         LoadOptions {
             network,
             kubernetes_version,

@@ -50,7 +50,8 @@ pub(super) fn baseline<'a>(
     for run in runs {
         let summary = Summary::of(&log::read(&find(run)?.join(EVENTS))?.events);
         if summary.verdict != Verdict::Passed {
-            let (run, verdict) = (&summary.run.id, summary.verdict);
+            let run = &summary.run.id;
+            let verdict = summary.verdict;
             let _ = writeln!(
                 output::stderr(),
                 "ignoring run {run}, which did not pass: {verdict}"

@@ -15,8 +15,9 @@ pub(crate) async fn credentials(
     topology: &Topology,
     attachment: &Attachment,
 ) -> Result<(), Error> {
-    let (master, member) = (topology.masters().next(), topology.members().next());
-    let (Some(master), Some(member)) = (master, member) else {
+    let master = topology.masters().next();
+    let member = topology.members().next();
+    let Some((master, member)) = master.zip(member) else {
         return Err("the cluster file names no master, or no machine with etcd".into());
     };
     let kubeconfig = match &attachment.kubeconfig {

@@ -129,7 +129,8 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         return Err(Problem::new(problem, fix).into());
     }
     let unknown = |name: &MachineName| {
-        let (role, ip) = (Role::Worker, Ipv4Addr::UNSPECIFIED);
+        let role = Role::Worker;
+        let ip = Ipv4Addr::UNSPECIFIED;
         (
             name.clone(),
             Machine {

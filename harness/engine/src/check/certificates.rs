@@ -85,7 +85,8 @@ impl Definition for CertificatesValid {
                     expiry(service, machine, context).await,
                 )
             });
-        let (now, servers) = (Timestamp::now(), join_all(servers).await);
+        let now = Timestamp::now();
+        let servers = join_all(servers).await;
         let found = servers
             .iter()
             .map(|(server, expiry)| (server.clone(), json!(expiry.as_ref().ok())));

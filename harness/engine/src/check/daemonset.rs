@@ -70,10 +70,8 @@ impl Definition for DaemonSet {
             Placement::OnePerMaster => ("master", key::MASTERS),
             Placement::OnePerNode => ("node", key::NODES),
         };
-        let (workload, needs) = (
-            Some(("DaemonSet", self.name.as_str())),
-            Some(Service::Kubelet),
-        );
+        let workload = Some(("DaemonSet", self.name.as_str()));
+        let needs = Some(Service::Kubelet);
         let words = format!("one pod of {} on every {kind}", self.name);
         CheckSpec {
             roles,

@@ -28,7 +28,8 @@ pub(super) fn repeated(history: &History) -> Option<String> {
 pub(super) fn gap(bound: Duration, history: &History, since: f64) -> Option<Violation> {
     let mut gaps = history.watch_gaps(since, history.now).into_iter();
     let (from, to) = gaps.find(|(from, to)| to - from >= bound.as_secs_f64())?;
-    let (seconds, limit) = (to - from, format_duration(bound));
+    let seconds = to - from;
+    let limit = format_duration(bound);
     let error = history
         .stream
         .error

@@ -80,7 +80,8 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
     )
     .await?;
     etcd::serves(tools, machine).await?;
-    let (count, value) = (AtomicU64::new(0), etcd::base64(vec![0; etcd::VALUE]));
+    let count = AtomicU64::new(0);
+    let value = etcd::base64(vec![0; etcd::VALUE]);
     let full = etcd::insist(tools, || async {
         let key = etcd::base64(format!("{KEYS}{}", count.fetch_add(1, Ordering::Relaxed)));
         match etcd::ask(

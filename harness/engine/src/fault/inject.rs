@@ -69,7 +69,8 @@ impl FaultContext<'_> {
         let verb = &network::resolved(verb, self.fleet, on);
         for machine in on {
             if let Some(other) = self.active.conflict(machine, verb) {
-                let (verb, active) = (verb.as_str(), other.as_str());
+                let verb = verb.as_str();
+                let active = other.as_str();
                 return Err(FaultError::Other(format!(
                     "cannot `{verb}` {machine} while `{active}` is active there"
                 )));
@@ -118,7 +119,8 @@ impl FaultContext<'_> {
             );
             return Err(FaultError::Refused(problem));
         }
-        let (mut failed, mut gone) = (Ok(()), Ok(()));
+        let mut failed = Ok(());
+        let mut gone = Ok(());
         for machine in on {
             let faults = self.active.awaiting(machine, &Verb::Restore);
             if faults.is_empty() {
@@ -232,7 +234,8 @@ impl FaultContext<'_> {
         done: Done,
     ) {
         let Done { begun, proof } = done;
-        let (machine, verb) = (machine.to_string(), verb.clone());
+        let machine = machine.to_string();
+        let verb = verb.clone();
         self.recorder.record(What::Fault {
             step: self.step,
             machine,

@@ -178,7 +178,8 @@ async fn tell_provider(
     machine: &MachineName,
     verb: &Verb,
 ) -> Result<(), MachineError> {
-    let (fleet, cancel) = (tools.fleet, tools.cancel);
+    let fleet = tools.fleet;
+    let cancel = tools.cancel;
     match verb {
         Verb::Start => fleet.start(machine, cancel).await,
         Verb::Reboot => {

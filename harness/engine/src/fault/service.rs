@@ -206,7 +206,8 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
         Verb::StartService { .. } => ("start", FaultSpec::brief(START.name())),
         _ => ("start", FaultSpec::brief(START_UNIT.name())),
     };
-    let (name, service) = (name.to_owned(), verb.service());
+    let name = name.to_owned();
+    let service = verb.service();
     let is_static_pod = service.is_some_and(|service| service.keeper() == Keeper::StaticPod);
     Some(FaultSpec {
         subject: Some(name.clone()),

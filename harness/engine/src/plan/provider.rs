@@ -42,8 +42,10 @@ pub async fn unsupported(
         .attachment()
         .map(Attached::new)
         .transpose()?;
-    let (mut problems, mut reported) = (Problems::default(), Vec::new());
-    let (mut walk, mut uses) = (Walk::new(&scenario.topology), Vec::new());
+    let mut problems = Problems::default();
+    let mut reported = Vec::new();
+    let mut walk = Walk::new(&scenario.topology);
+    let mut uses = Vec::new();
     for step in &scenario.steps {
         let machines = walk.machines(step);
         let Some(Fault { verb, .. }) = step.fault() else {

@@ -271,10 +271,8 @@ impl<'a> Walk<'a> {
             return invalid(problem, "check the masters with `api: reachable` and `on`");
         }
         let down: Vec<_> = disabling(Service::Etcd).collect();
-        let (lost, members) = (
-            self.at_least(topology.roles().etcd, &down),
-            topology.members().count(),
-        );
+        let lost = self.at_least(topology.roles().etcd, &down);
+        let members = topology.members().count();
         if service == Service::Haproxy && 2 * lost >= members {
             let problem = format!(
                 "this check will fail: {lost} of {members} etcd members are down, so the API does not work"
@@ -480,7 +478,8 @@ impl<'a> Walk<'a> {
             self.has_virtual_address()?;
         }
         let role = part.role(self.topology.roles());
-        let (what, of) = (role.plural(), self.topology.of_role(role).count());
+        let what = role.plural();
+        let of = self.topology.of_role(role).count();
         if part.size(of) == 0 {
             let fix = format!("use a topology with more {what}, or another target");
             return invalid(
@@ -573,7 +572,8 @@ impl<'a> Walk<'a> {
             .filter(|(_, verb)| verb.spec().takes_etcd())
             .map(|(subject, _)| subject);
         let (named, chosen) = self.count(self.topology.roles().etcd, wiped.iter().chain(lost));
-        let (count, members) = (named + chosen, self.topology.members().count());
+        let count = named + chosen;
+        let members = self.topology.members().count();
         if count <= Part::Minority.size(members) {
             return Ok(());
         }

@@ -24,7 +24,9 @@ pub(super) async fn write(client: Client, per_second: u32, context: ObserverCont
     let mut ticks = context.ticks(Duration::from_secs(1) / per_second);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Burst);
     let mut writes = JoinSet::new();
-    let (mut done, mut failed, mut skipped) = (0_u64, 0_u64, 0_u64);
+    let mut done = 0_u64;
+    let mut failed = 0_u64;
+    let mut skipped = 0_u64;
     for number in 0_u64.. {
         tokio::select! {
             () = context.cancel.cancelled() => break,

@@ -182,8 +182,10 @@ impl Observers {
         let mut apps = subjects.apps;
         apps.insert(&App::ReusedConnection);
         for app in apps {
-            let (name, address) = (app.to_string(), address(app, topology));
-            let (fleet, context) = (Arc::clone(fleet), context.clone());
+            let name = app.to_string();
+            let address = address(app, topology);
+            let fleet = Arc::clone(fleet);
+            let context = context.clone();
             let endpoint = match app {
                 App::FromPod(_, machine) => {
                     tasks.spawn(pod::sample(name, address, machine.clone(), fleet, context));
@@ -229,10 +231,8 @@ impl Observers {
         }
         let mut servers = Vec::new();
         for master in topology.masters() {
-            let (machine, connector) = (
-                master.name.to_string(),
-                access.api_server_connector(master.ip).await?,
-            );
+            let machine = master.name.to_string();
+            let connector = access.api_server_connector(master.ip).await?;
             servers.push((machine.clone(), access.directly(master.ip).await?));
             let server = ApiServer {
                 machine,
@@ -357,7 +357,8 @@ impl Observers {
 
 /// The address of an application. The name of a machine in it stands for its IP address.
 fn address(app: &App, topology: &Topology) -> String {
-    let (address, host) = (app.address(), app.host());
+    let address = app.address();
+    let host = app.host();
     let machine = topology
         .machines
         .values()
@@ -385,7 +386,8 @@ impl Writing {
             context.clone(),
         );
         let stop = context.cancel.child_token();
-        let (stopped, complete) = (stop.clone(), CancellationToken::new());
+        let stopped = stop.clone();
+        let complete = CancellationToken::new();
         let task = tokio::spawn(async move {
             let write = async {
                 writer.run(&stopped).await;

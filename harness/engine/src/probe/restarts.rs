@@ -26,7 +26,8 @@ pub(super) async fn watch(
         .filter_map(|service| Some((file(layout, service)?, service)))
         .collect();
     let files: Vec<String> = services.keys().cloned().collect();
-    let (name, recorder) = (machine.to_string(), context.recorder.clone());
+    let name = machine.to_string();
+    let recorder = context.recorder.clone();
     let states = Arc::new(Mutex::new(HashMap::new()));
     let report = move |line: &str| {
         let Some(&service) = line.split(' ').next().and_then(|file| services.get(file)) else {

@@ -51,7 +51,8 @@ struct Delivery {
 
 impl Delivery {
     fn list(&mut self, revision: u64, writes: &[Write]) {
-        (self.latest, self.listed) = (revision, revision);
+        self.latest = revision;
+        self.listed = revision;
         self.settle(writes);
     }
 
@@ -118,7 +119,8 @@ impl LongWatch {
     /// Watches until cancelled. Once the writes are `complete`, watches until all have been
     /// delivered, or time is up.
     pub(super) async fn run(mut self, complete: &CancellationToken) {
-        let (cancel, drain) = (self.context.cancel.clone(), DRAIN * slowness());
+        let cancel = self.context.cancel.clone();
+        let drain = DRAIN * slowness();
         let late = async {
             complete.cancelled().await;
             tokio::time::sleep(drain).await;
@@ -239,7 +241,8 @@ impl LongWatch {
         };
         match (self.state, late) {
             (StreamState::Delivers, Some(since)) => {
-                (self.state, self.gap) = (StreamState::Stalls, Some(since));
+                self.state = StreamState::Stalls;
+                self.gap = Some(since);
                 self.record(None);
             }
             (StreamState::Cut | StreamState::Stalls, None) => {

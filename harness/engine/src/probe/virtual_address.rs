@@ -17,7 +17,8 @@ pub(super) async fn watch(
     context: ObserverContext,
 ) {
     let reporter = context.clone();
-    let (name, last) = (machine.to_string(), Arc::new(Mutex::new(None)));
+    let name = machine.to_string();
+    let last = Arc::new(Mutex::new(None));
     let report = move |line: &str| {
         let held = match line {
             "yes" => true,

@@ -408,7 +408,8 @@ mod tests {
     #[tokio::test]
     async fn a_disconnected_watch_reports_when_it_works_again() {
         let (_sender, refresh) = tokio::sync::watch::channel(0);
-        let (recorder, cancel) = (Recorder::unwritten(), CancellationToken::new());
+        let recorder = Recorder::unwritten();
+        let cancel = CancellationToken::new();
         let mut events = recorder.follow();
         let context = ObserverContext {
             recorder,

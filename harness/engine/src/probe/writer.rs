@@ -105,7 +105,8 @@ impl Writer {
     pub(super) async fn run(mut self, stop: &CancellationToken) {
         let timeout = ANSWER_TIMEOUT * slowness();
         let mut ticks = self.context.ticks(INTERVAL);
-        let (mut prepared, mut seq) = (false, 1);
+        let mut prepared = false;
+        let mut seq = 1;
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,

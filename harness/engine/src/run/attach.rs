@@ -212,7 +212,8 @@ async fn restore(
     let recorder = Recorder::unwritten();
     let cancel = CancellationToken::new();
     let access = Access::new(folder.credentials(), topology.api_port());
-    let (active, layout) = (active(folder.clone(), faults), topology.layout);
+    let active = active(folder.clone(), faults);
+    let layout = topology.layout;
     let context = FaultContext {
         fleet,
         access: &access,

@@ -17,8 +17,8 @@ impl Folder {
             match entry {
                 Entry::Machines { provider } => {
                     let removed = async {
-                        let (provider, log) =
-                            (providers::by_name(provider)?, self.path().join(REMOVAL_LOG));
+                        let provider = providers::by_name(provider)?;
+                        let log = self.path().join(REMOVAL_LOG);
                         crate::machine::remove(provider.as_ref(), self.run(), self.path(), &log)
                             .await
                     };
@@ -32,7 +32,8 @@ impl Folder {
                 Entry::Attached { file } => {
                     let released = attach::release(self, file, active_faults(&ledger)).await;
                     notes.extend(released.map_err(|error| {
-                        let (file, run) = (file.display(), self.run());
+                        let file = file.display();
+                        let run = self.run();
                         let fix = format!(
                             "if the cluster no longer exists, delete {}",
                             self.path().display()

@@ -155,7 +155,8 @@ impl Session {
     async fn choose_provider(&self) -> Result<Box<dyn Provider>> {
         let span = self.recorder.span(Phase::Prepare, "choose a provider");
         let choose = async {
-            let (host, requested) = (Host::here(), self.options.provider.as_deref());
+            let host = Host::here();
+            let requested = self.options.provider.as_deref();
             let choice = self.cancel.run_until_cancelled(providers::choose(
                 &host,
                 requested,
@@ -169,7 +170,8 @@ impl Session {
             skipped
                 .into_iter()
                 .for_each(|notice| self.recorder.notice(notice));
-            let (name, reason) = (provider.name().to_owned(), reason.to_owned());
+            let name = provider.name().to_owned();
+            let reason = reason.to_owned();
             self.recorder
                 .record(What::Provider(event::Provider { name, reason }));
             self.refuse_unsupported(Some(provider.as_ref())).await?;
@@ -216,7 +218,8 @@ impl Session {
 
     /// The machines that the run in `folder` creates or has created.
     fn fleet(&self, provider: &str, folder: &Folder, vm_box: VmBox) -> Result<Fleet> {
-        let (topology, recorder) = (&self.scenario.topology, self.recorder.clone());
+        let topology = &self.scenario.topology;
+        let recorder = self.recorder.clone();
         recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
         let site = Site {
             run: folder.run().to_owned(),

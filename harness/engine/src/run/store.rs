@@ -292,11 +292,14 @@ impl Folder {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             read => read.map_err(StoreError::file(&path))?,
         };
-        let (mut entries, mut elsewhere) = (Vec::new(), None);
+        let mut entries = Vec::new();
+        let mut elsewhere = None;
         for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter()
         {
             let LedgerLine { entry, host } = line.map_err(|error| {
-                let (path, run, prefix) = (path.display(), &self.run, site::prefix(&self.run));
+                let path = path.display();
+                let run = &self.run;
+                let prefix = site::prefix(&self.run);
                 let fix = format!(
                     "if a newer version wrote it, use that. Otherwise delete the damaged line, run `quorate clean {run}`, \
                      and remove everything whose name starts with {prefix}"

@@ -40,10 +40,8 @@ pub(super) struct Testbed {
 impl Testbed {
     /// Gives etcd a database of the size that the scenario wants.
     pub(super) async fn fill_database(&self) -> Result<()> {
-        let (Some(size), Some(member)) = (
-            self.scenario.load.database,
-            self.scenario.topology.members().next(),
-        ) else {
+        let member = self.scenario.topology.members().next();
+        let Some((size, member)) = self.scenario.load.database.zip(member) else {
             return Ok(());
         };
         let span = self.recorder.span(Phase::BringUp, "fill etcd's database");

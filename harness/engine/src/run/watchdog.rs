@@ -112,7 +112,8 @@ async fn report_stopped_members(testbed: &Testbed) -> Infallible {
         recorder,
         ..
     } = testbed;
-    let (mut events, started) = (recorder.follow(), Instant::now());
+    let mut events = recorder.follow();
+    let started = Instant::now();
     // Observers repeat what they see, but only the moment when a member stops is news.
     let mut stopped = BTreeSet::new();
     while let Some(event) = events.recv().await {
@@ -125,8 +126,8 @@ async fn report_stopped_members(testbed: &Testbed) -> Infallible {
         else {
             continue;
         };
-        let (Some(silence @ (Silence::Down | Silence::Mute)), Some(error)) = (silence, error)
-        else {
+        let silence = silence.filter(|silence| matches!(silence, Silence::Down | Silence::Mute));
+        let Some((silence, error)) = silence.zip(error) else {
             stopped.remove(&machine);
             continue;
         };

@@ -203,7 +203,8 @@ pub(super) fn decode_scenario(
     upgrade::choose_versions(&mut scenario, options, problems);
     if let Some((machine, address)) = fixed_address(&scenario) {
         if options.network.is_some() && machine.ip != address {
-            let (name, ip) = (&machine.name, machine.ip);
+            let name = &machine.name;
+            let ip = machine.ip;
             problems
                 .warning(&node.place, format!("the scenario names {address}, but the address of {name} is now {ip}"))
                 .fix("name the machine instead; scripts have its address in a variable, such as `$IP_MASTER1`");
@@ -218,7 +219,8 @@ pub(super) fn decode_scenario(
 /// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command,
 /// a template or a manifest.
 fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
-    let (topology, recipe) = (&scenario.topology, scenario.topology.recipe()?);
+    let topology = &scenario.topology;
+    let recipe = scenario.topology.recipe()?;
     let mut addresses: BTreeSet<_> = scenario
         .apps()
         .iter()

@@ -6,10 +6,8 @@ use crate::model::{CALICO, NetworkPlugin, NotAPlugin};
 use crate::syntax::{Node, Problems};
 
 pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<NetworkPlugin> {
-    let (what, fix) = (
-        "a network plugin that Quorate installs",
-        NotAPlugin.to_string(),
-    );
+    let what = "a network plugin that Quorate installs";
+    let fix = NotAPlugin.to_string();
     node.parse(what, &fix, problems, |text| text.parse().ok())
 }
 

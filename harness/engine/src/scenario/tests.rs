@@ -71,10 +71,8 @@ fn rows(mapping: &Json, several: bool) -> String {
         } else {
             " (optional)"
         };
-        let (schema, meaning) = (
-            &properties[key],
-            properties[key]["description"].as_str().unwrap(),
-        );
+        let schema = &properties[key];
+        let meaning = properties[key]["description"].as_str().unwrap();
         format!(
             "| {arrow}`{key}`{mark} | {} | {meaning} |\n",
             value(key, schema)

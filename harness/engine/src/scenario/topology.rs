@@ -191,10 +191,8 @@ fn check_pod_subnet(topology: &Topology, subnet: Ipv4Net, place: &Place, problem
             )
             .fix(FIX);
     }
-    let (nodes, room) = (
-        topology.nodes().count(),
-        1usize << (24 - subnet.prefix_len()),
-    );
+    let nodes = topology.nodes().count();
+    let room = 1usize << (24 - subnet.prefix_len());
     if nodes > room {
         problems
             .error(

@@ -79,7 +79,8 @@ fn with_field(source: &str, name: &str, value: &str) -> String {
 /// Reads a `.sources` file and joins the lines of each value, except for keys. Comments are allowed
 /// between any two lines.
 fn parse_deb822(text: &str) -> Vec<String> {
-    let (mut joined, mut is_key) = (String::new(), false);
+    let mut joined = String::new();
+    let mut is_key = false;
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         let continues = line.starts_with([' ', '\t']);
         if !continues {

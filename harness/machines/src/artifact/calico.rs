@@ -123,7 +123,8 @@ impl Component for CalicoRelease {
 /// that it uses.
 async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Context) -> Result<()> {
     let version = &release.version;
-    let (folder, name) = (format!("{url}/v{version}"), archive_name(version));
+    let folder = format!("{url}/v{version}");
+    let name = archive_name(version);
     let published = download::published_checksum(&folder, "SHA256SUMS", &name, context).await?;
     if let Some(expected) = release
         .sha256
@@ -204,10 +205,8 @@ fn in_cache(folder: &Path, release: &CalicoRelease) -> Option<Calico> {
         return None;
     }
     let (manifest, images) = contents(folder, &release.version).ok()?;
-    let (version, source) = (
-        parse_version(&release.version)?,
-        cache::origin(folder).ok()?,
-    );
+    let version = parse_version(&release.version)?;
+    let source = cache::origin(folder).ok()?;
     let sha256 = [(archive_name(&release.version), checksum)].into();
     Some(Calico {
         programs: Programs {

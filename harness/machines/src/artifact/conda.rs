@@ -35,13 +35,15 @@ pub(super) async fn install(
     version: impl AsyncFnOnce(&Path) -> Result<Version>,
 ) -> Result<PathBuf> {
     let client = client()?;
-    let (folder, cancel) = (context.cache.folder(component), &context.cancel);
+    let folder = context.cache.folder(component);
+    let cancel = &context.cancel;
     let temp = tempfile::Builder::new()
         .prefix(CHANNEL)
         .suffix(".part")
         .tempdir_in(&folder);
     let temp = temp.map_err(ArtifactError::file("create a folder in", &folder))?;
-    let (work, kept) = (temp.path(), temp.path().join("bin"));
+    let work = temp.path();
+    let kept = temp.path().join("bin");
     let failed = |what: &str| {
         let what = format!("{what} {}", packages.join(" "));
         move |error: crate::process::ProcessError| match ArtifactError::command(&what)(error) {

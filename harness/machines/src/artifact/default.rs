@@ -45,7 +45,8 @@ impl DefaultKubernetes {
     pub async fn get(cancel: &CancellationToken) -> Result<Self> {
         static DECIDED: OnceCell<DefaultKubernetes> = OnceCell::const_new();
         let decide = || async {
-            let (kubernetes, etcd) = (upstream_url(UPSTREAM), upstream_url(ETCD.upstream));
+            let kubernetes = upstream_url(UPSTREAM);
+            let etcd = upstream_url(ETCD.upstream);
             let sources = DefaultSources {
                 kubernetes,
                 etcd,
@@ -81,10 +82,8 @@ struct DefaultSources<'a> {
 
 impl DefaultSources<'_> {
     async fn decide(&self, context: &Context) -> Result<DefaultKubernetes> {
-        let (newest, on_conda) = (
-            Release::newest(|_| true),
-            Release::newest(|release| release.conda_forge),
-        );
+        let newest = Release::newest(|_| true);
+        let on_conda = Release::newest(|release| release.conda_forge);
         let site = cache::site_name(self.kubernetes);
         for (source, folder, release) in [
             (SoftwareSource::Upstream, site.as_str(), newest),
@@ -107,10 +106,8 @@ impl DefaultSources<'_> {
         }
         let unavailable = match self.newest_patch(newest, &context.cancel).await {
             Ok(version) => {
-                let (version, reason) = (
-                    version.into(),
-                    format!("the default version, from {}", self.kubernetes),
-                );
+                let version = version.into();
+                let reason = format!("the default version, from {}", self.kubernetes);
                 return Ok(DefaultKubernetes {
                     version,
                     source: SoftwareSource::Upstream,

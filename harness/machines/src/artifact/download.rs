@@ -252,7 +252,8 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<()> {
     let total = response.body().content_length().map(|rest| size + rest);
     let mut reader = response.body_mut().with_config().limit(u64::MAX).reader();
     let message = format!("downloading {}", url.rsplit('/').next().unwrap_or_default());
-    let (mut buffer, mut shown) = (vec![0; CHUNK], None);
+    let mut buffer = vec![0; CHUNK];
+    let mut shown = None;
     loop {
         if context.cancel.is_cancelled() {
             return Err(ArtifactError::Cancelled);
@@ -288,10 +289,8 @@ mod tests {
     #[test]
     fn a_download_starts_again_if_the_site_cannot_continue_it() {
         let temp = tempfile::tempdir().unwrap();
-        let (part, context) = (
-            temp.path().join("etcd.part"),
-            context(&Cache::at(temp.path())),
-        );
+        let part = temp.path().join("etcd.part");
+        let context = context(&Cache::at(temp.path()));
         for ignores_ranges in [true, false] {
             std::fs::write(&part, "all").unwrap();
             let mut site = testing::Site::default();

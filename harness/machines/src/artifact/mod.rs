@@ -91,8 +91,8 @@ impl SoftwareRequest {
     }
 
     async fn kubernetes(&self, context: &Context) -> Result<Kubernetes> {
-        let (mut version, mut sources) =
-            (self.version.clone(), self.sources.kubernetes_from.clone());
+        let mut version = self.version.clone();
+        let mut sources = self.sources.kubernetes_from.clone();
         if let Some(default) = self.default_kubernetes(&context.cancel).await? {
             context.recorder.notice(default.to_string());
             (version, sources) = (
@@ -291,10 +291,8 @@ pub async fn node_image(
         sha256: [(reference.clone(), checksum)].into(),
     }));
     let file = || form.file(&reference, &context.cache);
-    let (vm_box, bundle) = (
-        matches!(form, Form::Box(_)).then(file),
-        (form == Form::Bundle).then(file),
-    );
+    let vm_box = matches!(form, Form::Box(_)).then(file);
+    let bundle = (form == Form::Bundle).then(file);
     Ok(NodeImage {
         reference,
         vm_box,

@@ -307,7 +307,8 @@ impl Project {
             space: SPACE,
         };
         let fill = async |part: &Path| {
-            let (folder, (name, sums)) = (format!("{url}/v{version}"), (self.archive)(version));
+            let folder = format!("{url}/v{version}");
+            let (name, sums) = (self.archive)(version);
             let sha256 = download::published_checksum(&folder, &sums, &name, context).await?;
             let archive = part.join(&name);
             download::fetch(&format!("{folder}/{name}"), &archive, &sha256, context).await?;

@@ -48,7 +48,8 @@ impl Remote<'_> {
             version,
             space,
         } = self;
-        let (folder, site) = (context.cache.folder(component), site_name(url));
+        let folder = context.cache.folder(component);
+        let site = site_name(url);
         let release = folder.join(format!("{site}-v{version}"));
         if is_complete(&release) {
             return Ok(release);

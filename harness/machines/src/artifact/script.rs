@@ -124,7 +124,8 @@ fn parse(line: &str) -> Option<ProgressLine<'_>> {
         return Some(ProgressLine::Message(message));
     }
     let mut words = line.strip_prefix("@progress ")?.splitn(4, ' ');
-    let (done, total) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    let done = words.next()?.parse().ok()?;
+    let total = words.next()?.parse().ok()?;
     Some(ProgressLine::Amount {
         done,
         total,

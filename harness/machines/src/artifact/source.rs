@@ -259,7 +259,8 @@ pub(super) mod tests {
     async fn the_first_source_that_has_the_version_is_used() {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(&temp.path().join("cache"));
-        let (old, new) = (temp.path().join("old"), temp.path().join("new"));
+        let old = temp.path().join("old");
+        let new = temp.path().join("new");
         fake_programs(&old, "1.20.2");
         fake_programs(&new, "1.31.2");
         fake_programs(

@@ -216,7 +216,8 @@ fn master_lines(api: &Section<'_>, topology: &Topology) -> BTreeMap<usize, Strin
     }
     // Backup servers get the masters that are left.
     servers.sort_by_key(|server| server.words.contains(&"backup"));
-    let (last, check_port) = (servers.len() - 1, API_PORT.to_string());
+    let last = servers.len() - 1;
+    let check_port = API_PORT.to_string();
     let lines = servers
         .iter()
         .enumerate()
@@ -846,7 +847,7 @@ impl fmt::Display for Behavior {
                 None => write!(f, ", no timeout {name}")?,
             }
         }
-        let (Some(check), Some([least, most])) = (check, self.time_to_notice()) else {
+        let Some((check, [least, most])) = check.zip(self.time_to_notice()) else {
             return write!(
                 f,
                 ". It does not check servers, so a dead master gets new connections for ever"

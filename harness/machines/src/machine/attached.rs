@@ -87,7 +87,8 @@ impl Attached {
         capability: Capability,
         machines: impl IntoIterator<Item = &MachineName>,
     ) -> Option<Problem> {
-        let (mut names, mut lacks) = (Vec::new(), None);
+        let mut names = Vec::new();
+        let mut lacks = None;
         for machine in machines {
             let missing = self.machines.get(machine)?.power.lacks(capability).await;
             names.extend(missing.is_some().then(|| machine.clone()));

@@ -80,7 +80,8 @@ impl Hypervisor for Libvirt {
 
     /// A domain gets a new id whenever it starts.
     fn read_state(&self, printed: &str) -> MachineState {
-        let (status, id) = (value(printed, "State"), value(printed, "Id"));
+        let status = value(printed, "State");
+        let id = value(printed, "Id");
         observed(status, format!("domain is {status}, id {id}"), None)
     }
 

@@ -57,7 +57,8 @@ pub async fn reserve(
     if !recipe.any_network {
         return Reservation::of(topology.network);
     }
-    let (routes, pods) = (routes(host).await.ok()?, recipe.kubernetes.pod_subnet);
+    let routes = routes(host).await.ok()?;
+    let pods = recipe.kubernetes.pod_subnet;
     let is_usable = |network: &Ipv4Net| {
         !is_free(&routes, *network).blocks()
             && !overlap(*network, pods)
@@ -192,10 +193,8 @@ mod tests {
             ..LoadOptions::default()
         };
         let mut topology = load_topology(None, &options).unwrap();
-        let (host, docker) = (
-            Host::at(folder.path(), folder.path()),
-            by_name("docker").unwrap(),
-        );
+        let host = Host::at(folder.path(), folder.path());
+        let docker = by_name("docker").unwrap();
         let reservation = reserve(&host, docker.as_ref(), &mut topology).await;
         assert!(
             topology

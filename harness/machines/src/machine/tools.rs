@@ -42,9 +42,8 @@ pub(super) fn findings(host: &Host) -> Vec<Finding> {
 
 /// Checks the tools that build the node image. `more` are those for the provider's form of it.
 pub(super) fn build(host: &Host, more: &[Tool]) -> Finding {
-    let (part, has) = ("build tools", |tool: &str| {
-        host.has(tool) || host.has_file(&format!("/usr/sbin/{tool}"))
-    });
+    let part = "build tools";
+    let has = |tool: &str| host.has(tool) || host.has_file(&format!("/usr/sbin/{tool}"));
     match all_missing(more, has) {
         None => Finding::ok(part, "installed"),
         Some((missing, fix)) => {

@@ -78,10 +78,8 @@ impl Hypervisor for VirtualBox {
 
     /// The time of the last change, in UTC, shows whether a machine was restarted.
     fn read_state(&self, printed: &str) -> MachineState {
-        let (status, changed) = (
-            value(printed, "VMState"),
-            value(printed, "VMStateChangeTime"),
-        );
+        let status = value(printed, "VMState");
+        let changed = value(printed, "VMStateChangeTime");
         let since = format!("{}Z", changed.trim_end_matches('Z')).parse().ok();
         observed(status, format!("VM is {status} since {changed}"), since)
     }

@@ -120,7 +120,8 @@ fn a_program_that_ignores_sigterm_is_killed() {
 #[test]
 fn cancelling_stops_grandchildren_too() {
     let cancel = CancellationToken::new();
-    let (seen, stop) = (Arc::new(Mutex::new(String::new())), cancel.clone());
+    let seen = Arc::new(Mutex::new(String::new()));
+    let stop = cancel.clone();
     let pid = Arc::clone(&seen);
     let command = sh("sh -c 'echo $$; exec sleep 1000' & wait").on_line(move |line| {
         line.clone_into(&mut pid.lock().unwrap());

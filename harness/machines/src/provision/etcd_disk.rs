@@ -28,10 +28,8 @@ pub(super) async fn create(provisioner: &Provisioner) -> Result {
 
 async fn create_on(provisioner: &Provisioner, machine: &Machine) -> Result {
     let work = |_| async {
-        let (unit, script) = (
-            include_str!("etcd-disk.service"),
-            include_str!("etcd-disk-mount.sh"),
-        );
+        let unit = include_str!("etcd-disk.service");
+        let script = include_str!("etcd-disk-mount.sh");
         provisioner
             .upload(
                 machine,

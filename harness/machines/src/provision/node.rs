@@ -36,7 +36,8 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
                 &unit,
             )
             .await?;
-        let (address, slowness) = (machine.ip.to_string(), slowness().to_string());
+        let address = machine.ip.to_string();
+        let slowness = slowness().to_string();
         let output = provisioner
             .script(
                 machine,

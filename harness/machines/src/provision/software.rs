@@ -47,7 +47,8 @@ pub(super) async fn stage(provisioner: &Provisioner) -> Result {
     let Some(bundle) = &provisioner.image.next else {
         return Ok(());
     };
-    let (title, script) = ("unpack the next Kubernetes", include_str!("stage.sh"));
+    let title = "unpack the next Kubernetes";
+    let script = include_str!("stage.sh");
     let stage_on = |machine| unpack(provisioner, machine, bundle, "stage", title, script);
     try_join_all(provisioner.topology.nodes().map(stage_on))
         .await

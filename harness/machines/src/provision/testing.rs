@@ -26,7 +26,8 @@ pub(super) fn topology(name: &str) -> Topology {
 
 /// A provisioner for containers, with fixed secrets.
 pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
-    let (topology, recorder) = (topology(name), Recorder::unwritten());
+    let topology = topology(name);
+    let recorder = Recorder::unwritten();
     let site = Site {
         run: "20260102-030405-abcd".into(),
         folder: "/the-run".into(),

@@ -61,8 +61,10 @@ impl Request {
             } => (ok, latency_ms, &None, error),
             _ => return None,
         };
-        let (sent, done) = (rounded(event.at - latency_ms / 1e3), event.at);
-        let (server, error) = (server.clone(), error.clone());
+        let sent = rounded(event.at - latency_ms / 1e3);
+        let done = event.at;
+        let server = server.clone();
+        let error = error.clone();
         let mut request = Self {
             sent,
             done,

@@ -52,7 +52,8 @@ pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
             // A line without a line break may be incomplete.
             Err(_) if !line.ends_with(b"\n") => break,
             Err(error) => {
-                let (path, number) = (path.display(), events.len() + 1);
+                let path = path.display();
+                let number = events.len() + 1;
                 return Err(format!("{path}:{number}: not an event: {error}"));
             }
         }

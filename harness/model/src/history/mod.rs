@@ -554,7 +554,9 @@ impl History {
         };
         let stream = &mut self.stream;
         stream.reported = at;
-        (stream.missed, stream.repeated, stream.relisted) = (*missed, *repeated, *relisted);
+        stream.missed = *missed;
+        stream.repeated = *repeated;
+        stream.relisted = *relisted;
         stream
             .cuts
             .extend((*state == StreamState::Cut).then_some(at));
@@ -565,7 +567,8 @@ impl History {
             if stream.begun && *gap > 0.0 {
                 stream.gaps.push((at - gap, at));
             }
-            (stream.begun, stream.gap_since) = (true, None);
+            stream.begun = true;
+            stream.gap_since = None;
         } else {
             stream.gap_since.get_or_insert(at - gap);
         }

@@ -63,7 +63,8 @@ impl Baseline {
                 .iter()
                 .map(|it| (it.name.clone(), it.version.clone())),
         );
-        let (scenario, runs) = (summary.run.scenario.clone(), vec![summary.run.id.clone()]);
+        let scenario = summary.run.scenario.clone();
+        let runs = vec![summary.run.id.clone()];
         Self {
             quorate_baseline: FORMAT,
             scenario,
@@ -82,7 +83,8 @@ impl Baseline {
         })?;
         for run in runs {
             if let Some(difference) = all.differences(&run).first() {
-                let (one, other) = (&all.runs[0], &run.runs[0]);
+                let one = &all.runs[0];
+                let other = &run.runs[0];
                 let fix = "choose runs of the same scenario with the same settings";
                 return Err(Problem::new(
                     format!("cannot combine runs {one} and {other}: {difference}"),
@@ -140,7 +142,8 @@ impl Baseline {
     pub fn with_bounds_of(mut self, other: &Self) -> Self {
         for (id, entry) in &mut self.figures {
             if let Some(bounds) = other.figures.get(id) {
-                (entry.worse, entry.allow) = (bounds.worse, bounds.allow);
+                entry.worse = bounds.worse;
+                entry.allow = bounds.allow;
             }
         }
         self
@@ -236,7 +239,8 @@ mod tests {
 
     #[test]
     fn runs_with_different_settings_cannot_be_combined() {
-        let (one, mut other) = (testing::baseline(&[1.0], 1), testing::baseline(&[2.0], 2));
+        let one = testing::baseline(&[1.0], 1);
+        let mut other = testing::baseline(&[2.0], 2);
         let combined =
             |other: &Baseline| Baseline::combined([one.clone(), other.clone()].into_iter());
         assert_eq!(

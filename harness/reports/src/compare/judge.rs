@@ -19,7 +19,8 @@ pub fn compare(
     after: &Baseline,
 ) -> Result<Comparison, String> {
     check_scenarios(&before.scenario, &after.scenario)?;
-    let (earlier, new) = (before.runs.len(), after.runs.len());
+    let earlier = before.runs.len();
+    let new = after.runs.len();
     let mut all = before.clone();
     all.add(after);
     let p_values = p_values(&all.figures, earlier + new, new);
@@ -80,7 +81,8 @@ fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> FigureRes
     let [before, after] =
         [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<f64>>());
     let change = change(&before, &after);
-    let (before, after) = (Spread::of(before), Spread::of(after));
+    let before = Spread::of(before);
+    let after = Spread::of(after);
     let allowed = entry.allow.of(before.map_or(0.0, |before| before.median));
     FigureResult {
         figure: id.to_owned(),

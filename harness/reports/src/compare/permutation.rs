@@ -112,12 +112,14 @@ impl Centered {
 
     /// The difference of the means, divided by its standard error plus the allowed change.
     fn difference(&self, picked: &[usize]) -> f64 {
-        let (mut count, mut sum) = (0.0, 0.0);
+        let mut count = 0.0;
+        let mut sum = 0.0;
         for value in picked.iter().filter_map(|run| self.values[*run]) {
             count += 1.0;
             sum += value;
         }
-        let (rest, freedom) = (self.count - count, self.count - 2.0);
+        let rest = self.count - count;
+        let freedom = self.count - 2.0;
         if count < 1.0 || rest < 1.0 || freedom < 1.0 || self.squares <= 0.0 {
             return 0.0;
         }

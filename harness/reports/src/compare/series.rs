@@ -19,7 +19,8 @@ pub fn verdict(runs: &[Summary]) -> Verdict {
 pub fn lines(runs: &[Summary]) -> Vec<String> {
     let mut lines = vec![title(runs)];
     lines.extend(aligned(runs.iter().map(|summary| {
-        let (verdict, why) = (summary.verdict, summary.why());
+        let verdict = summary.verdict;
+        let why = summary.why();
         let separator = if why.is_empty() { "" } else { ": " };
         let name = format!("{}  {}", summary.run.id, summary.run.scenario);
         [

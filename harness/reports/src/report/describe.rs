@@ -502,7 +502,8 @@ mod tests {
         log.etcd(1.0, "master1", "a1", "a1");
         log.etcd(1.1, "master2", "b2", "a1");
         log.etcd(1.2, "master2", "b2", "c3");
-        let (machine, member) = ("master2".to_owned(), Some("b2".to_owned()));
+        let machine = "master2".to_owned();
+        let member = Some("b2".to_owned());
         let leader = member.clone();
         let error = Some("memberID:161 alarm:NOSPACE ".to_owned());
         let alarms = vec!["NOSPACE".to_owned()];

@@ -501,7 +501,8 @@ mod tests {
             "master2",
             "etcd exited with 2 after 4 restarts:\nflag provided but not defined: -wrong",
         );
-        let (machine, message) = (Some("master2"), Some("join-enter.sh failed"));
+        let machine = Some("master2");
+        let message = Some("join-enter.sh failed");
         let join = work(Phase::BringUp, "add the etcd member", 10.0, 20.0);
         log.work(&Work {
             machine,

@@ -70,7 +70,8 @@ mod tests {
     }
 
     fn validate(report: &Json) -> Result<(), String> {
-        let (mut schemas, mut compiler) = (Schemas::new(), Compiler::new());
+        let mut schemas = Schemas::new();
+        let mut compiler = Compiler::new();
         compiler
             .add_resource(
                 "report.json",

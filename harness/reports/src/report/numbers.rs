@@ -73,10 +73,8 @@ pub(super) fn numbers(
 ) -> Vec<Number> {
     let mut numbers = Vec::new();
     let mut add = |name, seconds: Option<f64>, fault: Option<&Fault>| {
-        let (machine, step) = (
-            fault.map(|fault| fault.machine.clone()),
-            fault.and_then(|fault| fault.step),
-        );
+        let machine = fault.map(|fault| fault.machine.clone());
+        let step = fault.and_then(|fault| fault.step);
         numbers.extend(seconds.map(|seconds| Number {
             name,
             machine,

@@ -146,7 +146,8 @@ mod tests {
         for (at, leader) in [(1.0, "a"), (2.0, "b"), (13.0, "c"), (13.1, "c")] {
             log.etcd(at, "master1", "a", leader);
         }
-        let (server, examples) = ("master1".to_owned(), Vec::new());
+        let server = "master1".to_owned();
+        let examples = Vec::new();
         let audit = WritesAudit {
             server,
             acknowledged: 3,

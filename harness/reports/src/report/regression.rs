@@ -64,7 +64,8 @@ fn regression(finding: &FigureResult) -> Option<String> {
 }
 
 fn title(comparison: &Comparison) -> String {
-    let (before, after) = (&comparison.before, comparison.after.runs.len());
+    let before = &comparison.before;
+    let after = comparison.after.runs.len();
     let file = before
         .file
         .as_ref()

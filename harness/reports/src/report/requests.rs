@@ -206,10 +206,8 @@ mod tests {
             .unwrap()
             .start;
         events.retain(|event| event.at <= over);
-        let (history, limit) = (
-            History::of(&events),
-            Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)),
-        );
+        let history = History::of(&events);
+        let limit = Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1));
         let violation = limit.violation(&history, 0.0).unwrap().message;
         assert!(
             violation.contains(&format!("for {longest:.1} s (limit 1s)")),
@@ -226,7 +224,8 @@ mod tests {
             (3.0, false, None),
             (9.0, false, Some("m2")),
         ] {
-            let (server, status) = (server.map(str::to_owned), (!ok).then_some(500));
+            let server = server.map(str::to_owned);
+            let status = (!ok).then_some(500);
             log.add(
                 at,
                 What::ApiSample {

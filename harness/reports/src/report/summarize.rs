@@ -15,7 +15,8 @@ impl Summary {
     pub fn of(events: &[Event]) -> Self {
         let mut summary = Self::default();
         events.iter().for_each(|event| summary.add(event));
-        let (history, end) = (History::of(events), summary.run.seconds);
+        let history = History::of(events);
+        let end = summary.run.seconds;
         if !summary.run.ended {
             summary.reason =
                 format!("the log ends after {end:.1} s: the run was killed or is still running");
@@ -32,8 +33,10 @@ impl Summary {
             else {
                 continue;
             };
-            (step.outcome, step.message) = (span.outcome, span.message.clone());
-            (step.start, step.seconds) = (Some(span.start), Some(span.seconds));
+            step.outcome = span.outcome;
+            step.message = span.message.clone();
+            step.start = Some(span.start);
+            step.seconds = Some(span.seconds);
             step.api = Requests::among(&history.requests, span.start, span.start + span.seconds);
             step.restarts = restarts(events, &history, span.start, span.end.unwrap_or(end));
         }
@@ -96,7 +99,8 @@ impl Summary {
                 test,
                 ..
             } => {
-                let (id, started) = (run, event.wall);
+                let id = run;
+                let started = event.wall;
                 self.run = Run {
                     id,
                     scenario,
@@ -180,14 +184,18 @@ impl Summary {
                 message,
             } => {
                 if let Some(span) = self.spans.iter_mut().rfind(|span| span.id == id) {
-                    (span.end, span.seconds) = (Some(at), rounded(took));
-                    (span.outcome, span.message) = (verdict.into(), message);
+                    span.end = Some(at);
+                    span.seconds = rounded(took);
+                    span.outcome = verdict.into();
+                    span.message = message;
                 }
             }
             What::RunEnded {
                 verdict, reason, ..
             } => {
-                (self.verdict, self.reason, self.run.ended) = (verdict, reason, true);
+                self.verdict = verdict;
+                self.reason = reason;
+                self.run.ended = true;
             }
             _ => {}
         }
@@ -322,8 +330,8 @@ mod tests {
             );
         }
         for at in [9.0, 12.0] {
-            let (invariant, message) =
-                ("api: outage-below 15s".to_owned(), format!("seen at {at}"));
+            let invariant = "api: outage-below 15s".to_owned();
+            let message = format!("seen at {at}");
             log.add(
                 at,
                 What::Violation {

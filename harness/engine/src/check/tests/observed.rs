@@ -92,7 +92,8 @@ impl Story {
     }
 
     fn leads(self, at: f64, component: &str, machine: Option<&str>) -> Self {
-        let (component, machine) = (component.to_owned(), machine.map(str::to_owned));
+        let component = component.to_owned();
+        let machine = machine.map(str::to_owned);
         self.add(
             at,
             What::ComponentLease {
@@ -429,10 +430,8 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
         })
     };
     let test = |story: Story, began, judgement| {
-        let (check, found) = (
-            connected(8080).to_string(),
-            json!({ "machines": ["master1"] }),
-        );
+        let check = connected(8080).to_string();
+        let found = json!({ "machines": ["master1"] });
         story.add(
             began + 3.0,
             What::Test(Test {
@@ -548,10 +547,8 @@ fn a_reused_connection_has_its_own_outages() {
         },
     );
     let story = (0..100).fold(answered, |story, index| {
-        let (sent, error) = (
-            10.0 + f64::from(index) * 0.25,
-            Some("no answer within 4s".to_owned()),
-        );
+        let sent = 10.0 + f64::from(index) * 0.25;
+        let error = Some("no answer within 4s".to_owned());
         let what = What::AppSample {
             app: app.to_string(),
             ok: false,
@@ -695,10 +692,8 @@ fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
     story = story.owned_pod("deployment/web", 10.0, "web-b", Some("master1"), 8.0);
     story = story.fault(20.0, 20.0, Verb::Kill, "master2");
     for index in 0..80 {
-        let (at, ok) = (
-            10.25 + f64::from(index) * 0.25,
-            index < 40 || index % 2 == 0,
-        );
+        let at = 10.25 + f64::from(index) * 0.25;
+        let ok = index < 40 || index % 2 == 0;
         let error = (!ok).then(|| "no answer".to_owned());
         story = story.add(
             at,

@@ -367,7 +367,8 @@ impl Story {
 
     pub(in crate::check) fn served(self, sent: f64, took: f64, server: &str, ok: bool) -> Self {
         let error = (!ok).then(|| "no answer within 4s".to_owned());
-        let (latency_ms, server) = (took * 1000.0, Some(server.to_owned()));
+        let latency_ms = took * 1000.0;
+        let server = Some(server.to_owned());
         self.add(
             sent + took,
             What::ApiSample {

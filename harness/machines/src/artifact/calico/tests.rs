@@ -64,10 +64,8 @@ fn site(images: &[&str]) -> (Site, String) {
         b"not needed",
     );
     let archive = archive.into_inner().unwrap().finish().unwrap();
-    let (name, sum) = (
-        archive_name(VERSION),
-        format!("{:x}", Sha256::digest(&archive)),
-    );
+    let name = archive_name(VERSION);
+    let sum = format!("{:x}", Sha256::digest(&archive));
     let mut site = Site::default();
     site.files.insert(
         format!("/v{VERSION}/SHA256SUMS"),
@@ -180,10 +178,8 @@ async fn damaged_folders_in_the_cache_are_replaced() {
     let (_temp, cache) = cache();
     let (site, sum) = site(&["cni", "node"]);
     let (url, site) = site.serve();
-    let (name, folder) = (
-        format!("{}-v{VERSION}", cache::site_name(&url)),
-        cache.folder("calico"),
-    );
+    let name = format!("{}-v{VERSION}", cache::site_name(&url));
+    let folder = cache.folder("calico");
     // An interrupted attempt left another archive, and the release lacks its images.
     create_folder(&folder.join(format!("{name}.part"))).unwrap();
     std::fs::write(

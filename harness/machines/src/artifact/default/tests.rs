@@ -34,7 +34,8 @@ fn site(is_up: bool) -> String {
 async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) -> String {
     let temp = tempfile::tempdir().unwrap();
     let cache = Cache::at(temp.path());
-    let (kubernetes, etcd) = (site(kubernetes), site(etcd));
+    let kubernetes = site(kubernetes);
+    let etcd = site(etcd);
     for name in cached {
         match name.split_once(' ').unwrap() {
             ("etcd", version) => fake_etcd(
@@ -119,10 +120,8 @@ async fn the_default_is_the_newest_proven_release_of_the_first_source_that_can_b
 
 #[test]
 fn help_and_documentation_name_the_default_versions() {
-    let (newest, conda) = (
-        Release::newest(|_| true),
-        Release::newest(|release| release.conda_forge),
-    );
+    let newest = Release::newest(|_| true);
+    let conda = Release::newest(|release| release.conda_forge);
     let short = format!("{newest}, or {conda} or 1.20.2 if it cannot be downloaded");
     let long = format!(
         "{newest}. If that cannot be downloaded, you get {conda}, and as a last resort 1.20.2."

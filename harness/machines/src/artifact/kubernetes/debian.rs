@@ -32,14 +32,10 @@ pub(super) async fn build(wanted: &Wanted, context: &Context) -> Result<PathBuf>
         return Err(ArtifactError::Unavailable(format!("has {VERSION}")));
     }
     // The name of the folder changes with the script.
-    let (folder, name) = (
-        cache.folder("kubernetes"),
-        format!("debian-{:.8x}", Sha256::digest(SCRIPT)),
-    );
-    let (work, out) = (
-        folder.join(format!("{name}.work")),
-        folder.join(format!("{name}-v{VERSION}")),
-    );
+    let folder = cache.folder("kubernetes");
+    let name = format!("debian-{:.8x}", Sha256::digest(SCRIPT));
+    let work = folder.join(format!("{name}.work"));
+    let out = folder.join(format!("{name}-v{VERSION}"));
     if out.is_dir() {
         return Ok(out);
     }
@@ -115,7 +111,8 @@ mod tests {
     #[test]
     fn the_package_is_built_with_debians_go_and_not_with_the_hosts() {
         let temp = tempfile::tempdir().unwrap();
-        let (bin, out) = (temp.path().join("bin"), temp.path().join("out"));
+        let bin = temp.path().join("bin");
+        let out = temp.path().join("out");
         std::fs::create_dir(&bin).unwrap();
         let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/artifact/kubernetes");
         for name in ["apt-get", "apt-cache", "dpkg", "go"] {

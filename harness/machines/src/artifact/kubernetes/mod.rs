@@ -217,7 +217,8 @@ async fn ask_version(folder: &Path, cancel: &CancellationToken) -> Result<Versio
     let kubelet = kubelet
         .map_err(ArtifactError::command("get the version of kubelet"))?
         .stdout;
-    let (kubeadm, kubelet) = (kubeadm.trim(), kubelet.trim());
+    let kubeadm = kubeadm.trim();
+    let kubelet = kubelet.trim();
     let same = kubelet.strip_prefix("Kubernetes ") == Some(kubeadm);
     parse_version(kubeadm).filter(|_| same).ok_or_else(|| {
         let problem = format!(
@@ -309,7 +310,8 @@ pub(super) mod tests {
     #[tokio::test]
     async fn a_release_in_the_cache_is_inspected_once_and_a_folder_every_time() {
         let folder = tempfile::tempdir().unwrap();
-        let (bin, cancel) = (folder.path().join("bin"), CancellationToken::new());
+        let bin = folder.path().join("bin");
+        let cancel = CancellationToken::new();
         fake_programs(&bin, "1.20.2");
         let first = Kubernetes::in_cache(&bin, &cancel).await.unwrap();
         assert_eq!(first.programs.version.to_string(), "1.20.2");

@@ -145,7 +145,8 @@ impl Form {
             .iter()
             .chain(own.iter().copied().flatten())
             .copied();
-        let (tree, images) = (tree_key(), software.images().join("\n"));
+        let tree = tree_key();
+        let images = software.images().join("\n");
         let sums = software
             .programs()
             .flat_map(|(_, programs)| &programs.sha256);
@@ -282,8 +283,10 @@ pub(crate) async fn image_id(
 
 /// Builds the Debian tree that images are made from, unless it is in the cache.
 pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, ArtifactError> {
-    let (folder, name) = (context.cache.folder(NODE), tree_name());
-    let (out, work) = (folder.join(&name), folder.join(format!("{name}.work")));
+    let folder = context.cache.folder(NODE);
+    let name = tree_name();
+    let out = folder.join(&name);
+    let work = folder.join(format!("{name}.work"));
     if out.is_dir() {
         return Ok(out);
     }

@@ -47,7 +47,8 @@ fn site(version: &str, programs: &[&str]) -> Site {
     let files = programs
         .iter()
         .map(|name| (format!("{folder}/{name}"), program(name, version)));
-    let (content, name) = (archive(files), format!("{folder}.tar.gz"));
+    let content = archive(files);
+    let name = format!("{folder}.tar.gz");
     let mut sums = Vec::new();
     writeln!(
         sums,

@@ -76,14 +76,13 @@ async fn daemon(host: &Host) -> Finding {
 
 /// Checks the controllers of cgroup v1 and v2 together. `None` if neither can be read.
 fn control_groups(host: &Host) -> Option<Finding> {
-    let (v1, v2) = (
-        host.read("/proc/cgroups"),
-        host.read("/sys/fs/cgroup/cgroup.controllers"),
-    );
+    let v1 = host.read("/proc/cgroups");
+    let v2 = host.read("/sys/fs/cgroup/cgroup.controllers");
     if v1.is_none() && v2.is_none() {
         return None;
     }
-    let (v1, v2) = (v1.unwrap_or_default(), v2.unwrap_or_default());
+    let v1 = v1.unwrap_or_default();
+    let v2 = v2.unwrap_or_default();
     // The columns are: name, hierarchy, number of groups, enabled.
     let enabled = v1
         .lines()

@@ -80,7 +80,8 @@ fn version_in(output: &str) -> Option<Version> {
 }
 
 fn known(version: &Version) -> Finding {
-    let (part, (oldest, newest)) = ("VirtualBox", KNOWN);
+    let part = "VirtualBox";
+    let (oldest, newest) = KNOWN;
     if *version < oldest {
         let found = format!("VirtualBox {version} is too old");
         Finding::new(

@@ -14,7 +14,8 @@ const SINCE: Version = Version::new(6, 1, 28);
 const DEFAULT: &str = "192.168.56.0/21";
 
 pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> Finding {
-    let (part, allowed) = ("host-only network", allowed(host));
+    let part = "host-only network";
+    let allowed = allowed(host);
     if *version < SINCE || allowed.iter().any(|range| range.contains(&network)) {
         return Finding::ok(part, format!("{network} is allowed"));
     }

@@ -26,10 +26,8 @@ fn share(
 ) -> f64 {
     let trial = |seed: &u64| {
         let mut noise = Noise::new(*seed);
-        let (before, after) = (
-            noise.rows(sizes.0, IDS.len(), 1.0),
-            noise.rows(sizes.1, IDS.len(), factor),
-        );
+        let before = noise.rows(sizes.0, IDS.len(), 1.0);
+        let after = noise.rows(sizes.1, IDS.len(), factor);
         condition(&compare(&of(&before, 1), None, &of(&after, 2)).unwrap())
     };
     (0..trials).filter(trial).count() as f64 / trials as f64

@@ -37,8 +37,10 @@ const SCRIPT: &str = include_str!("report.js");
 
 /// The page of a run.
 pub fn html(log: &Log) -> Result<String, minijinja::Error> {
-    let (summary, history) = (Summary::of(&log.events), History::of(&log.events));
-    let (started, end) = (summary.run.started, summary.run.seconds.max(f64::EPSILON));
+    let summary = Summary::of(&log.events);
+    let history = History::of(&log.events);
+    let started = summary.run.started;
+    let end = summary.run.seconds.max(f64::EPSILON);
     let requests = history.requests.iter();
     let requests = requests.map(|it| {
         (

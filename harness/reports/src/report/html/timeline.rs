@@ -471,7 +471,8 @@ mod tests {
 
     /// The bars of all rows of a machine: row, start, end, label.
     fn bars(events: &[Event], machine: &str) -> Vec<(String, f64, f64, String)> {
-        let (summary, history) = (Summary::of(events), History::of(events));
+        let summary = Summary::of(events);
+        let history = History::of(events);
         let lanes = lanes(events, &history, &summary.spans, summary.run.seconds);
         let lane = lanes.into_iter().find(|lane| lane.name == machine).unwrap();
         let bars = |row: Row| {
@@ -514,10 +515,8 @@ mod tests {
                 log.machine(0.5, machine, State::Running);
             }
             for (at, machine) in [(2.0, Some("m1")), (7.0, Some("m2")), (9.0, None)] {
-                let (component, holder) = (
-                    "kube-scheduler".to_owned(),
-                    machine.unwrap_or_default().to_owned(),
-                );
+                let component = "kube-scheduler".to_owned();
+                let holder = machine.unwrap_or_default().to_owned();
                 let machine = machine.map(str::to_owned);
                 log.add(
                     at,
