@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use semver::Version;
+use tokio_util::sync::CancellationToken;
 
 use super::cache::keep;
 use super::context::Context;
@@ -44,75 +45,86 @@ pub(super) async fn install(
     let temp = temp.map_err(ArtifactError::file("create a folder in", &folder))?;
     let work = temp.path();
     let kept = temp.path().join("bin");
-    let failed = |what: &str| {
-        let what = format!("{what} {}", packages.join(" "));
-        move |error: crate::process::ProcessError| match ArtifactError::command(&what)(error) {
-            ArtifactError::Cancelled => ArtifactError::Cancelled,
-            error => ArtifactError::Unavailable(error.to_string()),
-        }
-    };
     context.span().progress(format!(
         "downloading {} with {client}",
         packages.join(" and ")
     ));
-    let command = Command::new(client).deadline(DEADLINE);
-    let environment = work.join("environment");
-    let bin = if client == "pixi" {
-        let specs = packages.iter().flat_map(|package| ["--spec", package]);
-        let command = command
-            .args(["exec", "--quiet", "--channel", CHANNEL])
-            .args(specs);
-        let find = command
-            .args(["--", "sh", "-c", "command -v \"$0\"", programs[0]])
-            .env("PIXI_CACHE_DIR", work);
-        let found = find.run_async(cancel).await.map_err(failed("download"))?;
-        Path::new(found.stdout.trim())
-            .parent()
-            .map(Path::to_owned)
-            .unwrap_or_default()
-    } else {
-        let command = command.args([
-            "create",
-            "--yes",
-            "--quiet",
-            "--override-channels",
-            "--channel",
-            CHANNEL,
-        ]);
-        let command = command
-            .arg("--prefix")
-            .arg(&environment)
-            .args(packages)
-            .env("CONDA_PKGS_DIRS", work.join("packages"));
-        command
-            .run_async(cancel)
-            .await
-            .map_err(failed("download"))?;
-        environment.join("bin")
+    let download = Download {
+        client,
+        packages,
+        work,
+        cancel,
     };
-    let files: Vec<PathBuf> = programs.iter().map(|name| bin.join(name)).collect();
-    let install = Command::new("install")
-        .args(["-D", "-m", "755", "-t"])
-        .arg(&kept)
-        .args(files);
-    install
-        .run_async(cancel)
-        .await
-        .map_err(failed("copy the programs of"))?;
-    if client != "pixi" {
-        // Clients keep a list of all environments.
-        let remove = Command::new(client)
-            .args(["env", "remove", "--yes", "--quiet", "--prefix"])
-            .arg(&environment);
-        remove
-            .run_async(cancel)
-            .await
-            .map_err(failed("remove the environment of"))?;
+    if client == "pixi" {
+        download.copy_with_pixi(programs, &kept).await?;
+    } else {
+        download.copy_with_conda(programs, &kept).await?;
     }
     let release = folder.join(format!("{CHANNEL}-v{}", version(&kept).await?));
     match keep(&kept, &release, CHANNEL) {
         Err(error) if !release.is_dir() => Err(error),
         // Another process may have been faster.
         _ => Ok(release),
+    }
+}
+
+/// Packages that are downloaded to a temporary folder.
+struct Download<'a> {
+    client: &'a str,
+    packages: &'a [String],
+    work: &'a Path,
+    cancel: &'a CancellationToken,
+}
+
+impl Download<'_> {
+    async fn copy_with_pixi(&self, programs: &[&str], to: &Path) -> Result<()> {
+        let find = Command::new(self.client)
+            .args(["exec", "--quiet", "--channel", CHANNEL])
+            .args(self.packages.iter().flat_map(|package| ["--spec", package]))
+            .args(["--", "sh", "-c", "command -v \"$0\"", programs[0]])
+            .env("PIXI_CACHE_DIR", self.work)
+            .deadline(DEADLINE);
+        let found = self.run("download", find).await?;
+        let bin = Path::new(found.trim()).parent().unwrap_or(Path::new(""));
+        self.copy(programs, bin, to).await
+    }
+
+    async fn copy_with_conda(&self, programs: &[&str], to: &Path) -> Result<()> {
+        let environment = self.work.join("environment");
+        let create = Command::new(self.client)
+            .args(["create", "--yes", "--quiet", "--override-channels"])
+            .args(["--channel", CHANNEL, "--prefix"])
+            .arg(&environment)
+            .args(self.packages)
+            .env("CONDA_PKGS_DIRS", self.work.join("packages"))
+            .deadline(DEADLINE);
+        self.run("download", create).await?;
+        self.copy(programs, &environment.join("bin"), to).await?;
+        // Clients keep a list of all environments.
+        let remove = Command::new(self.client)
+            .args(["env", "remove", "--yes", "--quiet", "--prefix"])
+            .arg(&environment);
+        self.run("remove the environment of", remove).await?;
+        Ok(())
+    }
+
+    async fn copy(&self, programs: &[&str], from: &Path, to: &Path) -> Result<()> {
+        let install = Command::new("install")
+            .args(["-D", "-m", "755", "-t"])
+            .arg(to)
+            .args(programs.iter().map(|name| from.join(name)));
+        self.run("copy the programs of", install).await?;
+        Ok(())
+    }
+
+    /// Returns the standard output. If the command fails, the next source may have the packages.
+    async fn run(&self, what: &str, command: Command) -> Result<String> {
+        let what = format!("{what} {}", self.packages.join(" "));
+        let output = command.run_async(self.cancel).await;
+        match output.map_err(ArtifactError::command(&what)) {
+            Ok(output) => Ok(output.stdout),
+            Err(ArtifactError::Cancelled) => Err(ArtifactError::Cancelled),
+            Err(error) => Err(ArtifactError::Unavailable(error.to_string())),
+        }
     }
 }

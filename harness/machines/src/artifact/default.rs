@@ -82,12 +82,37 @@ struct DefaultSources<'a> {
 
 impl DefaultSources<'_> {
     async fn decide(&self, context: &Context) -> Result<DefaultKubernetes> {
+        if let Some(earlier) = self.downloaded_earlier(context).await? {
+            return Ok(earlier);
+        }
         let newest = Release::newest(|_| true);
-        let on_conda = Release::newest(|release| release.conda_forge);
+        match self.newest_patch(newest, &context.cancel).await {
+            Ok(version) => Ok(DefaultKubernetes {
+                version: version.into(),
+                source: SoftwareSource::Upstream,
+                reason: format!("the default version, from {}", self.kubernetes),
+            }),
+            Err(ArtifactError::Unavailable(error)) => {
+                Ok(self.without_upstream(&format!("{newest} cannot be downloaded ({error})")))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The newest release of upstream or else of conda-forge, if it is in the cache.
+    async fn downloaded_earlier(&self, context: &Context) -> Result<Option<DefaultKubernetes>> {
         let site = cache::site_name(self.kubernetes);
         for (source, folder, release) in [
-            (SoftwareSource::Upstream, site.as_str(), newest),
-            (SoftwareSource::CondaForge, conda::CHANNEL, on_conda),
+            (
+                SoftwareSource::Upstream,
+                site.as_str(),
+                Release::newest(|_| true),
+            ),
+            (
+                SoftwareSource::CondaForge,
+                conda::CHANNEL,
+                newest_on_conda(),
+            ),
         ] {
             let wanted = KubernetesVersion {
                 release,
@@ -95,51 +120,41 @@ impl DefaultSources<'_> {
             };
             if let Some(version) = downloaded(&wanted, folder, context).await? {
                 let reason = format!(
-                    "downloaded earlier from {source}. To look for a newer one, run `quorate fetch --kubernetes-from upstream`"
+                    "downloaded earlier from {source}. To look for a newer one, run \
+                     `quorate fetch --kubernetes-from upstream`"
                 );
-                return Ok(DefaultKubernetes {
+                return Ok(Some(DefaultKubernetes {
                     version,
                     source,
                     reason,
-                });
+                }));
             }
         }
-        let unavailable = match self.newest_patch(newest, &context.cancel).await {
-            Ok(version) => {
-                let version = version.into();
-                let reason = format!("the default version, from {}", self.kubernetes);
-                return Ok(DefaultKubernetes {
-                    version,
-                    source: SoftwareSource::Upstream,
-                    reason,
-                });
-            }
-            Err(ArtifactError::Unavailable(error)) => {
-                format!("{newest} cannot be downloaded ({error})")
-            }
-            Err(error) => return Err(error),
-        };
+        Ok(None)
+    }
+
+    /// What to use if the newest release cannot be downloaded.
+    fn without_upstream(&self, why: &str) -> DefaultKubernetes {
+        let on_conda = newest_on_conda();
         if self.has_conda {
-            let version = KubernetesVersion {
-                release: on_conda,
-                exact: None,
-            };
-            let reason = format!("the newest one on conda-forge, because {unavailable}");
-            return Ok(DefaultKubernetes {
-                version,
+            return DefaultKubernetes {
+                version: KubernetesVersion {
+                    release: on_conda,
+                    exact: None,
+                },
                 source: SoftwareSource::CondaForge,
-                reason,
-            });
+                reason: format!("the newest one on conda-forge, because {why}"),
+            };
         }
-        let reason = format!(
-            "built from Debian's source package, because {unavailable}. This takes several minutes the first time. With \
-             micromamba, mamba, conda or pixi on this host, you get {on_conda} in seconds"
-        );
-        Ok(DefaultKubernetes {
+        DefaultKubernetes {
             version: debian::VERSION.into(),
             source: SoftwareSource::Debian,
-            reason,
-        })
+            reason: format!(
+                "built from Debian's source package, because {why}. This takes several minutes \
+                 the first time. With micromamba, mamba, conda or pixi on this host, you get \
+                 {on_conda} in seconds"
+            ),
+        }
     }
 
     /// The newest patch release on the download site. Fails if the etcd that it needs cannot be
@@ -153,6 +168,10 @@ impl DefaultSources<'_> {
         .await?;
         Ok(version)
     }
+}
+
+fn newest_on_conda() -> &'static Release {
+    Release::newest(|release| release.conda_forge)
 }
 
 /// The newest patch release in the cache, if the etcd that it needs can be had without a download.

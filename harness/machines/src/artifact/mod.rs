@@ -95,10 +95,8 @@ impl SoftwareRequest {
         let mut sources = self.sources.kubernetes_from.clone();
         if let Some(default) = self.default_kubernetes(&context.cancel).await? {
             context.recorder.notice(default.to_string());
-            (version, sources) = (
-                Some(default.version),
-                vec![default.source, SoftwareSource::Cache],
-            );
+            version = Some(default.version);
+            sources = vec![default.source, SoftwareSource::Cache];
         }
         if let (Some(version), Some(upgrade)) = (&version, &self.upgrade) {
             // Fails before anything is downloaded or built.

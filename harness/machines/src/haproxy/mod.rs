@@ -321,6 +321,17 @@ impl<'a> Section<'a> {
         self.all(&["server"]).filter(|line| line.words.len() > 2)
     }
 
+    /// The lines of the servers, and the line with their defaults.
+    fn server_lines(&self) -> impl Iterator<Item = &ConfigLine<'a>> {
+        self.servers().chain(self.setting(&["default-server"]))
+    }
+
+    /// The first of those lines with an option.
+    fn server_with(&self, option: &str) -> Option<&ConfigLine<'a>> {
+        self.server_lines()
+            .find(|line| line.words.contains(&option))
+    }
+
     /// The last line with a setting here, or else in the `defaults`.
     fn setting(&self, words: &[&str]) -> Option<&ConfigLine<'a>> {
         self.all(words).last().or_else(|| {
@@ -395,15 +406,24 @@ fn frontend<'a, 'b>(
                 .any(|line| line.words == [keyword, api.name])
         })
     };
-    always_used("default_backend").or_else(|| always_used("use_backend")).ok_or_else(|| {
-        let used = |section: &'a Section<'b>| section.all(&["use_backend", api.name]).next().map(|line| (section, line));
-        if let Some((section, line)) = sections.iter().find_map(used) {
-            let problem = "clients of the test cluster use its address, not the host names of yours, so this condition may never be true";
-            return bad(line.at, problem, format!("write `default_backend {}` in `frontend {}`", api.name, section.name));
+    if let Some(frontend) = always_used("default_backend").or_else(|| always_used("use_backend")) {
+        return Ok(frontend);
+    }
+    let name = api.name;
+    for section in sections {
+        if let Some(line) = section.all(&["use_backend", name]).next() {
+            let problem = "clients of the test cluster use its address, not the host names of \
+                           yours, so this condition may never be true";
+            let fix = format!(
+                "write `default_backend {name}` in `frontend {}`",
+                section.name
+            );
+            return Err(bad(line.at, problem, fix));
         }
-        let problem = format!("no frontend always uses the backend `{}` with the API servers", api.name);
-        bad(api.at, problem, format!("write `default_backend {}` in a frontend", api.name))
-    })
+    }
+    let problem = format!("no frontend always uses the backend `{name}` with the API servers");
+    let fix = format!("write `default_backend {name}` in a frontend");
+    Err(bad(api.at, problem, fix))
 }
 
 /// Fails if clients of the API cannot use this frontend. Returns its port.
@@ -575,75 +595,70 @@ fn check_names(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
 
 /// Fails if the masters would never count as alive, or nobody could use them.
 fn check_servers(sections: &[Section<'_>], api: &Section<'_>) -> Result<(), BadHaproxy> {
-    let servers = || api.servers().chain(api.setting(&["default-server"]));
-    let find = |option: &str| servers().find(|line| line.words.contains(&option));
-    let problem =
-        "HAProxy would wrap the TLS of its clients in its own, which API servers do not understand";
-    refuse(find("ssl"), problem, "write `check-ssl` instead of `ssl`")?;
-    let proxy = find("send-proxy").or_else(|| find("send-proxy-v2"));
     refuse(
-        proxy,
+        api.server_with("ssl"),
+        "HAProxy would wrap the TLS of its clients in its own, which API servers do not understand",
+        "write `check-ssl` instead of `ssl`",
+    )?;
+    refuse(
+        api.server_with("send-proxy")
+            .or_else(|| api.server_with("send-proxy-v2")),
         "API servers do not understand the PROXY protocol",
         "remove `send-proxy`",
     )?;
-    let other_port = |line: &&ConfigLine<'_>| {
-        let own = line
-            .words
-            .get(2)
-            .and_then(|address| port(address))
-            .unwrap_or(API_PORT);
-        option(line, "port").is_some_and(|checked| checked.parse() != Ok(own))
-    };
-    let problem = "the masters of the test cluster do not listen on the port of this health check";
     refuse(
-        servers().find(other_port),
-        problem,
+        api.server_lines().find(|line| checks_another_port(line)),
+        "the masters of the test cluster do not listen on the port of this health check",
         "remove `port` and its number",
     )?;
-    let is_unverified = |line: &ConfigLine<'_>| {
-        line.words.contains(&"verify") || line.words == ["ssl-server-verify", "none"]
-    };
-    let global = sections
-        .iter()
-        .filter(|section| section.kind == "global")
-        .flat_map(|section| &section.lines);
-    if !servers().chain(global).any(is_unverified) {
-        let problem = "HAProxy has no authority with which it could verify the API servers";
-        refuse(
-            find("check-ssl"),
-            problem,
-            "write `verify none` after `check-ssl`",
-        )?;
-    }
-    let has_secret = |line: &&ConfigLine<'_>| {
-        (line.words[0].ends_with("check") || line.words[0] == "option")
-            && line
-                .words
-                .iter()
-                .any(|word| word.starts_with("Authorization"))
-    };
-    let problem = "the test cluster does not know the token of this health check";
     refuse(
-        api.lines.iter().find(has_secret),
-        problem,
+        api.server_with("check-ssl")
+            .filter(|_| !sets_verification(sections, api)),
+        "HAProxy has no authority with which it could verify the API servers",
+        "write `verify none` after `check-ssl`",
+    )?;
+    refuse(
+        api.lines.iter().find(|line| checks_with_token(line)),
+        "the test cluster does not know the token of this health check",
         "remove the header: `/readyz` needs none",
     )?;
-    let connects = api
-        .setting(&["http-check", "connect"])
-        .is_some_and(|line| line.words.contains(&"ssl"));
-    if api.check() == Some("httpchk")
-        && find("check").is_some()
-        && find("check-ssl").is_none()
-        && !connects
-    {
-        let problem = "this health check uses no TLS, so API servers answer it with an error";
-        refuse(
-            api.setting(&["option", "httpchk"]),
-            problem,
-            "add `check-ssl verify none` to the `server` lines",
-        )?;
-    }
-    Ok(())
+    refuse(
+        api.setting(&["option", "httpchk"])
+            .filter(|_| checks_without_tls(api)),
+        "this health check uses no TLS, so API servers answer it with an error",
+        "add `check-ssl verify none` to the `server` lines",
+    )
+}
+
+fn checks_another_port(server: &ConfigLine<'_>) -> bool {
+    let own = server.words.get(2).and_then(|address| port(address));
+    let own = own.unwrap_or(API_PORT);
+    option(server, "port").is_some_and(|checked| checked.parse() != Ok(own))
+}
+
+/// Whether the file says how to verify the certificates of these servers.
+fn sets_verification(sections: &[Section<'_>], api: &Section<'_>) -> bool {
+    let sets = |line: &ConfigLine<'_>| {
+        line.words.contains(&"verify") || line.words == ["ssl-server-verify", "none"]
+    };
+    let mut global = sections.iter().filter(|section| section.kind == "global");
+    api.server_lines().any(sets) || global.any(|section| section.lines.iter().any(sets))
+}
+
+fn checks_with_token(line: &ConfigLine<'_>) -> bool {
+    let is_check = line.words[0].ends_with("check") || line.words[0] == "option";
+    is_check
+        && line
+            .words
+            .iter()
+            .any(|word| word.starts_with("Authorization"))
+}
+
+fn checks_without_tls(api: &Section<'_>) -> bool {
+    let connect = api.setting(&["http-check", "connect"]);
+    let has_tls = api.server_with("check-ssl").is_some()
+        || connect.is_some_and(|line| line.words.contains(&"ssl"));
+    api.check() == Some("httpchk") && api.server_with("check").is_some() && !has_tls
 }
 
 /// Fails if a duration cannot be read, or a file is not on the balancer of the test cluster.
@@ -847,7 +862,7 @@ impl fmt::Display for Behavior {
                 None => write!(f, ", no timeout {name}")?,
             }
         }
-        let Some((check, [least, most])) = check.zip(self.time_to_notice()) else {
+        let Some((check, [least, most])) = check.as_ref().zip(self.time_to_notice()) else {
             return write!(
                 f,
                 ". It does not check servers, so a dead master gets new connections for ever"

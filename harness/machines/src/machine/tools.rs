@@ -24,18 +24,19 @@ const TOOLS: &[(&str, &str, &str)] = &[
 
 /// Checks the tools that every provider needs.
 pub(super) fn findings(host: &Host) -> Vec<Finding> {
-    let check = |(tool, package, purpose): &(&str, &str, &str)| match host.has(tool) {
-        true => Finding::ok(tool, "installed"),
-        false => {
-            let found = format!("{tool} is not on the PATH; Quorate needs it to {purpose}");
-            let fix = match *tool {
-                "vagrant" => format!(
-                    "install it from {VAGRANT_SITE}, or on Debian 12 and 13 with `sudo apt-get install vagrant`"
-                ),
-                _ => install(package),
-            };
-            Finding::new(tool, Status::Missing, found, fix)
+    let check = |&(tool, package, purpose): &(&str, &str, &str)| {
+        if host.has(tool) {
+            return Finding::ok(tool, "installed");
         }
+        let found = format!("{tool} is not on the PATH; Quorate needs it to {purpose}");
+        let fix = match tool {
+            "vagrant" => format!(
+                "install it from {VAGRANT_SITE}, or on Debian 12 and 13 with \
+                 `sudo apt-get install vagrant`"
+            ),
+            _ => install(package),
+        };
+        Finding::new(tool, Status::Missing, found, fix)
     };
     TOOLS.iter().map(check).collect()
 }

@@ -337,19 +337,7 @@ impl History {
             } => _ = self.daemon_sets.remove(name),
             What::ComponentLease {
                 component, machine, ..
-            } => {
-                match machine {
-                    Some(machine) => self.leaders.insert(component.clone(), machine.clone()),
-                    None => self.leaders.remove(component),
-                };
-                if self
-                    .leaders_since
-                    .last()
-                    .is_none_or(|(_, leaders)| *leaders != self.leaders)
-                {
-                    self.leaders_since.push((event.wall, self.leaders.clone()));
-                }
-            }
+            } => self.leader(event.wall, component, machine.as_deref()),
             What::VirtualAddress { machine, held } => {
                 self.addressed
                     .insert(machine.clone(), Seen::new(event.at, held));
@@ -366,32 +354,9 @@ impl History {
                 of,
                 connected,
                 error,
-            } => {
-                let listing = self.listed.entry(of.clone()).or_default();
-                if *connected {
-                    *listing = Listing {
-                        at: Some(event.at),
-                        ..Listing::default()
-                    };
-                } else {
-                    // Every attempt to reconnect reports an error again.
-                    self.watch_cuts += usize::from(listing.cut.is_none());
-                    listing.cut.get_or_insert(event.at);
-                    listing.error = error.as_ref().map(|error| Seen::new(event.at, error));
-                }
-            }
+            } => self.watch(event.at, of, *connected, error.as_ref()),
             What::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
-            What::AppSample { app, .. } => {
-                // A client that is frozen or shut down with its machine measures nothing.
-                let off = self
-                    .power_faults(app)
-                    .map(|fault| (fault.begun, fault.over.unwrap_or(f64::INFINITY)));
-                let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
-                self.apps
-                    .entry(app.clone())
-                    .or_default()
-                    .extend(Request::of(event, &pauses));
-            }
+            What::AppSample { app, .. } => self.app_request(event, app),
             What::Unsent { client, doubt } => {
                 self.unsent
                     .entry(client.clone())
@@ -402,7 +367,7 @@ impl History {
             What::Etcd(etcd) => self.etcd(event.at, etcd),
             What::EtcdHash(hash) => self.hash = Some(Seen::new(event.at, hash)),
             What::Readyz(server) => {
-                Seen::new(event.at, server).replace(&server.machine, &mut self.servers)
+                Seen::new(event.at, server).replace(&server.machine, &mut self.servers);
             }
             What::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
             What::WritesAudit(audit) => self.audit = Some(Seen::new(event.at, audit)),
@@ -440,6 +405,46 @@ impl History {
         {
             requests.retain_mut(|request| request.survives(from, to));
         }
+    }
+
+    fn leader(&mut self, wall: Timestamp, component: &str, machine: Option<&str>) {
+        match machine {
+            Some(machine) => self
+                .leaders
+                .insert(component.to_owned(), machine.to_owned()),
+            None => self.leaders.remove(component),
+        };
+        let before = self.leaders_since.last().map(|(_, leaders)| leaders);
+        if before != Some(&self.leaders) {
+            self.leaders_since.push((wall, self.leaders.clone()));
+        }
+    }
+
+    fn watch(&mut self, at: f64, of: &str, connected: bool, error: Option<&String>) {
+        let listing = self.listed.entry(of.to_owned()).or_default();
+        if connected {
+            *listing = Listing {
+                at: Some(at),
+                ..Listing::default()
+            };
+            return;
+        }
+        // Every attempt to reconnect reports an error again.
+        if listing.cut.is_none() {
+            listing.cut = Some(at);
+            self.watch_cuts += 1;
+        }
+        listing.error = error.map(|error| Seen::new(at, error));
+    }
+
+    fn app_request(&mut self, event: &Event, app: &str) {
+        // A client that is frozen or shut down with its machine measures nothing.
+        let off = self
+            .power_faults(app)
+            .map(|fault| (fault.begun, fault.over.unwrap_or(f64::INFINITY)));
+        let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
+        let requests = self.apps.entry(app.to_owned()).or_default();
+        requests.extend(Request::of(event, &pauses));
     }
 
     fn node(&mut self, at: f64, name: &str, ready: Ready, reason: &str) {

@@ -55,117 +55,91 @@ impl Allow {
     }
 }
 
+/// How a figure is judged. It may get worse by the larger of a percentage and an absolute amount.
+#[derive(Clone, Copy)]
+struct Rule {
+    unit: Unit,
+    worse: Worse,
+    allow: Allow,
+}
+
+impl Rule {
+    const fn higher_is_worse(unit: Unit, percent: f64, at_least: f64) -> Self {
+        Self {
+            unit,
+            worse: Worse::Higher,
+            allow: Allow { percent, at_least },
+        }
+    }
+
+    fn of(name: Name) -> Self {
+        let seconds = |percent, at_least| Self::higher_is_worse(Unit::Seconds, percent, at_least);
+        match name {
+            Name::CommandToFirstFault | Name::BringUp | Name::LastCheckToExit => seconds(25.0, 5.0),
+            // A node that becomes NotReady sooner is not better: shorter network problems would
+            // then make it NotReady, too.
+            Name::FaultToNotReady => Self {
+                worse: Worse::Either,
+                ..seconds(20.0, 3.0)
+            },
+            Name::HealToReady | Name::AllWellAgain => seconds(25.0, 3.0),
+            Name::LeaseRenewal => seconds(25.0, 1.0),
+            Name::FaultToNewLeader | Name::FaultToNewHolder => seconds(50.0, 2.0),
+        }
+    }
+}
+
+const OUTAGE: Rule = Rule::higher_is_worse(Unit::Seconds, 25.0, 1.0);
+const FAILED_REQUESTS: Rule = Rule::higher_is_worse(Unit::Percent, 25.0, 1.0);
+const MEDIAN_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 25.0, 10.0);
+const P99_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 50.0, 100.0);
+const WATCHES_CUT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
+/// A write or a watch that hangs is only given up after some seconds.
+const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
+
 /// All figures of a run, in display order. Their names are for example `bring-up` or
 /// `step-3.fault-to-not-ready`.
 pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
-    let mut figures: IndexMap<String, BaselineEntry> = IndexMap::new();
-    let mut add = |id: String, unit, value: f64, worse, percent, at_least| {
-        let allow = Allow { percent, at_least };
-        let new = || BaselineEntry {
-            unit,
-            worse,
-            allow,
-            samples: FlowSeq(vec![Some(value)]),
-        };
-        let sample = &mut figures.entry(id).or_insert_with(new).samples.0[0];
+    let mut figures = IndexMap::new();
+    let mut add = |id: &str, value: f64, rule: Rule| {
+        let entry = figures
+            .entry(id.to_owned())
+            .or_insert_with(|| BaselineEntry {
+                unit: rule.unit,
+                worse: rule.worse,
+                allow: rule.allow,
+                samples: FlowSeq(vec![Some(value)]),
+            });
         // If a step acts on several machines, the slowest counts: a random target may differ in
         // every run.
+        let sample = &mut entry.samples.0[0];
         *sample = sample.map(|other| other.max(value));
     };
     for number in &summary.numbers {
-        // A node that becomes NotReady sooner is not better: shorter network problems would then
-        // make it NotReady, too.
-        let (worse, percent, at_least) = match number.name {
-            Name::CommandToFirstFault | Name::BringUp | Name::LastCheckToExit => {
-                (Worse::Higher, 25.0, 5.0)
-            }
-            Name::FaultToNotReady => (Worse::Either, 20.0, 3.0),
-            Name::HealToReady | Name::AllWellAgain => (Worse::Higher, 25.0, 3.0),
-            Name::LeaseRenewal => (Worse::Higher, 25.0, 1.0),
-            Name::FaultToNewLeader | Name::FaultToNewHolder => (Worse::Higher, 50.0, 2.0),
+        let id = match number.step {
+            Some(step) => format!("step-{}.{}", step + 1, number.name),
+            None => number.name.to_string(),
         };
-        let step = number
-            .step
-            .map(|step| format!("step-{}.", step + 1))
-            .unwrap_or_default();
-        add(
-            format!("{step}{}", number.name),
-            Unit::Seconds,
-            number.seconds,
-            worse,
-            percent,
-            at_least,
-        );
+        add(&id, number.seconds, Rule::of(number.name));
     }
-    let mut add = |id: &str, unit, value, percent, at_least| {
-        add(id.to_owned(), unit, value, Worse::Higher, percent, at_least);
-    };
     if let Some(api) = &summary.api {
-        add(
-            "api.longest-outage",
-            Unit::Seconds,
-            api.longest_outage,
-            25.0,
-            1.0,
-        );
-        add(
-            "api.failed-requests",
-            Unit::Percent,
-            api.failed_percent,
-            25.0,
-            1.0,
-        );
+        add("api.longest-outage", api.longest_outage, OUTAGE);
+        add("api.failed-requests", api.failed_percent, FAILED_REQUESTS);
         if let Some(latency) = api.latency_ms {
-            add(
-                "api.median-latency",
-                Unit::Milliseconds,
-                latency.median,
-                25.0,
-                10.0,
-            );
-            add(
-                "api.p99-latency",
-                Unit::Milliseconds,
-                latency.p99,
-                50.0,
-                100.0,
-            );
+            add("api.median-latency", latency.median, MEDIAN_LATENCY);
+            add("api.p99-latency", latency.p99, P99_LATENCY);
         }
-        add(
-            "watches-cut",
-            Unit::Times,
-            summary.watch_cuts as f64,
-            50.0,
-            2.0,
-        );
+        add("watches-cut", summary.watch_cuts as f64, WATCHES_CUT);
     }
-    // A write or a watch that hangs is only given up after some seconds.
     if let Some(writes) = &summary.observed.writes {
-        add(
-            "writes.longest-gap",
-            Unit::Seconds,
-            writes.longest_gap,
-            50.0,
-            5.0,
-        );
+        add("writes.longest-gap", writes.longest_gap, GAP);
     }
     if let Some(watch) = &summary.observed.watch {
-        add(
-            "watch.longest-gap",
-            Unit::Seconds,
-            watch.longest_gap,
-            50.0,
-            5.0,
-        );
+        add("watch.longest-gap", watch.longest_gap, GAP);
     }
     for app in &summary.apps {
-        add(
-            &format!("{}.longest-outage", app.name),
-            Unit::Seconds,
-            app.requests.longest_outage,
-            25.0,
-            1.0,
-        );
+        let id = format!("{}.longest-outage", app.name);
+        add(&id, app.requests.longest_outage, OUTAGE);
     }
     figures
 }

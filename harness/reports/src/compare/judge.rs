@@ -48,15 +48,12 @@ pub fn compare(
 
 /// Only runs of one scenario can be compared.
 pub fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
-    let fix = "choose runs of one scenario; `quorate runs` lists them";
-    match before == after {
-        true => Ok(()),
-        false => Err(Problem::new(
-            format!("cannot compare scenario {after} with scenario {before}"),
-            fix,
-        )
-        .into()),
+    if before == after {
+        return Ok(());
     }
+    let problem = format!("cannot compare scenario {after} with scenario {before}");
+    let fix = "choose runs of one scenario; `quorate runs` lists them";
+    Err(Problem::new(problem, fix).into())
 }
 
 /// How often to run a scenario, so that a comparison with this baseline can find a regression.

@@ -159,12 +159,6 @@ impl Describer {
 
     /// Describes an event. Routine events have no description.
     pub(super) fn describe(&self, what: &What) -> Option<String> {
-        let because = |error: &Option<String>| {
-            error
-                .as_ref()
-                .map_or(String::new(), |it| format!(": {}", shorten(it)))
-        };
-        let member = |id: &str| self.members.get(id).cloned();
         Some(match what {
             What::Provider(Provider { name, reason }) => format!("using {name}: {reason}"),
             What::Artifact(it) => format!("using {} {} from {}", it.name, it.version, it.source),
@@ -173,10 +167,8 @@ impl Describer {
             }
             What::Machine { machine, state, .. } => format!("machine {machine} is {state}"),
             What::VirtualAddress { machine, held } => {
-                format!(
-                    "{machine} {} the virtual address",
-                    if *held { "has" } else { "does not have" }
-                )
+                let has = if *held { "has" } else { "does not have" };
+                format!("{machine} {has} the virtual address")
             }
             What::Fault {
                 verb,
@@ -228,115 +220,19 @@ impl Describer {
                 format!("{component} on {machine} is the leader")
             }
             What::ComponentLease { component, .. } => format!("{component} has no leader"),
-            What::Etcd(Etcd {
-                machine,
-                healthy: true,
-                leader: Some(leader),
-                ..
-            }) => match member(leader) {
-                Some(led) if led == *machine => format!("etcd on {machine} is the leader"),
-                led => format!(
-                    "etcd on {machine} follows {}",
-                    led.as_deref().unwrap_or("an unknown member")
-                ),
-            },
-            What::Etcd(Etcd {
-                machine,
-                healthy: true,
-                ..
-            }) => format!("etcd on {machine} is healthy"),
-            What::Etcd(Etcd {
-                machine,
-                error,
-                silence: Some(Silence::Unreached),
-                ..
-            }) => {
-                format!("etcd on {machine} cannot be reached{}", because(error))
-            }
-            What::Etcd(Etcd { machine, error, .. }) => {
-                let error = error.as_ref().map(|error| member::named(error, member));
-                format!("etcd on {machine} is not healthy{}", because(&error))
-            }
-            What::EtcdHash(EtcdHash {
-                revision, hashes, ..
-            }) if hashes
-                .values()
-                .any(|hash| Some(hash) != hashes.values().next()) =>
-            {
-                format!("etcd members have different data at revision {revision}")
-            }
-            What::Readyz(Readyz {
-                machine,
-                ready: true,
-                ..
-            }) => format!("the API server on {machine} is ready"),
-            What::Readyz(Readyz { machine, error, .. }) => {
-                format!("the API server on {machine} is not ready{}", because(error))
-            }
+            What::Etcd(etcd) => self.describe_etcd(etcd),
+            What::EtcdHash(hash) => describe_hash(hash)?,
+            What::Readyz(server) => describe_api_server(server),
             What::Watch {
                 of,
                 connected: false,
                 error,
-            } => {
-                format!("the watch on {of} was interrupted{}", because(error))
-            }
+            } => format!("the watch on {of} was interrupted{}", because(error)),
             What::Stream {
-                state: StreamState::Delivers,
-                gap,
-                ..
-            } if *gap > 0.0 => {
-                format!(
-                    "the watch on writes to the API resumed after {}",
-                    time(*gap)
-                )
-            }
-            What::Stream {
-                state: StreamState::Stalls,
-                ..
-            } => "the watch on writes to the API stalled".to_owned(),
-            What::Stream {
-                state: StreamState::Cut,
-                error,
-                ..
-            } => {
-                format!(
-                    "the watch on writes to the API was interrupted{}",
-                    because(error)
-                )
-            }
-            What::WritesAudit(WritesAudit {
-                server,
-                acknowledged,
-                lost,
-                disordered,
-                leftover,
-                ..
-            }) => {
-                let leftover = match leftover {
-                    0 => String::new(),
-                    leftover => format!(", {leftover} left over from after the snapshot"),
-                };
-                format!(
-                    "{acknowledged} acknowledged writes to the API read back from {server}: {lost} lost, {disordered} out of order{leftover}"
-                )
-            }
-            What::Test(Test {
-                check,
-                judgement: Judgement::True,
-                ..
-            }) => check.clone(),
-            What::Test(Test {
-                check,
-                judgement: Judgement::False(reason),
-                ..
-            }) => format!("not {check}: {reason}"),
-            What::Test(Test {
-                check,
-                judgement: Judgement::Unknown(doubt),
-                ..
-            }) => {
-                format!("cannot test `{check}`: {}", doubt.reason)
-            }
+                state, gap, error, ..
+            } => describe_stream(*state, *gap, error)?,
+            What::WritesAudit(audit) => describe_audit(audit),
+            What::Test(test) => describe_test(test),
             What::Unsent { client, doubt } => {
                 format!("no request for {client}: {}", shorten(&doubt.reason))
             }
@@ -357,6 +253,90 @@ impl Describer {
             _ => return None,
         })
     }
+
+    fn describe_etcd(&self, etcd: &Etcd) -> String {
+        let machine = &etcd.machine;
+        let machine_of = |id: &str| self.members.get(id).cloned();
+        if !etcd.healthy {
+            if etcd.silence == Some(Silence::Unreached) {
+                return format!(
+                    "etcd on {machine} cannot be reached{}",
+                    because(&etcd.error)
+                );
+            }
+            let error = etcd
+                .error
+                .as_ref()
+                .map(|error| member::named(error, machine_of));
+            return format!("etcd on {machine} is not healthy{}", because(&error));
+        }
+        let Some(leader) = &etcd.leader else {
+            return format!("etcd on {machine} is healthy");
+        };
+        match machine_of(leader) {
+            Some(leader) if leader == *machine => format!("etcd on {machine} is the leader"),
+            Some(leader) => format!("etcd on {machine} follows {leader}"),
+            None => format!("etcd on {machine} follows an unknown member"),
+        }
+    }
+}
+
+/// Equal hashes are routine.
+fn describe_hash(
+    EtcdHash {
+        revision, hashes, ..
+    }: &EtcdHash,
+) -> Option<String> {
+    let first = hashes.values().next()?;
+    let differ = hashes.values().any(|hash| hash != first);
+    differ.then(|| format!("etcd members have different data at revision {revision}"))
+}
+
+fn describe_api_server(server: &Readyz) -> String {
+    let subject = format!("the API server on {}", server.machine);
+    if server.ready {
+        format!("{subject} is ready")
+    } else {
+        format!("{subject} is not ready{}", because(&server.error))
+    }
+}
+
+fn describe_stream(state: StreamState, gap: f64, error: &Option<String>) -> Option<String> {
+    let change = match state {
+        StreamState::Delivers if gap > 0.0 => format!("resumed after {}", time(gap)),
+        StreamState::Stalls => "stalled".to_owned(),
+        StreamState::Cut => format!("was interrupted{}", because(error)),
+        _ => return None,
+    };
+    Some(format!("the watch on writes to the API {change}"))
+}
+
+fn describe_audit(audit: &WritesAudit) -> String {
+    let leftover = match audit.leftover {
+        0 => String::new(),
+        leftover => format!(", {leftover} left over from after the snapshot"),
+    };
+    format!(
+        "{} acknowledged writes to the API read back from {}: {} lost, {} out of order{leftover}",
+        audit.acknowledged, audit.server, audit.lost, audit.disordered
+    )
+}
+
+fn describe_test(test: &Test) -> String {
+    let check = &test.check;
+    match &test.judgement {
+        Judgement::True => check.clone(),
+        Judgement::False(reason) => format!("not {check}: {reason}"),
+        Judgement::Unknown(doubt) => format!("cannot test `{check}`: {}", doubt.reason),
+    }
+}
+
+/// The end of a sentence that gives the error, if there is one.
+fn because(error: &Option<String>) -> String {
+    match error {
+        Some(error) => format!(": {}", shorten(error)),
+        None => String::new(),
+    }
 }
 
 /// An error message without the layers that client libraries add.
@@ -375,13 +355,11 @@ pub(super) fn shorten(error: &str) -> String {
         .filter_map(|suffix| error.find(suffix))
         .min()
         .unwrap_or(error.len());
-    without_number(
-        &PREFIXES
-            .iter()
-            .fold(error[..end].to_owned(), |error, prefix| {
-                error.replace(prefix, "")
-            }),
-    )
+    let mut error = error[..end].to_owned();
+    for prefix in PREFIXES {
+        error = error.replace(prefix, "");
+    }
+    without_number(&error)
 }
 
 #[cfg(test)]

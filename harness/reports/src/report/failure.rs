@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::slice;
 
 use super::cause::{Cause, Symptom, machines_in};
 use super::describe::shorten;
 use super::span::{Fault, Outcome, Span, Step};
-use super::summary::{Always, Failure, Run, Summary};
+use super::summary::{Always, Failure, Run, Summary, Violation};
 use super::words::{command, first_line, label};
 use super::{clients, regression};
 use crate::event::{Event, FileRole, Phase, Verdict, What, rounded};
@@ -26,22 +27,15 @@ impl Failure {
         let ended = span
             .and_then(|span| span.end)
             .unwrap_or(summary.run.seconds);
-        let is_violated = events
-            .iter()
-            .any(|event| matches!(event.what, What::RunEnded { violated: true, .. }));
-        let violated = summary
-            .always
-            .iter()
-            .find_map(|always| Some((always, always.violation.as_ref()?)));
-        let violated = violated.filter(|_| is_violated);
-        let at = violated.map_or(ended, |(_, violation)| violation.at);
+        let violated = decisive_violation(events, summary);
+        let violation = violated.map(|(_, violation)| violation);
+        let at = violation.map_or(ended, |violation| violation.at);
+        let begun = violation.map(|violation| violation.begun);
         let (expected, instead) = match violated {
-            Some((
-                Always {
-                    invariant, line, ..
-                },
-                it,
-            )) => (format!("{invariant} (line {line})"), it.message.as_str()),
+            Some((always, violation)) => {
+                let expected = format!("{} (line {})", always.invariant, always.line);
+                (expected, violation.message.as_str())
+            }
             None => unmet(summary, span),
         };
         let mut machines = machines_in(instead, events);
@@ -50,9 +44,7 @@ impl Failure {
             events,
             summary,
             at,
-            begun: violated
-                .map(|(_, violation)| violation.begun)
-                .filter(|begun| *begun < at),
+            begun: begun.filter(|begun| *begun < at),
             violated: violated.is_some(),
             in_bring_up: span.is_some_and(|span| span.phase == Phase::BringUp),
             machines,
@@ -63,28 +55,11 @@ impl Failure {
             Some(Cause::Steps(steps)) => (Some(steps), None),
             None => (None, None),
         };
-        // An outage begins before it exceeds its limit. A check has probably been false since the
-        // last fault or revert.
-        let changed = summary
-            .faults
-            .iter()
-            .rfind(|fault| fault.begun <= at && summary.verdict == Verdict::Failed);
-        let since = violated
-            .map(|(_, violation)| violation.begun)
-            .or(changed.map(|fault| fault.begun));
+        // An outage begins before it exceeds its limit.
+        let since = begun.or_else(|| last_change(summary, at));
         let from = since.or(span.map(|span| span.start)).unwrap_or(at);
-        let is_violated_step = |it: &&Span| {
-            violated.is_some()
-                && it.step.is_some()
-                && it.start <= at
-                && it.end.is_none_or(|end| end >= at)
-        };
-        let step = summary
-            .spans
-            .iter()
-            .find(is_violated_step)
-            .or(span)
-            .and_then(|span| span.step);
+        let violated_step = violation.and_then(|_| step_at(summary, at));
+        let step = violated_step.or(span.and_then(|span| span.step));
         Some(Self {
             at,
             step,
@@ -109,65 +84,76 @@ impl Failure {
     }
 }
 
+/// The first violated invariant, if the run ended because of one.
+fn decisive_violation<'a>(
+    events: &[Event],
+    summary: &'a Summary,
+) -> Option<(&'a Always, &'a Violation)> {
+    let ends_violated = |event: &Event| matches!(event.what, What::RunEnded { violated: true, .. });
+    if !events.iter().any(ends_violated) {
+        return None;
+    }
+    summary
+        .always
+        .iter()
+        .find_map(|always| Some((always, always.violation.as_ref()?)))
+}
+
+/// When the last fault or revert before a failure began. A check has probably been false since
+/// then.
+fn last_change(summary: &Summary, at: f64) -> Option<f64> {
+    if summary.verdict != Verdict::Failed {
+        return None;
+    }
+    let fault = summary.faults.iter().rfind(|fault| fault.begun <= at)?;
+    Some(fault.begun)
+}
+
+/// The step that was running at a time.
+fn step_at(summary: &Summary, at: f64) -> Option<usize> {
+    summary
+        .spans
+        .iter()
+        .filter(|span| span.start <= at && span.end.is_none_or(|end| end >= at))
+        .find_map(|span| span.step)
+}
+
 /// What to read first about a run, with a label for each part.
 pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
     let mut parts = Vec::new();
-    if let Some(Failure {
-        expected,
-        instead,
-        cause,
-        crashes,
-        warnings,
-        ..
-    }) = &summary.failure
-    {
-        let labels = if summary.verdict == Verdict::Failed {
-            ["expected", "instead"]
-        } else {
-            ["during", "because"]
+    let mut add = |label, texts: &[String]| {
+        parts.extend(texts.iter().map(|text| (label, text.clone())));
+    };
+    if let Some(failure) = &summary.failure {
+        let (expected, instead) = match summary.verdict {
+            Verdict::Failed => ("expected", "instead"),
+            _ => ("during", "because"),
         };
-        parts.extend(labels.into_iter().zip([expected.clone(), instead.clone()]));
-        parts.extend(cause.iter().map(|cause| ("likely cause", cause.clone())));
-        parts.extend(crashes.iter().map(|crash| ("crashing", crash.clone())));
-        parts.extend(
-            warnings
-                .iter()
-                .map(|warning| ("Kubernetes", warning.clone())),
-        );
+        add(expected, slice::from_ref(&failure.expected));
+        add(instead, slice::from_ref(&failure.instead));
+        add("likely cause", failure.cause.as_slice());
+        add("crashing", &failure.crashes);
+        add("Kubernetes", &failure.warnings);
     }
-    if summary.verdict == Verdict::Broken {
-        let meaning = if summary
-            .failure
-            .as_ref()
-            .is_some_and(Failure::is_explained_before_the_steps)
-        {
-            "the cluster was not ready, so the run says nothing about failover"
-        } else {
-            "Quorate or its host had a problem, so the run says nothing about the cluster"
-        };
-        parts.push(("meaning", meaning.to_owned()));
+    match summary.verdict {
+        Verdict::Broken => add("meaning", &[meaning_of_broken(summary).to_owned()]),
+        Verdict::Passed | Verdict::Failed => add("clients", &clients::felt(summary)),
+        _ => {}
     }
-    if matches!(summary.verdict, Verdict::Passed | Verdict::Failed) {
-        parts.extend(
-            clients::felt(summary)
-                .into_iter()
-                .map(|felt| ("clients", felt)),
-        );
+    for comparison in &summary.comparisons {
+        add("baseline", &regression::verdict(comparison));
     }
-    parts.extend(
-        summary
-            .comparisons
-            .iter()
-            .flat_map(regression::verdict)
-            .map(|it| ("baseline", it)),
-    );
-    parts.extend(
-        summary
-            .caveats
-            .iter()
-            .map(|caveat| ("note", caveat.clone())),
-    );
+    add("note", &summary.caveats);
     parts
+}
+
+fn meaning_of_broken(summary: &Summary) -> &'static str {
+    match &summary.failure {
+        Some(failure) if failure.is_explained_before_the_steps() => {
+            "the cluster was not ready, so the run says nothing about failover"
+        }
+        _ => "Quorate or its host had a problem, so the run says nothing about the cluster",
+    }
 }
 
 /// What to do next: commands and files, with a label for each. `evidence` is the folder of the run.

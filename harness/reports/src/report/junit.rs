@@ -38,30 +38,11 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
         case.time = seconds.map(|seconds| Duration::from_secs_f64(seconds.max(0.0)));
         suite.add_test_case(case);
     };
-    // Some CI systems only show this text, so it contains everything. Colors are removed.
-    let text = verdict(summary, Some(evidence), None).join("\n");
-    let failure = || {
-        let kind = if summary.verdict == Verdict::Failed {
-            NonSuccessKind::Failure
-        } else {
-            NonSuccessKind::Error
-        };
-        let message = summary
-            .failure
-            .as_ref()
-            .map_or(summary.reason.as_str(), |failure| failure.instead.as_str());
-        let mut status = TestCaseStatus::non_success(kind);
-        status
-            .set_message(message)
-            .set_type(summary.verdict.to_string())
-            .set_description(text.as_str());
-        status
-    };
     for step in &summary.steps {
         let status = match step.outcome {
             Outcome::Passed => TestCaseStatus::success(),
             Outcome::NotReached => TestCaseStatus::skipped(),
-            _ => failure(),
+            _ => failure(summary, evidence),
         };
         add(
             &label(Some(step.step), None, &step.title),
@@ -72,7 +53,7 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     // A run can fail outside of its steps, for example during the bring-up.
     let is_fine = |step: &Step| matches!(step.outcome, Outcome::Passed | Outcome::NotReached);
     if summary.verdict != Verdict::Passed && summary.steps.iter().all(is_fine) {
-        add("the run", failure(), None);
+        add("the run", failure(summary, evidence), None);
     }
     for comparison in &summary.comparisons {
         let mut status = TestCaseStatus::success();
@@ -84,6 +65,26 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
         add("no regression against the baseline", status, None);
     }
     suite
+}
+
+/// The status of the test case in which a run stopped.
+fn failure(summary: &Summary, evidence: &Path) -> TestCaseStatus {
+    let kind = match summary.verdict {
+        Verdict::Failed => NonSuccessKind::Failure,
+        _ => NonSuccessKind::Error,
+    };
+    let message = match &summary.failure {
+        Some(failure) => &failure.instead,
+        None => &summary.reason,
+    };
+    // Some CI systems only show this text, so it contains everything. Colors are removed.
+    let text = verdict(summary, Some(evidence), None).join("\n");
+    let mut status = TestCaseStatus::non_success(kind);
+    status
+        .set_message(message.as_str())
+        .set_type(summary.verdict.to_string())
+        .set_description(text);
+    status
 }
 
 #[cfg(test)]

@@ -73,32 +73,21 @@ pub(super) fn numbers(
 ) -> Vec<Number> {
     let mut numbers = Vec::new();
     let mut add = |name, seconds: Option<f64>, fault: Option<&Fault>| {
-        let machine = fault.map(|fault| fault.machine.clone());
-        let step = fault.and_then(|fault| fault.step);
         numbers.extend(seconds.map(|seconds| Number {
             name,
-            machine,
-            step,
+            machine: fault.map(|fault| fault.machine.clone()),
+            step: fault.and_then(|fault| fault.step),
             seconds: rounded(seconds),
         }));
     };
-    add(
-        Name::CommandToFirstFault,
-        faults
-            .iter()
-            .find(|fault| !fault.reverts)
-            .map(|fault| fault.begun),
-        None,
-    );
-    add(
-        Name::BringUp,
-        brought_up(spans).map(|(start, end)| end - start),
-        None,
-    );
+    let first_fault = faults.iter().find(|fault| !fault.reverts);
+    let to_first_fault = first_fault.map(|fault| fault.begun);
+    add(Name::CommandToFirstFault, to_first_fault, None);
+    let bring_up = brought_up(spans).map(|(start, end)| end - start);
+    add(Name::BringUp, bring_up, None);
     for (index, fault) in faults.iter().enumerate() {
-        let next = faults[index + 1..]
-            .iter()
-            .find(|next| next.machine == fault.machine);
+        let mut later = faults[index + 1..].iter();
+        let next = later.find(|next| next.machine == fault.machine);
         let until = next.map_or(f64::INFINITY, |next| next.begun);
         let ready = time_to_status(history, &fault.machine, fault.begun, until, fault.reverts);
         if fault.reverts {
@@ -113,18 +102,15 @@ pub(super) fn numbers(
     }
     add(Name::LeaseRenewal, lease_renewal(history), None);
     add(Name::AllWellAgain, recovery(spans), None);
-    let last = latest(
-        spans
-            .iter()
-            .filter(|span| span.phase == Phase::Scenario)
-            .map(|span| span.end),
-    );
-    add(
-        Name::LastCheckToExit,
-        last.zip(end).map(|(last, end)| end - last),
-        None,
-    );
+    add(Name::LastCheckToExit, time_to_exit(spans, end), None);
     numbers
+}
+
+/// The time from the end of the scenario to the end of the run, if that has ended.
+fn time_to_exit(spans: &[Span], end: Option<f64>) -> Option<f64> {
+    let scenario = spans.iter().filter(|span| span.phase == Phase::Scenario);
+    let last = latest(scenario.map(|span| span.end))?;
+    Some(end? - last)
 }
 
 /// The start and the end of the bring-up, if it succeeded. If a reused cluster did not work, this

@@ -14,61 +14,15 @@ impl Summary {
     /// Summarizes the events of a run, which may be incomplete.
     pub fn of(events: &[Event]) -> Self {
         let mut summary = Self::default();
-        events.iter().for_each(|event| summary.add(event));
+        for event in events {
+            summary.add(event);
+        }
         let history = History::of(events);
-        let end = summary.run.seconds;
-        if !summary.run.ended {
-            summary.reason =
-                format!("the log ends after {end:.1} s: the run was killed or is still running");
-        }
-        for span in summary.spans.iter_mut().filter(|span| span.end.is_none()) {
-            span.seconds = rounded(end - span.start);
-        }
-        for step in &mut summary.steps {
-            // Its later spans are parts of the first.
-            let Some(span) = summary
-                .spans
-                .iter()
-                .find(|span| span.step == Some(step.step))
-            else {
-                continue;
-            };
-            step.outcome = span.outcome;
-            step.message = span.message.clone();
-            step.start = Some(span.start);
-            step.seconds = Some(span.seconds);
-            step.api = Requests::among(&history.requests, span.start, span.start + span.seconds);
-            step.restarts = restarts(events, &history, span.start, span.end.unwrap_or(end));
-        }
-        let start = |phase| {
-            summary
-                .spans
-                .iter()
-                .filter(move |span| span.phase == phase)
-                .map(|span| span.start)
-        };
-        let from = start(Phase::Scenario).fold(end, f64::min);
-        // Requests that the end of the scenario cuts off are recorded after its last step, and
-        // count.
-        let stopped = start(Phase::CleanUp)
-            .filter(|start| *start >= from)
-            .fold(end, f64::min);
-        // If the invariants were judged, the numbers are those of the verdict.
-        let judged = summary
-            .spans
-            .iter()
-            .find(|span| span.title == CHECK_INVARIANTS)
-            .and_then(|span| span.end);
-        let to = judged.unwrap_or(stopped);
+        summary.close_unfinished();
+        summary.measure_steps(events, &history);
+        let (from, to) = summary.measured_time();
         summary.api = Requests::among(&history.requests, from, to);
-        let apps = history.apps.iter();
-        // An application counts from its first answer, because the scenario may bring it up.
-        let since = |all| Request::first_answered(all).map_or(from, |sent| sent.max(from));
-        let apps = apps
-            .filter_map(|(name, all)| Some((name.clone(), Requests::among(all, since(all), to)?)));
-        summary.apps = apps
-            .map(|(name, requests)| App { name, requests })
-            .collect();
+        summary.apps = apps(&history, from, to);
         summary.observed = observed(&history, from, to);
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);
@@ -78,6 +32,57 @@ impl Summary {
         summary.caveats.extend(durability::note(events, &summary));
         summary.failure = Failure::of(events, &summary);
         summary
+    }
+
+    /// Lets whatever has not ended last until the end of the log.
+    fn close_unfinished(&mut self) {
+        let end = self.run.seconds;
+        if !self.run.ended {
+            self.reason =
+                format!("the log ends after {end:.1} s: the run was killed or is still running");
+        }
+        for span in self.spans.iter_mut().filter(|span| span.end.is_none()) {
+            span.seconds = rounded(end - span.start);
+        }
+    }
+
+    /// Gives each step that has begun its outcome, and what happened during it.
+    fn measure_steps(&mut self, events: &[Event], history: &History) {
+        for step in &mut self.steps {
+            // Its later spans are parts of the first.
+            let Some(span) = self.spans.iter().find(|span| span.step == Some(step.step)) else {
+                continue;
+            };
+            step.outcome = span.outcome;
+            step.message.clone_from(&span.message);
+            step.start = Some(span.start);
+            step.seconds = Some(span.seconds);
+            step.api = Requests::among(&history.requests, span.start, span.start + span.seconds);
+            let end = span.end.unwrap_or(self.run.seconds);
+            step.restarts = restarts(events, history, span.start, end);
+        }
+    }
+
+    /// The start and the end of the time in which requests count.
+    fn measured_time(&self) -> (f64, f64) {
+        let end = self.run.seconds;
+        let starts = |phase| {
+            let spans = self.spans.iter().filter(move |span| span.phase == phase);
+            spans.map(|span| span.start)
+        };
+        let from = starts(Phase::Scenario).fold(end, f64::min);
+        // Requests that the end of the scenario cuts off are recorded after its last step, and
+        // count.
+        let stopped = starts(Phase::CleanUp)
+            .filter(|start| *start >= from)
+            .fold(end, f64::min);
+        // If the invariants were judged, the numbers are those of the verdict.
+        let judged = self
+            .spans
+            .iter()
+            .find(|span| span.title == CHECK_INVARIANTS)
+            .and_then(|span| span.end);
+        (from, judged.unwrap_or(stopped))
     }
 
     /// Adds what single events say.
@@ -99,10 +104,8 @@ impl Summary {
                 test,
                 ..
             } => {
-                let id = run;
-                let started = event.wall;
                 self.run = Run {
-                    id,
+                    id: run,
                     scenario,
                     path,
                     seed,
@@ -110,7 +113,7 @@ impl Summary {
                     options,
                     test,
                     version,
-                    started,
+                    started: event.wall,
                     ..Run::default()
                 };
             }
@@ -132,16 +135,8 @@ impl Summary {
                 message,
                 since,
             } => {
-                if let Some(always) = self
-                    .always
-                    .iter_mut()
-                    .find(|always| always.invariant == invariant)
-                {
-                    let begun = since.map_or(at, rounded);
-                    always
-                        .violation
-                        .get_or_insert(Violation { begun, at, message });
-                }
+                let begun = since.map_or(at, rounded);
+                self.add_violation(&invariant, Violation { begun, at, message });
             }
             What::StepPlanned {
                 step,
@@ -200,6 +195,27 @@ impl Summary {
             _ => {}
         }
     }
+
+    /// Keeps only the first violation of an invariant.
+    fn add_violation(&mut self, invariant: &str, violation: Violation) {
+        if let Some(always) = self.always.iter_mut().find(|it| it.invariant == invariant) {
+            always.violation.get_or_insert(violation);
+        }
+    }
+}
+
+/// The requests to each application. It counts from its first answer, because the scenario may
+/// bring it up.
+fn apps(history: &History, from: f64, to: f64) -> Vec<App> {
+    let mut apps = Vec::new();
+    for (name, all) in &history.apps {
+        let since = Request::first_answered(all).map_or(from, |sent| sent.max(from));
+        if let Some(requests) = Requests::among(all, since, to) {
+            let name = name.clone();
+            apps.push(App { name, requests });
+        }
+    }
+    apps
 }
 
 /// What a reader should know besides the verdict and its reason.

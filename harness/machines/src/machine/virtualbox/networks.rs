@@ -27,9 +27,10 @@ pub(super) fn finding(host: &Host, version: &Version, network: Ipv4Net) -> Findi
     let found =
         format!("VirtualBox does not allow host-only network {network}, only these: {ranges}");
     // The file replaces the default, which other virtual machines may need.
-    let lines = match host.has_file(FILE) {
-        false => format!("the lines `* {DEFAULT}` and `* {network}`"),
-        true => format!("the line `* {network}`"),
+    let lines = if host.has_file(FILE) {
+        format!("the line `* {network}`")
+    } else {
+        format!("the lines `* {DEFAULT}` and `* {network}`")
     };
     let fix = format!("add {lines} to {FILE}, or choose an allowed network with `--network`");
     Finding::new(part, Status::Conflict, found, fix)

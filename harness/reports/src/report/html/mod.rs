@@ -41,28 +41,21 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let history = History::of(&log.events);
     let started = summary.run.started;
     let end = summary.run.seconds.max(f64::EPSILON);
-    let requests = history.requests.iter();
-    let requests = requests.map(|it| {
-        (
-            it.sent,
-            it.latency_ms,
-            it.error.as_deref().unwrap_or_default(),
-        )
-    });
-    let data = json!({ "start": started.as_millisecond(), "end": end, "requests": requests.collect::<Vec<_>>() });
     let scenario = match log.events.first().map(|event| &event.what) {
         Some(What::RunStarted { text, .. }) => text.as_str(),
         _ => "",
     };
-    let steps = summary
-        .steps
-        .iter()
-        .filter_map(|step| Some((step.start?, step.start? + step.seconds?)));
     let mut story = story(&log.events, &summary);
     let complete = story.len() <= MAX_LINES;
     story.retain(|line| complete || !line.class.is_empty());
     let faults = timeline::faults(&history, end);
-    environment(started, end)?.get_template("report.html")?.render(context! {
+    let outages = summary.api.iter();
+    let outages: Vec<_> = outages
+        .flat_map(|api| timeline::outages(api, "outage", ""))
+        .collect();
+    // The axis, until the script draws it.
+    let ticks: Vec<f64> = (0..10).map(|tick| end * f64::from(tick) / 10.0).collect();
+    let variables = context! {
         summary => value(&summary),
         explanation => value(&explanation(&summary)),
         // The page may be read somewhere else, so it names no folders.
@@ -70,15 +63,13 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         about => value(&about(&summary)),
         numbers => value(&numbers(&summary)),
         restarts => aligned(restarts(&summary)).join("\n"),
-        comparisons => summary.comparisons.iter().map(|it| regression::lines(it).join("\n")).collect::<Vec<_>>(),
+        comparisons => comparisons(&summary),
         end,
-        // The axis, until the script draws it.
-        ticks => (0..10).map(|tick| end * f64::from(tick) / 10.0).collect::<Vec<_>>(),
-        // From the first step to the last, in seconds.
-        steps => value(&steps.reduce(|(from, _), (_, to)| (from, to))),
+        ticks,
+        steps => value(&time_of_steps(&summary)),
         overview => value(&timeline::overview(&summary, &faults)),
         faults => value(&faults),
-        outages => value(&summary.api.iter().flat_map(|api| timeline::outages(api, "outage", "")).collect::<Vec<_>>()),
+        outages => value(&outages),
         lanes => value(&timeline::lanes(&log.events, &history, &summary.spans, end)),
         scenario => value(&scenario.lines().collect::<Vec<_>>()),
         story => value(&story),
@@ -87,10 +78,39 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         files => value(&files::files(&log.events, summary.failure.as_ref())),
         style => Value::from_safe_string(STYLE.to_owned()),
         script => Value::from_safe_string(SCRIPT.to_owned()),
-        // Without `<`, it cannot end the script element.
-        data => Value::from_safe_string(data.to_string().replace('<', "\\u003c")),
+        data => script_data(&history, started, end),
         policy => policy(),
-    })
+    };
+    environment(started, end)?
+        .get_template("report.html")?
+        .render(variables)
+}
+
+/// The text of each comparison with a baseline.
+fn comparisons(summary: &Summary) -> Vec<String> {
+    let text = |comparison| regression::lines(comparison).join("\n");
+    summary.comparisons.iter().map(text).collect()
+}
+
+/// The start of the first step and the end of the last, in seconds.
+fn time_of_steps(summary: &Summary) -> Option<(f64, f64)> {
+    summary
+        .steps
+        .iter()
+        .filter_map(|step| Some((step.start?, step.start? + step.seconds?)))
+        .reduce(|(from, _), (_, to)| (from, to))
+}
+
+/// The requests to the API, as JSON for the script.
+fn script_data(history: &History, started: Timestamp, end: f64) -> Value {
+    let mut requests = Vec::new();
+    for request in &history.requests {
+        let error = request.error.as_deref().unwrap_or_default();
+        requests.push((request.sent, request.latency_ms, error));
+    }
+    let data = json!({ "start": started.as_millisecond(), "end": end, "requests": requests });
+    // Without `<`, it cannot end the script element.
+    Value::from_safe_string(data.to_string().replace('<', "\\u003c"))
 }
 
 /// The template, with filters for times.

@@ -272,156 +272,147 @@ impl Row {
 /// times.
 fn states(history: &History, machine: &str) -> Vec<(&'static str, String, Bar)> {
     let mut states = Vec::new();
-    let mut add = |class, name: &str, bar| states.push((class, name.to_owned(), bar));
-    let state = history.machines.get(machine);
-    if let Some(state) = state {
-        let cut_off = history
-            .active_faults(machine)
-            .find_map(|fault| match fault.verb {
-                Verb::Isolate => Some("isolated"),
-                Verb::ChangeAddress => Some("at another address"),
-                Verb::Partition { .. } => Some("partitioned"),
-                _ => None,
-            });
-        let (class, label) = match (state, cut_off) {
-            (State::Running, Some(label)) => ("isolated", label),
-            (State::Running, None) => ("up", "running"),
-            (State::Paused, _) => ("paused", "paused"),
-            (State::Stopped, _) => ("down", "stopped"),
-            (State::Absent, _) => ("down", "absent"),
-        };
-        add(
-            "machine",
-            "machine",
-            bar(class, label, format!("machine {machine} is {label}")),
-        );
+    let mut add = |class, name: &str, bar: Option<Bar>| {
+        states.extend(bar.map(|bar| (class, name.to_owned(), bar)));
+    };
+    let reported = |bar| Some(as_reported(bar, history, machine));
+    add("machine", "machine", machine_bar(history, machine));
+    add(
+        "node",
+        "node",
+        node_bar(history, machine).and_then(reported),
+    );
+    add("etcd", "etcd", etcd_bar(history, machine));
+    add("api-server", "API server", api_server_bar(history, machine));
+    add("lease", "virtual address", address_bar(history, machine));
+    for (component, leader) in &history.leaders {
+        if leader == machine {
+            let title = format!("{component} on {machine} is the leader");
+            add(
+                "lease",
+                component,
+                reported(bar("up leads", "leader", title)),
+            );
+        }
     }
-    // The API server repeats the last report of a machine that is off.
-    let reported = |class: &str, label: &str, title: String| match state {
-        Some(state) if *state != State::Running && class.starts_with("up") => {
+    for (owner, pod) in pods_by_owner(history, machine) {
+        let name = format!("pod of {owner}");
+        add("pod", &name, reported(pod_bar(pod, machine)));
+    }
+    states
+}
+
+/// Marks good news about a machine that does not run: the API server repeats its last report.
+fn as_reported(reported: Bar, history: &History, machine: &str) -> Bar {
+    match history.machines.get(machine) {
+        Some(state) if *state != State::Running && reported.class.starts_with("up") => {
+            let Bar { label, title, .. } = reported;
             let title = format!("{title} according to the API, but the machine is {state}");
             bar("outdated", &format!("{label}?"), title)
         }
-        _ => bar(class, label, title),
+        _ => reported,
+    }
+}
+
+fn machine_bar(history: &History, machine: &str) -> Option<Bar> {
+    let cut_off = history
+        .active_faults(machine)
+        .find_map(|fault| match fault.verb {
+            Verb::Isolate => Some("isolated"),
+            Verb::ChangeAddress => Some("at another address"),
+            Verb::Partition { .. } => Some("partitioned"),
+            _ => None,
+        });
+    let (class, label) = match (history.machines.get(machine)?, cut_off) {
+        (State::Running, Some(label)) => ("isolated", label),
+        (State::Running, None) => ("up", "running"),
+        (State::Paused, _) => ("paused", "paused"),
+        (State::Stopped, _) => ("down", "stopped"),
+        (State::Absent, _) => ("down", "absent"),
     };
-    if let Some(node) = history
-        .nodes
-        .get(machine)
-        .filter(|node| node.ready != Ready::Absent)
-    {
-        let (class, label) = if node.ready == Ready::True {
-            ("up", "Ready")
-        } else {
-            ("down", "NotReady")
-        };
-        add(
-            "node",
-            "node",
-            reported(
-                class,
-                label,
-                format!("node {machine} is {label} ({})", node.reason),
-            ),
-        );
+    Some(bar(class, label, format!("machine {machine} is {label}")))
+}
+
+fn node_bar(history: &History, machine: &str) -> Option<Bar> {
+    let node = history.nodes.get(machine)?;
+    let (class, label) = match node.ready {
+        Ready::Absent => return None,
+        Ready::True => ("up", "Ready"),
+        Ready::False | Ready::Unknown => ("down", "NotReady"),
+    };
+    let title = format!("node {machine} is {label} ({})", node.reason);
+    Some(bar(class, label, title))
+}
+
+fn etcd_bar(history: &History, machine: &str) -> Option<Bar> {
+    let etcd = history.etcd.get(machine)?;
+    let leads = etcd.member.is_some() && etcd.member == etcd.leader;
+    let (class, label) = if etcd.healthy && leads {
+        ("up leads", "leader")
+    } else if etcd.healthy {
+        ("up", "follower")
+    } else if etcd.silence == Some(Silence::Unreached) {
+        ("down", "not reached")
+    } else {
+        ("down", "not healthy")
+    };
+    let title = format!("etcd on {machine}: {label}");
+    Some(bar(class, label, with_error(title, etcd.error.as_deref())))
+}
+
+fn api_server_bar(history: &History, machine: &str) -> Option<Bar> {
+    let server = history.servers.get(machine)?;
+    let (class, label) = if server.ready {
+        ("up", "ready")
+    } else {
+        ("down", "not ready")
+    };
+    let title = format!("API server on {machine}: {label}");
+    Some(bar(
+        class,
+        label,
+        with_error(title, server.error.as_deref()),
+    ))
+}
+
+fn with_error(title: String, error: Option<&str>) -> String {
+    match error {
+        Some(error) => format!("{title} ({})", shorten(error)),
+        None => title,
     }
-    if let Some(etcd) = history.etcd.get(machine) {
-        let (class, label) = match (
-            etcd.healthy,
-            etcd.member.is_some() && etcd.member == etcd.leader,
-        ) {
-            (true, true) => ("up leads", "leader"),
-            (true, false) => ("up", "follower"),
-            (false, _) if etcd.silence == Some(Silence::Unreached) => ("down", "not reached"),
-            (false, _) => ("down", "not healthy"),
-        };
-        let error = etcd
-            .error
-            .as_ref()
-            .map_or(String::new(), |error| format!(" ({})", shorten(error)));
-        add(
-            "etcd",
-            "etcd",
-            bar(class, label, format!("etcd on {machine}: {label}{error}")),
-        );
-    }
-    if let Some(server) = history.servers.get(machine) {
-        let (class, label) = if server.ready {
-            ("up", "ready")
-        } else {
-            ("down", "not ready")
-        };
-        let error = server
-            .error
-            .as_ref()
-            .map_or(String::new(), |error| format!(" ({})", shorten(error)));
-        add(
-            "api-server",
-            "API server",
-            bar(
-                class,
-                label,
-                format!("API server on {machine}: {label}{error}"),
-            ),
-        );
-    }
-    if history.halted(machine).is_none()
-        && history.addressed.get(machine).is_some_and(|held| **held)
-    {
-        add(
-            "lease",
-            "virtual address",
-            bar(
-                "up leads",
-                "here",
-                format!("the virtual address is on {machine}"),
-            ),
-        );
-    }
-    for (component, _) in history
-        .leaders
-        .iter()
-        .filter(|(_, leader)| *leader == machine)
-    {
-        add(
-            "lease",
-            component,
-            reported(
-                "up leads",
-                "leader",
-                format!("{component} on {machine} is the leader"),
-            ),
-        );
-    }
-    // A replaced pod exists next to its successor for a while.
-    let mut pods: BTreeMap<&str, &Pod> = BTreeMap::new();
-    for pod in history
-        .pods
-        .values()
-        .filter(|pod| pod.node.as_deref() == Some(machine))
-    {
-        let best = pods.entry(&pod.owner).or_insert(pod);
+}
+
+fn address_bar(history: &History, machine: &str) -> Option<Bar> {
+    let is_held = **history.addressed.get(machine)? && history.halted(machine).is_none();
+    let title = format!("the virtual address is on {machine}");
+    is_held.then(|| bar("up leads", "here", title))
+}
+
+/// One pod for each owner, a ready one if possible. A replaced pod exists next to its successor for
+/// a while.
+fn pods_by_owner<'a>(history: &'a History, machine: &str) -> BTreeMap<&'a str, &'a Pod> {
+    let mut pods = BTreeMap::new();
+    for pod in history.pods.values() {
+        if pod.node.as_deref() != Some(machine) {
+            continue;
+        }
+        let best = pods.entry(pod.owner.as_str()).or_insert(pod);
         if pod.ready && !pod.terminating {
             *best = pod;
         }
     }
-    for (owner, pod) in pods {
-        let (class, label) = match pod.phase.as_str() {
-            _ if pod.terminating => ("down", "terminating"),
-            _ if pod.ready => ("up", "ready"),
-            "Running" => ("down", "not ready"),
-            phase => ("down", phase),
-        };
-        add(
-            "pod",
-            &format!("pod of {owner}"),
-            reported(
-                class,
-                label,
-                format!("pod of {owner} on {machine}: {label}"),
-            ),
-        );
-    }
-    states
+    pods
+}
+
+fn pod_bar(pod: &Pod, machine: &str) -> Bar {
+    let (class, label) = match pod.phase.as_str() {
+        _ if pod.terminating => ("down", "terminating"),
+        _ if pod.ready => ("up", "ready"),
+        "Running" => ("down", "not ready"),
+        phase => ("down", phase),
+    };
+    let title = format!("pod of {} on {machine}: {label}", pod.owner);
+    bar(class, label, title)
 }
 
 fn bar(class: &str, label: &str, title: String) -> Bar {
