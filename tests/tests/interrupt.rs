@@ -49,7 +49,7 @@ fn sigint_while_machines_start_leaves_nothing() {
 #[test]
 fn sigterm_while_kubeadm_runs_leaves_nothing() {
     assert_interrupted(Signal::TERM, |run| {
-        run.wait_for_start("initialize the cluster")
+        run.wait_for_start("initialize the cluster");
     });
 }
 

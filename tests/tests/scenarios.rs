@@ -83,8 +83,8 @@ fn assert_passes(file: &Path, provider: &str) {
     let run = bench.run(file, &args);
     run.assert(Verdict::Passed);
     if bench.reuses_cluster() {
-        run.assert_only_cluster_left(&bench)
+        run.assert_only_cluster_left(&bench);
     } else {
-        run.assert_clean(&bench)
+        run.assert_clean(&bench);
     }
 }

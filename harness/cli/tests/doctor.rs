@@ -253,16 +253,16 @@ async fn doctor_finds_what_virtualbox_needs() {
     let conflict = Status::Conflict;
     let cases: [Case<'_>; 13] = [
         ("build tools", Status::Limited, "qemu-utils", &|fake| {
-            fake.remove("bin/qemu-img")
+            fake.remove("bin/qemu-img");
         }),
         ("vagrant", missing, "apt-get install", &|fake| {
-            fake.remove("bin/vagrant")
+            fake.remove("bin/vagrant");
         }),
         ("ssh", missing, "openssh-client", &|fake| {
-            fake.remove("bin/ssh")
+            fake.remove("bin/ssh");
         }),
         ("VirtualBox", missing, "virtualbox.org", &|fake| {
-            fake.remove("bin/VBoxManage")
+            fake.remove("bin/VBoxManage");
         }),
         (
             "VirtualBox",
@@ -271,10 +271,10 @@ async fn doctor_finds_what_virtualbox_needs() {
             &|fake| fake.vboxmanage("no version at all", ""),
         ),
         ("vboxdrv", unusable, "modprobe vboxdrv`", &|fake| {
-            fake.remove("dev/vboxdrv")
+            fake.remove("dev/vboxdrv");
         }),
         ("vboxnetadp", unusable, "modprobe vboxnetadp`", &|fake| {
-            fake.remove("dev/vboxnetctl")
+            fake.remove("dev/vboxnetctl");
         }),
         (
             "host-only network",
@@ -288,16 +288,16 @@ async fn doctor_finds_what_virtualbox_needs() {
             fake.file("proc/meminfo", "MemAvailable: 4194304 kB\n");
         }),
         ("processor", missing, "VT-x", &|fake| {
-            fake.file("proc/cpuinfo", "flags\t\t: fpu sse2\n")
+            fake.file("proc/cpuinfo", "flags\t\t: fpu sse2\n");
         }),
         ("processor", missing, "nested", &|fake| {
-            fake.file("proc/cpuinfo", "flags\t\t: fpu hypervisor\n")
+            fake.file("proc/cpuinfo", "flags\t\t: fpu hypervisor\n");
         }),
         ("network", conflict, "--network", &|fake| {
-            fake.tool("ip", r#"echo '[{"dst":"172.16.0.0/12","dev":"tun0"}]'"#)
+            fake.tool("ip", r#"echo '[{"dst":"172.16.0.0/12","dev":"tun0"}]'"#);
         }),
         ("network", unusable, "ip -json route", &|fake| {
-            fake.tool("ip", "echo what")
+            fake.tool("ip", "echo what");
         }),
     ];
     for (part, status, fix, cause) in cases {
@@ -349,7 +349,7 @@ async fn virtualbox_conflicts_with_kvm() {
             None => assert_eq!(fake.problems("virtualbox").await, []),
             Some(fix) => {
                 fake.has_problem("virtualbox", "KVM", Status::Conflict, fix)
-                    .await
+                    .await;
             }
         }
     }
@@ -362,25 +362,25 @@ async fn doctor_finds_what_libvirt_needs() {
     let version = "echo 'Using library: libvirt 9.0.0'";
     let cases: [Case<'_>; 8] = [
         ("libvirt", missing, "libvirt-daemon-system", &|fake| {
-            fake.remove("bin/virsh")
+            fake.remove("bin/virsh");
         }),
         ("libvirt", unusable, "systemctl start libvirtd", &|fake| {
-            fake.virsh("echo no socket >&2; exit 1", "true")
+            fake.virsh("echo no socket >&2; exit 1", "true");
         }),
         ("libvirt", unusable, "-aG libvirt", &|fake| {
-            fake.virsh("echo Permission denied >&2; exit 1", "true")
+            fake.virsh("echo Permission denied >&2; exit 1", "true");
         }),
         ("storage pool", unusable, "pool-start default", &|fake| {
-            fake.virsh(version, "echo 'State:  inactive'")
+            fake.virsh(version, "echo 'State:  inactive'");
         }),
         ("KVM", unusable, "modprobe kvm_intel", &|fake| {
-            fake.remove("dev/kvm")
+            fake.remove("dev/kvm");
         }),
         ("KVM", unusable, "nested virtualization", &|fake| {
-            fake.file("proc/cpuinfo", "flags\t\t: fpu hypervisor\n")
+            fake.file("proc/cpuinfo", "flags\t\t: fpu hypervisor\n");
         }),
         ("memory", unusable, "memory", &|fake| {
-            fake.file("proc/meminfo", "MemAvailable: 1024 kB\n")
+            fake.file("proc/meminfo", "MemAvailable: 1024 kB\n");
         }),
         (
             "vagrant-libvirt",
@@ -405,26 +405,26 @@ async fn doctor_finds_what_docker_needs() {
     let limited = Status::Limited;
     let cases: [Case<'_>; 9] = [
         ("docker", missing, "apt-get install", &|fake| {
-            fake.remove("bin/docker")
+            fake.remove("bin/docker");
         }),
         ("docker", unusable, "start it", &|fake| {
-            fake.tool("docker", "echo Cannot connect >&2; exit 1")
+            fake.tool("docker", "echo Cannot connect >&2; exit 1");
         }),
         ("docker", unusable, "-aG docker", &|fake| {
             fake.tool("docker", "echo dial unix: permission denied >&2; exit 1");
         }),
         ("docker", Status::TooOld, "20.10 or newer", &|fake| {
-            fake.tool("docker", "echo 19.03.15")
+            fake.tool("docker", "echo 19.03.15");
         }),
         ("control groups", missing, "cgroup_enable=memory", &|fake| {
             fake.remove("proc/cgroups");
             fake.file("sys/fs/cgroup/cgroup.controllers", "cpuset cpu io pids\n");
         }),
         ("memory", limited, "`quorate ls`", &|fake| {
-            fake.file("proc/meminfo", "MemAvailable: 4194304 kB\n")
+            fake.file("proc/meminfo", "MemAvailable: 4194304 kB\n");
         }),
         ("fill-disk", limited, "module loop", &|fake| {
-            fake.remove("dev/loop-control")
+            fake.remove("dev/loop-control");
         }),
         ("slow-disk", limited, "`io`", &|fake| {
             fake.file(

@@ -216,7 +216,7 @@ impl Series {
         }
         match comparison {
             Some(comparison) if mode == Mode::Quiet => {
-                lines.extend(regression::verdict(comparison))
+                lines.extend(regression::verdict(comparison));
             }
             Some(comparison) => {
                 lines.push(String::new());

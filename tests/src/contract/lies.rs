@@ -85,10 +85,10 @@ impl Lie {
         match self {
             Self::IgnoresPause | Self::IgnoresResume => pause::check(rig, findings).await,
             Self::IgnoresCable | Self::ReportsCableUp | Self::LogsInByCable => {
-                cable::check(rig, findings).await
+                cable::check(rig, findings).await;
             }
             Self::RemovesNothing | Self::ListsNothing => {
-                removal::check_destroy(rig, findings).await
+                removal::check_destroy(rig, findings).await;
             }
             _ => power::check_kill(rig, findings).await,
         }

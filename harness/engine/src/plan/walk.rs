@@ -544,10 +544,10 @@ impl<'a> Walk<'a> {
             match subject {
                 _ if seen.contains(&subject) => {}
                 Subject::Machine(name) => {
-                    named += usize::from(self.topology.machines[name].role == role)
+                    named += usize::from(self.topology.machines[name].role == role);
                 }
                 Subject::Chosen(part, ..) if part.role(self.topology.roles()) == role => {
-                    chosen += part.size(of)
+                    chosen += part.size(of);
                 }
                 Subject::Chosen(..) => {}
             }

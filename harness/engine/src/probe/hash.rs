@@ -72,7 +72,7 @@ async fn hashes(members: &[Member], timeout: Duration) -> Option<EtcdHash> {
             match answer {
                 Some(Ok(hash)) => _ = hashes.insert(member.machine.clone(), hash),
                 Some(Err(error)) if grpc::is_future_revision(&error) => {
-                    _ = behind.insert(member.machine.clone())
+                    _ = behind.insert(member.machine.clone());
                 }
                 _ => {}
             }

@@ -44,7 +44,7 @@ pub(super) async fn sample(
         context.recorder.record(What::Unsent {
             client: client.clone(),
             doubt: doubt(&machine, &error),
-        })
+        });
     };
     context
         .keep_running(SCRIPT, &[&address], &machine, &fleet, record, unsent)

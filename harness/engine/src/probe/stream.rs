@@ -251,7 +251,7 @@ impl LongWatch {
                 self.gap = None;
             }
             _ if self.reported != (self.delivery.missed, self.delivery.repeated) => {
-                self.record(None)
+                self.record(None);
             }
             _ => {}
         }

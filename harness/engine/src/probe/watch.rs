@@ -101,7 +101,7 @@ where
             of: of.into(),
             connected: error.is_none(),
             error,
-        })
+        });
     };
     let mut objects = WatchedObjects {
         known: BTreeMap::new(),

@@ -126,7 +126,7 @@ impl Session {
                     (false, Err(Failure::Failed(reason) | Failure::Broken(reason))) => {
                         self.recorder.notice(format!(
                             "building a new cluster, because the old one is unhealthy: {reason}"
-                        ))
+                        ));
                     }
                     (_, ended) => return ended,
                 }

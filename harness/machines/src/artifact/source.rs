@@ -130,7 +130,7 @@ pub(super) async fn try_all<C: Component>(
     for source in sources {
         match component.get(source, context).await {
             Err(ArtifactError::Unavailable(reason)) => {
-                reasons += &format!("\n    {source}: {reason}")
+                reasons += &format!("\n    {source}: {reason}");
             }
             result => return result,
         }

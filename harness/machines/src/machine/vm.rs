@@ -223,7 +223,7 @@ impl<H: Hypervisor> Vms<H> {
         loop {
             match command.clone().output().await {
                 Err(error) if tries > 0 && error.tail().iter().any(|line| says(line, &BUSY)) => {
-                    tries -= 1
+                    tries -= 1;
                 }
                 ended => return ended,
             }

@@ -45,7 +45,7 @@ impl Site {
             listener
                 .incoming()
                 .flatten()
-                .for_each(|stream| served.answer(stream))
+                .for_each(|stream| served.answer(stream));
         });
         (url, site)
     }

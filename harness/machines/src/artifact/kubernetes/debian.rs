@@ -66,7 +66,7 @@ async fn update_lists(apt: &Apt, context: &Context) -> Result<()> {
     let wait = || {
         context
             .span()
-            .progress("waiting for another quorate process that is downloading the same lists")
+            .progress("waiting for another quorate process that is downloading the same lists");
     };
     let _lock = lock(&apt.config.with_file_name("lock"), &context.cancel, wait).await?;
     context

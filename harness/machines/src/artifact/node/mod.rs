@@ -431,7 +431,7 @@ mod tests {
                 });
             }),
             software(|it| {
-                it.kubernetes.programs.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into()
+                it.kubernetes.programs.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into();
             }),
             software(|it| it.kubernetes.images = vec!["r/pause:3.6".into()]),
             software(|it| it.etcd.sha256 = [("etcd".to_owned(), "ac".to_owned())].into()),

@@ -295,7 +295,7 @@ async fn a_cluster_can_do_without_dns_unless_the_scenario_needs_it() {
 /// A site like that of cri-tools, whose checksum files have nothing but the sum.
 fn crictl_site(change: impl FnOnce(&mut Vec<u8>)) -> SoftwareSource {
     let program = "#!/bin/sh\necho crictl version v1.36.0\n".to_owned();
-    let mut content = archive([("crictl".to_owned(), program)].into_iter());
+    let mut content = archive([("crictl".to_owned(), program)]);
     let sum = format!("{:x}\n", Sha256::digest(&content));
     change(&mut content);
     let path = format!("/v1.36.0/crictl-v1.36.0-linux-{}.tar.gz", architecture());

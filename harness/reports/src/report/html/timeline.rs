@@ -237,7 +237,7 @@ impl Lane {
                     if last.to == from
                         && (&last.class, &last.label) == (&bar.class, &bar.label) =>
                 {
-                    last.to = to
+                    last.to = to;
                 }
                 _ => bars.push(Bar { from, to, ..bar }),
             }
