@@ -39,6 +39,7 @@ impl Environment {
             etcd_from: list("QUORATE_ETCD_FROM")?,
             containerd_from: list("QUORATE_CONTAINERD_FROM")?,
             coredns_from: list("QUORATE_COREDNS_FROM")?,
+            crictl_from: list("QUORATE_CRICTL_FROM")?,
             calico_from: list("QUORATE_CALICO_FROM")?,
         };
         let options = Options {
