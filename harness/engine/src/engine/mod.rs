@@ -233,7 +233,7 @@ impl<'a> Engine<'a> {
             Action::Hold { check: None, time } => _ = self.wait(*time, |_| None::<()>).await?,
             Action::Run(procedure) => self.run_step(index, procedure, span).await?,
             Action::Fault(Fault { verb, on }) => {
-                machines = self.inject(index, verb, on, span).await?
+                machines = self.inject(index, verb, on, span).await?;
             }
         }
         self.no_breach()?;
