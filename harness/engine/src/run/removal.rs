@@ -27,7 +27,7 @@ impl Folder {
                 Entry::Sockets => remove_folder(&self.sockets())?,
                 // Restoring the cluster releases its lock.
                 Entry::Locked { file } if !self.has_changed_cluster() => {
-                    attach::unlock(self, file).await
+                    attach::unlock(self, file).await;
                 }
                 Entry::Attached { file } => {
                     let released = attach::release(self, file, active_faults(&ledger)).await;

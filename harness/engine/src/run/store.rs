@@ -307,7 +307,8 @@ impl Folder {
                 Problem::new(format!("{path} is damaged, so it is unclear what run {run} left behind: {error}"), fix)
             })?;
             if entry == Entry::Removed {
-                (entries, elsewhere) = (Vec::new(), None);
+                entries = Vec::new();
+                elsewhere = None;
             } else {
                 entries.push(entry);
                 elsewhere = elsewhere.or(host.filter(|host| !host.is_here()));
@@ -375,7 +376,7 @@ impl Folder {
                     remains.push(format!("folder {}", self.sockets().display()));
                 }
                 Entry::Locked { file } => {
-                    remains.push(format!("the lock of the cluster of {}", file.display()))
+                    remains.push(format!("the lock of the cluster of {}", file.display()));
                 }
                 Entry::Attached { file } => {
                     remains.push(format!(

@@ -57,7 +57,7 @@ impl Remote<'_> {
         let wait = || {
             context.span().progress(
                 "waiting for another quorate process that is downloading from the same site",
-            )
+            );
         };
         let _lock = lock(&folder.join(format!("{site}.lock")), &context.cancel, wait).await?;
         // The other process may have downloaded it.
