@@ -826,6 +826,40 @@ mod full {
     }
 
     #[test]
+    fn rust_tests_leave_the_cluster_as_it_was_however_they_end() {
+        let tutorial = Tutorial::up();
+        let bench = tutorial
+            .env
+            .iter()
+            .fold(Bench::new(QUORATE), |bench, (name, value)| {
+                bench.env(name, value)
+            });
+        let file = attach(&tutorial, &bench);
+        let bench = bench
+            .starting(env!("CARGO_BIN_EXE_rust-test"))
+            .env("QUORATE_CLUSTER", file);
+        on_masters(&tutorial, "wait-for-health.sh");
+        let before = on_masters(&tutorial, "master-state.sh");
+
+        bench
+            .run(Path::new("panics"), &[])
+            .assert(Verdict::Failed)
+            .assert_reason(&["no widget"]);
+        assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
+
+        let mut killed = bench.start(Path::new("hangs"), &[]);
+        killed.wait_for_start("hang");
+        killed.signal(Signal::KILL);
+        killed.finish();
+        assert_ne!(on_masters(&tutorial, "master-state.sh"), before);
+        bench
+            .run(Path::new("passes"), &[])
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+        assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
+    }
+
+    #[test]
     fn services_are_found_where_other_distributions_have_them() {
         let tutorial = Tutorial::up();
         let bench = tutorial
