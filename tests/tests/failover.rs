@@ -33,9 +33,8 @@ async fn the_cluster_recovers_when_an_etcd_member_stops() -> quorate::Result {
         .run(async |cluster| {
             let fault = Fault::stop_service(Service::Etcd, "master2");
             let fault = cluster.inject(fault).await?;
-            cluster
-                .hold(Check::node_ready("master1"), MINUTE / 2)
-                .await?;
+            cluster.wait(MINUTE / 2).await?;
+            cluster.expect(Check::node_ready("master1"), MINUTE).await?;
             fault.revert().await?;
             recovers(&cluster).await
         })

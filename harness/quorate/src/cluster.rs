@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use quorate_engine::engine::{OwnStep, Request, Taken};
+use quorate_engine::engine::{OwnStep, Taken, TestRequest};
 use quorate_engine::run::Ready;
 use quorate_engine::scenario::Written;
 use quorate_engine::written::{Check, Fault, Procedure};
@@ -47,13 +47,13 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub struct Cluster {
     client: Client,
     ready: Arc<Ready>,
-    requests: mpsc::UnboundedSender<Request>,
+    requests: mpsc::UnboundedSender<TestRequest>,
 }
 
 impl Cluster {
     pub(crate) async fn connect(
         ready: Ready,
-        requests: mpsc::UnboundedSender<Request>,
+        requests: mpsc::UnboundedSender<TestRequest>,
     ) -> Result<Self> {
         let kubeconfig = Kubeconfig::read_from(&ready.kubeconfig).map_err(Error::broken)?;
         let options = KubeConfigOptions::default();
@@ -301,7 +301,7 @@ impl Cluster {
             progress,
             ended,
         };
-        let passed = self.ask(move |reply| Request::Own { step, reply });
+        let passed = self.ask(move |reply| TestRequest::Own { step, reply });
         async move {
             let mut passed = std::pin::pin!(passed);
             let result = tokio::select! {
@@ -320,13 +320,13 @@ impl Cluster {
     }
 
     fn take(&self, step: Written) -> impl Future<Output = Result<Taken>> + Send + use<> {
-        self.ask(move |reply| Request::Take { step, reply })
+        self.ask(move |reply| TestRequest::Take { step, reply })
     }
 
     /// Sends a request when the future is first polled, and waits until its step has passed.
     fn ask<R>(&self, request: R) -> impl Future<Output = Result<Taken>> + Send + use<R>
     where
-        R: FnOnce(oneshot::Sender<Taken>) -> Request + Send,
+        R: FnOnce(oneshot::Sender<Taken>) -> TestRequest + Send,
     {
         let requests = self.requests.clone();
         async move {
@@ -395,7 +395,7 @@ impl Injected {
         let of = self.step;
         passed(
             self.cluster
-                .ask(move |reply| Request::Revert { of, at, reply }),
+                .ask(move |reply| TestRequest::Revert { of, at, reply }),
         )
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::panic::Location;
 use std::path::{Path, PathBuf};
 
-use quorate_engine::engine::{Line, Request};
+use quorate_engine::engine::{Line, TestRequest};
 use quorate_model::event::Verdict;
 
 /// The result of a test, or of a part of it.
@@ -75,8 +75,8 @@ impl Error {
     }
 
     /// What the engine must know about this error of the test's code. `code` is where that begins.
-    pub(crate) fn into_request(self, code: &Location<'_>) -> Request {
-        Request::Fail {
+    pub(crate) fn into_request(self, code: &Location<'_>) -> TestRequest {
+        TestRequest::Fail {
             reason: self.0.reason,
             at: self.0.at.unwrap_or_else(|| code.into()),
         }

@@ -3,7 +3,7 @@
 use std::panic::Location;
 use std::path::PathBuf;
 
-use quorate_engine::engine::Request;
+use quorate_engine::engine::TestRequest;
 use quorate_engine::run::{Link, Ready};
 use quorate_engine::scenario::{Declaration, Written};
 use quorate_engine::written::{Fault, Invariant, Load, Procedure};
@@ -162,7 +162,7 @@ impl Test {
 async fn drive(
     code: impl AsyncFnOnce(Cluster) -> Result,
     ready: Ready,
-    requests: &mpsc::UnboundedSender<Request>,
+    requests: &mpsc::UnboundedSender<TestRequest>,
     at: &Location<'_>,
 ) -> Result {
     let cluster = Cluster::connect(ready, requests.clone()).await?;
@@ -173,7 +173,7 @@ async fn drive(
     };
     // If the run has just ended, its verdict stands.
     let _ = requests.send(match ended {
-        Ok(()) => Request::Pass,
+        Ok(()) => TestRequest::Pass,
         Err(error) => error.into_request(at),
     });
     Ok(())

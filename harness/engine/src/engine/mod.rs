@@ -37,7 +37,7 @@ pub(crate) use choice::known as known_machines;
 use failure::{Failure, Result, broken, end, unseen};
 pub(crate) use monitor::Monitor;
 use monitor::Tracked;
-pub use request::{Line, OwnStep, Request, Taken};
+pub use request::{Line, OwnStep, Taken, TestRequest};
 pub(crate) use server::Server;
 use tracker::{Breach, Tracker};
 pub(crate) use world::{Inspection, World};

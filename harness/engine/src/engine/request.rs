@@ -10,7 +10,7 @@ use crate::scenario::Written;
 
 /// What a test asks of the engine. If a step does not pass, the run ends without a reply.
 #[derive(Debug)]
-pub enum Request {
+pub enum TestRequest {
     /// Takes a step that a scenario file could have.
     Take {
         /// The step.

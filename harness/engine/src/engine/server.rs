@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use super::failure::{Failure, Result, broken};
-use super::request::{Line, OwnStep, Request, Taken};
+use super::request::{Line, OwnStep, Taken, TestRequest};
 use super::{Engine, Heading};
 use crate::event::{Verdict, What};
 use crate::fault::{self, Fault};
@@ -74,7 +74,10 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
     }
 
     /// Serves requests until the test has ended, or the run has failed.
-    pub(crate) async fn serve(&self, mut requests: mpsc::UnboundedReceiver<Request>) -> Result<()> {
+    pub(crate) async fn serve(
+        &self,
+        mut requests: mpsc::UnboundedReceiver<TestRequest>,
+    ) -> Result<()> {
         let mut under_way = FuturesUnordered::new();
         let mut ended = loop {
             tokio::select! {
@@ -83,7 +86,7 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
                 Some(step) = under_way.next() => if let Err(failure) = step { break Err(failure) },
                 failure = self.engine.aborted() => break Err(failure),
                 request = requests.recv() => match request {
-                    Some(Request::Pass) => break Ok(()),
+                    Some(TestRequest::Pass) => break Ok(()),
                     Some(request) => under_way.push(self.handle(request)),
                     None => break Err(Failure::Interrupted),
                 },
@@ -114,17 +117,19 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
         )))
     }
 
-    async fn handle(&self, request: Request) -> Result<()> {
+    async fn handle(&self, request: TestRequest) -> Result<()> {
         let (taken, reply) = match request {
-            Request::Take { step, reply } => (self.take(&step).await?, reply),
-            Request::Revert { of, at, reply } => (self.revert(of, at).await?, reply),
-            Request::Own { step, reply } => (self.unless_stopped(self.follow(step)).await?, reply),
-            Request::Fail { reason, at } => {
+            TestRequest::Take { step, reply } => (self.take(&step).await?, reply),
+            TestRequest::Revert { of, at, reply } => (self.revert(of, at).await?, reply),
+            TestRequest::Own { step, reply } => {
+                (self.unless_stopped(self.follow(step)).await?, reply)
+            }
+            TestRequest::Fail { reason, at } => {
                 let heading = self.plan(OWN_CODE, Some(format!("{OWN_CODE} to succeed")), &at);
                 let fail = async |_: &Span| Err(self.own_failure(reason));
                 return self.engine.as_step(&heading, fail).await;
             }
-            Request::Pass => return Ok(()),
+            TestRequest::Pass => return Ok(()),
         };
         // The test may no longer wait for it.
         let _ = reply.send(taken);

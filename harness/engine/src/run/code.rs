@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::testbed::Testbed;
 use crate::engine::failure::{Result, broken, end, stopped, within};
-use crate::engine::{Engine, Request, Server};
+use crate::engine::{Engine, Server, TestRequest};
 use crate::event::Phase;
 use crate::fault::Fault;
 use crate::model::{Target, Topology};
@@ -35,7 +35,7 @@ pub struct Link {
     /// Tells the test to begin.
     pub ready: oneshot::Sender<Ready>,
     /// What the test asks for. The run closes it when it takes no more steps.
-    pub requests: mpsc::UnboundedReceiver<Request>,
+    pub requests: mpsc::UnboundedReceiver<TestRequest>,
 }
 
 /// A healthy cluster under observation.

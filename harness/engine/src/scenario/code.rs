@@ -98,7 +98,9 @@ impl Written {
     /// The step `hold` with a check.
     #[track_caller]
     pub fn hold(check: Check, time: Duration) -> Self {
-        Self::here(json!({ "hold": merged(check.0, json!({ "for": format_duration(time) })) }))
+        // A check can have a `for` of its own. It stays, so that the step is refused, not weakened.
+        let time = json!({ "for": format_duration(time) });
+        Self::here(json!({ "hold": merged(time, check.0) }))
     }
 
     /// The step `hold` without a check.

@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::events_of;
 use super::world::Timeline;
 use super::world::Trouble::{ApiDown, Interrupt, NotReady, Stall};
-use crate::engine::{Line, OwnStep, Request, Server, Taken};
+use crate::engine::{Line, OwnStep, Server, Taken, TestRequest};
 use crate::event::Verdict::{self, Broken, Failed, Interrupted, Passed};
 use crate::scenario::{Declaration, LoadOptions, Rendering, Written};
 use crate::written::{Check, Fault, Invariant, Procedure, Target};
@@ -18,22 +18,25 @@ use crate::written::{Check, Fault, Invariant, Procedure, Target};
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// The end of the link that the library has.
-struct Code(mpsc::UnboundedSender<Request>);
+struct Code(mpsc::UnboundedSender<TestRequest>);
 
 impl Code {
-    async fn ask(&self, request: impl FnOnce(oneshot::Sender<Taken>) -> Request) -> Option<Taken> {
+    async fn ask(
+        &self,
+        request: impl FnOnce(oneshot::Sender<Taken>) -> TestRequest,
+    ) -> Option<Taken> {
         let (reply, taken) = oneshot::channel();
         self.0.send(request(reply)).ok()?;
         taken.await.ok()
     }
 
     async fn take(&self, step: Written) -> Option<Taken> {
-        self.ask(|reply| Request::Take { step, reply }).await
+        self.ask(|reply| TestRequest::Take { step, reply }).await
     }
 
     async fn revert(&self, fault: &Taken) -> Option<Taken> {
         let at = Location::caller();
-        self.ask(|reply| Request::Revert {
+        self.ask(|reply| TestRequest::Revert {
             of: fault.index,
             at,
             reply,
@@ -57,7 +60,7 @@ impl Code {
             tokio::time::sleep(time).await;
             result.map(|result| end.send(result))
         };
-        join(self.ask(|reply| Request::Own { step, reply }), work)
+        join(self.ask(|reply| TestRequest::Own { step, reply }), work)
             .await
             .0
     }
@@ -97,7 +100,7 @@ fn assert_verdict<T>(
         let test = async {
             let test = Code(requests);
             code(&test).await;
-            let _ = test.0.send(Request::Pass);
+            let _ = test.0.send(TestRequest::Pass);
         };
         let server = Server::new(engine, scenario.test.clone().unwrap(), async |_: &_| Ok(()));
         join(server.serve(received), test).await.0
@@ -251,7 +254,7 @@ fn a_step_of_the_tests_own_must_succeed_in_time() {
 #[test]
 fn a_failure_between_the_steps_gets_a_step_with_its_line() {
     let code = async |test: &Code| {
-        test.0.send(Request::Fail {
+        test.0.send(TestRequest::Fail {
             reason: "panicked".to_owned(),
             at: line(9),
         })
@@ -284,7 +287,7 @@ fn a_panic_next_to_a_step_of_the_tests_own_fails_the_test() {
     let code = async |test: &Code| {
         let step = test.own(MINUTE / 2, Some(Ok(())));
         let _ = tokio::time::timeout(Duration::from_secs(5), step).await;
-        test.0.send(Request::Fail {
+        test.0.send(TestRequest::Fail {
             reason: "panicked".to_owned(),
             at: line(9),
         })
@@ -362,11 +365,22 @@ fn a_step_in_another_file_names_that_file() {
         number: 9999,
     };
     let code = async |test: &Code| {
-        test.0.send(Request::Fail {
+        test.0.send(TestRequest::Fail {
             reason: "panicked".to_owned(),
             at,
         })
     };
     let summary = assert_verdict(code, &[], Failed, "own code at tests/common.rs:9999)");
     assert_eq!(summary.steps[0].line, declaration().topology.at.line());
+}
+
+#[test]
+fn the_time_of_a_hold_does_not_replace_the_days_of_a_certificate() {
+    let hold = Written::hold(Check::certificates_valid_for_days(300), MINUTE);
+    assert_verdict(
+        async |test: &Code| test.take(hold).await,
+        &[],
+        Broken,
+        "`300d`",
+    );
 }
