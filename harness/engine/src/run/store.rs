@@ -684,7 +684,7 @@ mod tests {
         folder.enter(&machines()).unwrap();
         let ledger = folder.path().join(LEDGER);
         let mode = |path: &Path, mode| {
-            std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap()
+            std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
         };
         for open in [temp.path(), folder.path(), &ledger] {
             mode(temp.path(), 0o755);
