@@ -26,9 +26,11 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// A healthy cluster that Quorate observes. [`Test::run`](crate::Test::run) gives it to your code.
 ///
-/// Each method that returns a future is one step, with its line in the report. The first step that
-/// does not pass ends the test, even if you ignore its error. You can await several steps at once:
-/// checks and your own steps run side by side, and faults and procedures take turns.
+/// Each method that returns a future is one step, with its line in the report. If a step does not
+/// pass, your code stops there, and `Test::run` returns the verdict that is named under "Errors".
+///
+/// You can await several steps at once. Checks and your own steps run side by side, and faults and
+/// procedures take turns.
 ///
 /// Clones are cheap, and can go to other tasks: see [`spawn`](Self::spawn).
 ///
@@ -136,8 +138,8 @@ impl Cluster {
 
     /// Confirms that a check stays true for some time. In a scenario file, this is `hold`.
     ///
-    /// The time begins when the check is true, which may take 25 seconds. Faults that you inject
-    /// at the same time wait for that.
+    /// Quorate first waits up to 25 seconds for the check to become true. Only then does the time
+    /// start, and only then do concurrent faults begin.
     ///
     /// # Errors
     /// [`Verdict::Failed`] if the check is false during the time. [`Verdict::Broken`] if Quorate
@@ -384,8 +386,10 @@ impl Injected {
     /// Reverts the fault, and confirms that. It does not wait until the cluster has recovered.
     ///
     /// This takes the step that a scenario file would have, such as `start` after `kill`. For
-    /// faults of the network and the disk, that is `restore`, which ends all such faults on these
-    /// machines. For a fault that ends by itself, such as `reboot`, this does nothing.
+    /// every fault except those of power, services and units, that is `restore`. It also ends all
+    /// other such faults on these machines, so do not revert those afterwards.
+    ///
+    /// For a fault that ends by itself, such as `reboot`, this does nothing.
     ///
     /// # Errors
     /// [`Verdict::Broken`] if the fault has already ended, or cannot be reverted.

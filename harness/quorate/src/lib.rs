@@ -36,8 +36,8 @@
 //!
 //! - Tests take turns, also if each has a process of its own. The first one builds the cluster,
 //!   which takes about two minutes. The next ones reuse it if they name the same topology.
-//! - When a test ends and no other test is waiting, it removes the cluster. So run at least two
-//!   tests at a time, which is the default.
+//! - When a test ends and no other test is waiting, it removes the cluster. The next test is
+//!   already waiting unless you run tests with one thread.
 //! - With `QUORATE_REUSE=1`, the cluster stays for your next `cargo nextest run`, until you run the
 //!   tests without that variable, or `quorate clean --kept`.
 //! - A cluster that has failed a check or an invariant, or whose test was interrupted, is removed.

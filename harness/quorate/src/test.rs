@@ -32,6 +32,7 @@ pub fn test(topology: &str) -> Test {
     };
     Test {
         declaration,
+        load: None,
         cluster_file: None,
         is_fresh: false,
     }
@@ -58,6 +59,7 @@ pub fn test(topology: &str) -> Test {
 #[must_use = "a test does nothing until you await `run`"]
 pub struct Test {
     declaration: Declaration,
+    load: Option<Load>,
     cluster_file: Option<PathBuf>,
     is_fresh: bool,
 }
@@ -75,8 +77,8 @@ impl Test {
         self
     }
 
-    /// Builds the cluster for a fault of etcd's disk, such as [`Fault::fill_disk`]. This does not
-    /// inject the fault.
+    /// Announces a fault that you inject later. Disk faults such as [`Fault::fill_disk`] need this,
+    /// because etcd must get its own disk when the cluster is built.
     ///
     /// Other faults need this only if they [name a choice](crate::Target::named) that
     /// [`always`](Self::always) or [`finally`](Self::finally) refers to.
@@ -86,8 +88,8 @@ impl Test {
         self
     }
 
-    /// Builds the cluster with the Kubernetes version before an [upgrade](Procedure::upgrade). This
-    /// does not run the upgrade.
+    /// Announces an [upgrade](Procedure::upgrade) that you run later, so that the cluster starts
+    /// with the older version.
     #[track_caller]
     pub fn prepare_upgrade(mut self, upgrade: Procedure) -> Self {
         self.declaration.announced.push(Written::here(upgrade));
@@ -102,14 +104,20 @@ impl Test {
         self
     }
 
-    /// Keeps the cluster busy while the test runs.
+    /// Keeps the cluster busy while the test runs, in addition to earlier loads.
     #[track_caller]
     pub fn load(mut self, load: Load) -> Self {
-        self.declaration.load = Some(Written::here(load));
+        let load = match self.load {
+            Some(earlier) => earlier.and(load),
+            None => load,
+        };
+        self.declaration.load = Some(Written::here(&load));
+        self.load = Some(load);
         self
     }
 
-    /// Builds a cluster for this test alone, and removes it afterwards.
+    /// Builds a cluster for this test alone, and removes it afterwards. On your own cluster, this
+    /// has no effect.
     pub fn fresh(mut self) -> Self {
         self.is_fresh = true;
         self

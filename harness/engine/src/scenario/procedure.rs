@@ -233,11 +233,12 @@ impl written::Procedure {
         self.with("fails-with", text.into())
     }
 
-    /// Injects a fault just before the procedure, and reverts it right after it.
+    /// Injects a fault just before the procedure, and reverts it right after it. A procedure can
+    /// have only one such fault.
     ///
     /// YAML: `run: { command: make, within: 10m, while: { isolate: master3 } }`
     pub fn during(self, fault: written::Fault) -> Self {
-        self.with("while", fault)
+        self.with_only("while", fault)
     }
 
     /// Says that the command ends the faults on these machines. It fails if one is still active
@@ -245,14 +246,14 @@ impl written::Procedure {
     ///
     /// YAML: `run: { command: make, within: 10m, repairs: master2 }`
     pub fn repairs(self, machines: impl Into<written::Target>) -> Self {
-        self.with("repairs", machines.into())
+        self.with_only("repairs", machines.into())
     }
 
     /// Says that the command saves a snapshot of etcd. Only for commands.
     ///
     /// YAML: `run: { command: make, within: 10m, snapshot: saved }`
     pub fn saves_snapshot(self) -> Self {
-        self.with("snapshot", "saved")
+        self.with_only("snapshot", "saved")
     }
 
     /// Says that the command restores the latest snapshot of etcd, so that writes to the API since
@@ -260,7 +261,21 @@ impl written::Procedure {
     ///
     /// YAML: `run: { command: make, within: 10m, snapshot: restored }`
     pub fn restores_snapshot(self) -> Self {
-        self.with("snapshot", "restored")
+        self.with_only("snapshot", "restored")
+    }
+
+    /// Sets a parameter that must not replace an earlier one, because the test would be weaker. Two
+    /// values become a list, which the decoder refuses unless it is one of machines.
+    fn with_only(self, key: &str, value: impl serde::Serialize) -> Self {
+        match self
+            .0
+            .as_object()
+            .and_then(|step| step.values().next()?.get(key))
+            .cloned()
+        {
+            Some(earlier) => self.with(key, json!([earlier, value])),
+            None => self.with(key, value),
+        }
     }
 
     pub(super) fn with(self, key: &str, value: impl serde::Serialize) -> Self {
