@@ -87,6 +87,14 @@ impl Tutorial {
         tutorial
     }
 
+    /// A bench whose Vagrant finds this cluster.
+    fn bench(&self) -> Bench {
+        let bench = Bench::new(QUORATE);
+        self.env
+            .iter()
+            .fold(bench, |bench, (name, value)| bench.env(name, value))
+    }
+
     fn path(&self) -> &Path {
         self.folder.path()
     }
@@ -171,6 +179,19 @@ impl Drop for Tutorial {
     }
 }
 
+/// Runs a script in `tests/fixtures` on all masters, one after the other. Returns what it
+/// prints on each.
+fn on_masters(tutorial: &Tutorial, script: &str) -> Vec<String> {
+    let run = |container: &String| {
+        let (id, _) = container.split_once(' ').unwrap();
+        let bash = cmd!("docker", "exec", "--interactive", id, "bash", "-s");
+        let run = host::capture(&bash.stdin_path(fixture(script))).unwrap();
+        assert!(run.status.success(), "{}", text(&run));
+        text(&run)
+    };
+    tutorial.containers()[1..].iter().map(run).collect()
+}
+
 fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
@@ -178,12 +199,7 @@ fn text(output: &Output) -> String {
 #[test]
 fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
     let tutorial = Tutorial::up();
-    let bench = tutorial
-        .env
-        .iter()
-        .fold(Bench::new(QUORATE), |bench, (name, value)| {
-            bench.env(name, value)
-        });
+    let bench = tutorial.bench();
     let containers = tutorial.containers();
     let file = tutorial.path().join("cluster.yaml");
     let folder = tutorial.path().to_str().unwrap();
@@ -305,6 +321,10 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
 
     // The same containers run, and nothing of Quorate is left in them.
     assert_eq!(tutorial.containers(), containers);
+    // An API server that has just started refuses requests until it has read the roles.
+    on_masters(&tutorial, "wait-for-health.sh");
+    let traces = tutorial
+        .on("master2", "ls -d /etc/kubernetes/*quorate* /run/quorate /var/lib/quorate* 2> /dev/null; kubectl get ns");
     let traces = tutorial
         .on("master2", "ls -d /etc/kubernetes/*quorate* /run/quorate /var/lib/quorate* 2> /dev/null; kubectl get ns");
     assert!(
@@ -535,19 +555,6 @@ mod full {
             .assert_reason(&["etcd", "2 members"]);
     }
 
-    /// Runs a script in `tests/fixtures` on all masters, one after the other. Returns what it
-    /// prints on each.
-    fn on_masters(tutorial: &Tutorial, script: &str) -> Vec<String> {
-        let run = |container: &String| {
-            let (id, _) = container.split_once(' ').unwrap();
-            let bash = cmd!("docker", "exec", "--interactive", id, "bash", "-s");
-            let run = host::capture(&bash.stdin_path(fixture(script))).unwrap();
-            assert!(run.status.success(), "{}", text(&run));
-            text(&run)
-        };
-        tutorial.containers()[1..].iter().map(run).collect()
-    }
-
     /// Writes the cluster file, and allows Quorate to break the cluster.
     fn attach(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
         let file = tutorial.path().join("cluster.yaml");
@@ -569,12 +576,7 @@ mod full {
     #[test]
     fn an_unusual_cluster_is_as_it_was_after_every_fault() {
         let tutorial = Tutorial::up();
-        let bench = tutorial
-            .env
-            .iter()
-            .fold(Bench::new(QUORATE), |bench, (name, value)| {
-                bench.env(name, value)
-            });
+        let bench = tutorial.bench();
         on_masters(&tutorial, "unusual-master.sh");
         let file = attach(&tutorial, &bench);
         let before = on_masters(&tutorial, "master-state.sh");
@@ -640,12 +642,7 @@ mod full {
     #[test]
     fn faults_end_by_themselves_if_this_host_loses_its_network() {
         let tutorial = Tutorial::up();
-        let bench = tutorial
-            .env
-            .iter()
-            .fold(Bench::new(QUORATE), |bench, (name, value)| {
-                bench.env(name, value)
-            });
+        let bench = tutorial.bench();
         let file = attach(&tutorial, &bench);
         let before = on_masters(&tutorial, "master-state.sh");
         let mut run = bench.run_on(&fixture("portable-partition.yaml"), &file);
@@ -778,12 +775,7 @@ mod full {
     fn a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment() {
         let runs = std::env::var("QUORATE_KILLED_RUNS").map_or(4, |runs| runs.parse().unwrap());
         let tutorial = Tutorial::up();
-        let bench = tutorial
-            .env
-            .iter()
-            .fold(Bench::new(QUORATE), |bench, (name, value)| {
-                bench.env(name, value)
-            });
+        let bench = tutorial.bench();
         let file = attach(&tutorial, &bench);
         on_masters(&tutorial, "wait-for-health.sh");
         let before = on_masters(&tutorial, "master-state.sh");
@@ -828,12 +820,7 @@ mod full {
     #[test]
     fn rust_tests_leave_the_cluster_as_it_was_however_they_end() {
         let tutorial = Tutorial::up();
-        let bench = tutorial
-            .env
-            .iter()
-            .fold(Bench::new(QUORATE), |bench, (name, value)| {
-                bench.env(name, value)
-            });
+        let bench = tutorial.bench();
         let file = attach(&tutorial, &bench);
         let bench = bench
             .starting(env!("CARGO_BIN_EXE_rust-test"))
@@ -862,12 +849,7 @@ mod full {
     #[test]
     fn services_are_found_where_other_distributions_have_them() {
         let tutorial = Tutorial::up();
-        let bench = tutorial
-            .env
-            .iter()
-            .fold(Bench::new(QUORATE), |bench, (name, value)| {
-                bench.env(name, value)
-            });
+        let bench = tutorial.bench();
         for (script, distribution) in [("like-rke2.sh", "rke2"), ("like-kubespray.sh", "kubespray")]
         {
             on_masters(&tutorial, script);
