@@ -20,7 +20,7 @@ pub(super) async fn install(provisioner: &Provisioner) -> Result {
     };
     let install_on = async |machine: &Machine| {
         let role = if machine.role == Role::Balancer {
-            "haproxy"
+            "balancer"
         } else {
             "node"
         };

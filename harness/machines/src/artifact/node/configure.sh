@@ -32,7 +32,7 @@ mask() {
 }
 
 services() {
-  systemctl disable --quiet haproxy keepalived etcd containerd kubelet nftables rsync 2> /dev/null || true
+  systemctl disable --quiet haproxy keepalived nginx etcd containerd kubelet nftables rsync 2> /dev/null || true
   systemctl enable --quiet ssh
   systemctl set-default --quiet multi-user.target
   # logind is disabled, so logins must not wait for it.

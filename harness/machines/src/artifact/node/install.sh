@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs on a virtual machine what is in the bundle around this script: install.sh WHAT
 #
-# WHAT is `node` for everything that a Kubernetes node needs, or the name of a single package.
+# WHAT is `node` for everything that a Kubernetes node needs, or `balancer`.
 set -euo pipefail
 export LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive
 cd "$(dirname "$(readlink -f "$0")")"
@@ -45,14 +45,16 @@ images() {
   done
 }
 
-if [ "$what" = haproxy ]; then
-  packages haproxy keepalived
-  systemctl disable --quiet --now keepalived
+if [ "$what" = balancer ]; then
+  # The second line is for the check scripts of keepalived.
+  packages haproxy keepalived nginx libnginx-mod-stream \
+    curl net-tools netcat-openbsd procps psmisc
+  systemctl disable --quiet --now haproxy keepalived nginx
   exit
 fi
 mapfile -t wanted < packages.txt
 packages "${wanted[@]}"
-systemctl disable --quiet haproxy keepalived etcd containerd nftables rsync 2> /dev/null || true
+systemctl disable --quiet haproxy keepalived nginx etcd containerd nftables rsync 2> /dev/null || true
 cp -a --no-preserve=ownership files/. /
 systemctl daemon-reload
 systemctl restart systemd-modules-load systemd-sysctl
