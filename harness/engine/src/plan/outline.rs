@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::fault::VerbExt;
 use crate::fault::{self, Changes};
 use crate::haproxy::Haproxy;
-use crate::model::{LoadBalancer, Topology};
+use crate::model::{Adaptation, LoadBalancer, Topology};
 use crate::scenario::{Action, Scenario, Step, format_duration, format_size};
 
 /// What a run of a scenario would do.
@@ -58,6 +58,9 @@ pub struct RecipeOutline {
     pub load_balancer: String,
     /// What runs on the cluster.
     pub workload: String,
+    /// What Quorate takes, replaces and leaves out of the user's own files.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub adaptations: Vec<Adaptation>,
 }
 
 /// A machine.
@@ -155,6 +158,7 @@ impl Outline {
             memory: topology.memory(),
             load_balancer: load_balancer(topology, &recipe.load_balancer),
             workload: recipe.workload.to_string(),
+            adaptations: recipe.adaptations.clone(),
         });
         Self {
             scenario: scenario.name.to_string(),
@@ -241,6 +245,12 @@ impl fmt::Display for Outline {
         }
         if !self.load.is_empty() {
             writeln!(f, "load: {}", self.load)?;
+        }
+        if let Some(RecipeOutline { adaptations, .. }) = &self.recipe
+            && !adaptations.is_empty()
+        {
+            let lines = Adaptation::lines(adaptations);
+            writeln!(f, "\nyour files\n{}", lines.join("\n"))?;
         }
         write_lines(f, "always", &self.always)?;
         writeln!(f, "\nsteps")?;

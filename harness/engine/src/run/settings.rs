@@ -43,6 +43,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         any_network: _,
         virtual_address: _,
         domain: _,
+        adaptations: _,
         kubernetes,
         load_balancer,
         workload,

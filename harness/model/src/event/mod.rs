@@ -16,7 +16,7 @@ use serde_json::Value as Json;
 use crate::comparison::Comparison;
 use crate::model::Verb;
 use crate::model::named::named;
-use crate::model::{Doubt, Judgement};
+use crate::model::{Adaptation, Doubt, Judgement};
 use crate::model::{Part, Service, State};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
@@ -394,6 +394,11 @@ pub enum What {
     Settings {
         /// Values by name.
         settings: BTreeMap<String, String>,
+    },
+    /// What Quorate took, replaced and left out of the user's own files.
+    Adapted {
+        /// The settings, file by file.
+        adaptations: Vec<Adaptation>,
     },
     /// A step of the scenario. All are recorded before the run starts.
     StepPlanned {

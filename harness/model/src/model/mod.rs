@@ -1,5 +1,6 @@
 //! The data types of scenarios and topologies: machines, services, targets and faults.
 
+mod adaptation;
 mod app;
 mod attachment;
 mod judgement;
@@ -13,6 +14,7 @@ mod target;
 mod topology;
 mod verb;
 
+pub use adaptation::*;
 pub use app::*;
 pub use attachment::*;
 pub use judgement::*;

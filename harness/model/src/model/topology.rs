@@ -10,7 +10,8 @@ use ipnet::Ipv4Net;
 
 use super::named::named;
 use super::{
-    Attachment, KubernetesVersion, Layout, Machine, MachineName, NetworkPlugin, Role, Roles,
+    Adaptation, Attachment, KubernetesVersion, Layout, Machine, MachineName, NetworkPlugin, Role,
+    Roles,
 };
 use crate::source::Source;
 
@@ -56,6 +57,8 @@ pub struct Recipe {
     pub any_network: bool,
     /// The DNS domain of the machines' host names.
     pub domain: String,
+    /// What Quorate takes, replaces and leaves out of the user's own files, file by file.
+    pub adaptations: Vec<Adaptation>,
     /// The Kubernetes that runs on it.
     pub kubernetes: Kubernetes,
     /// The settings of the balancer.

@@ -12,6 +12,7 @@ use super::summary::{Always, Failure, Run, Summary, Violation};
 use super::words::{command, first_line, label};
 use super::{clients, regression};
 use crate::event::{Event, FileRole, Phase, Verdict, What, rounded};
+use crate::model::Adaptation;
 use crate::paths;
 
 /// How many problems that Kubernetes reported are shown.
@@ -143,6 +144,7 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
     for comparison in &summary.comparisons {
         add("baseline", &regression::verdict(comparison));
     }
+    add("your files", &Adaptation::counts(&summary.adaptations));
     add("note", &summary.caveats);
     parts
 }

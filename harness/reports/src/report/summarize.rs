@@ -120,6 +120,7 @@ impl Summary {
             What::Provider(provider) => self.provider = Some(provider),
             What::Artifact(artifact) => self.artifacts.push(artifact),
             What::Settings { settings } => self.settings = settings,
+            What::Adapted { adaptations } => self.adaptations = adaptations,
             What::Compared { comparison } => self.comparisons.push(comparison),
             What::InvariantPlanned {
                 invariant, line, ..

@@ -13,6 +13,7 @@ use super::span::{Fault, Span, Step};
 use super::words::first_line;
 use crate::compare::Comparison;
 use crate::event::{Artifact, Provider, Verdict};
+use crate::model::Adaptation;
 
 /// A run in numbers and messages. All times are seconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -34,6 +35,9 @@ pub struct Summary {
     pub artifacts: Vec<Artifact>,
     /// Settings that could influence the numbers, by name.
     pub settings: BTreeMap<String, String>,
+    /// What Quorate took, replaced and left out of the user's own files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub adaptations: Vec<Adaptation>,
     /// The invariants of the scenario, in order.
     pub always: Vec<Always>,
     /// The steps of the scenario, in order.

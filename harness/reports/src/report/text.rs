@@ -13,6 +13,7 @@ pub use super::words::time;
 use super::{Summary, paint, regression};
 use crate::event::Event;
 use crate::history::Log;
+use crate::model::Adaptation;
 
 /// The whole report of a run, with colors. `evidence` is its folder. Lines longer than `width` are
 /// wrapped or cut.
@@ -77,6 +78,7 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
             .iter()
             .map(|it| ("Compared with the baseline", regression::lines(it))),
     );
+    sections.push(("Your files", Adaptation::lines(&summary.adaptations)));
     sections.push(("Run", aligned(about(summary))));
     let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
     let lines = sections

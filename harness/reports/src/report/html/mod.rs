@@ -27,6 +27,7 @@ use super::table::aligned;
 use super::words::{moment, time, wall};
 use crate::event::What;
 use crate::history::{History, Log};
+use crate::model::Adaptation;
 use crate::report::Summary;
 
 /// Longer lists of events omit changes that Quorate only observed.
@@ -63,6 +64,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         about => value(&about(&summary)),
         numbers => value(&numbers(&summary)),
         restarts => aligned(restarts(&summary)).join("\n"),
+        adaptations => Adaptation::lines(&summary.adaptations).join("\n"),
         comparisons => comparisons(&summary),
         end,
         ticks,
