@@ -9,6 +9,7 @@ pub mod browser;
 pub mod contract;
 pub mod fake_run;
 pub mod host;
+pub mod registry;
 pub mod trials;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -288,6 +289,8 @@ impl Bench {
     fn environment(&self, additional: &[(OsString, OsString)]) -> BTreeMap<OsString, OsString> {
         let mut environment: BTreeMap<_, _> = std::env::vars_os().collect();
         environment.remove(OsStr::new("QUORATE_PROVIDER"));
+        // Nothing listens there: tests never ask a real registry.
+        environment.insert(registry::MIRROR.into(), "http://127.0.0.1:1".into());
         environment.extend(additional.iter().cloned());
         environment.insert("QUORATE_STATE".into(), self.state.clone().into());
         environment

@@ -22,5 +22,7 @@ pub mod scenario;
 pub mod syntax;
 pub mod written;
 
-use quorate_machines::{access, artifact, haproxy, machine, paths, process, provision, template};
+use quorate_machines::{
+    access, artifact, haproxy, machine, paths, process, provision, registry, template,
+};
 use quorate_model::{event, history, model, output, problem, record, text};

@@ -1,7 +1,8 @@
 //! Starts machines and turns them into a cluster. It knows nothing about scenarios.
 //!
 //! [`artifact`] gets the software, [`machine`] starts the machines, and [`provision`] installs the
-//! one on the other. All programs on this host run through [`process`].
+//! one on the other. [`registry`] serves container images to them. All programs on this host run
+//! through [`process`].
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -17,6 +18,7 @@ pub mod machine;
 pub mod paths;
 pub mod process;
 pub mod provision;
+pub mod registry;
 pub mod template;
 pub mod unused;
 

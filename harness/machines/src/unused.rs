@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::artifact::cache::{Cache, NODE, RELEASES, USED};
+use crate::artifact::cache::{Cache, IMAGES, NODE, RELEASES, USED};
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::node;
 use crate::machine::providers;
@@ -82,7 +82,7 @@ fn items(cache: &Cache) -> Result<BTreeMap<String, Vec<PathBuf>>> {
             items.insert(name, Vec::new());
         }
     }
-    for folder in RELEASES.iter().chain(&[NODE]) {
+    for folder in RELEASES.iter().chain(&[NODE, IMAGES]) {
         // Another process may be waiting for a lock.
         for (file, path) in entries(&cache.folder(folder))?
             .into_iter()

@@ -31,6 +31,7 @@ mod run;
 mod runs;
 mod scenarios;
 mod schema;
+mod serve;
 mod software;
 mod ssh;
 mod validate;
@@ -51,6 +52,7 @@ enum Command {
     Scenarios(scenarios::Args),
     Run(Box<run::Args>),
     Ssh(ssh::Args),
+    Serve(serve::Args),
     Runs(runs::Args),
     Report(report::Args),
     Logs(logs::Args),
@@ -97,6 +99,7 @@ pub fn main() -> ExitCode {
         Command::Scenarios(args) => scenarios::run(&args),
         Command::Run(args) => block_on(run::run(*args)),
         Command::Ssh(args) => ssh::run(&args),
+        Command::Serve(args) => block_on(serve::run(args)),
         Command::Runs(args) => runs::run(&args),
         Command::Report(args) => report::run(&args),
         Command::Logs(args) => logs::run(&args),

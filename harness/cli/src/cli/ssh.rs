@@ -26,7 +26,7 @@ pub(crate) struct Args {
 pub(crate) fn run(args: &Args) -> Exit {
     let is_meant = |folder: &Folder| match &args.run {
         Some(run) => run == folder.run(),
-        None => !machines(folder).is_empty(),
+        None => !folder.logins().is_empty(),
     };
     // `quorate ls` reports runs that cannot be read.
     let has_machines = |folder: &Folder| folder.owner().is_ok_and(|owner| owner != Owner::Nothing);
@@ -46,7 +46,7 @@ pub(crate) fn run(args: &Args) -> Exit {
     if !config.is_file() {
         let machine = &args.machine;
         let run = folder.run();
-        let known = machines(&folder).join(", ");
+        let known = folder.logins().join(", ");
         return Err(Problem::new(
             format!("run {run} has no machine `{machine}`"),
             format!("use one of these: {known}"),
@@ -59,17 +59,4 @@ pub(crate) fn run(args: &Args) -> Exit {
         .arg(&args.machine)
         .args(&args.command);
     Err(format!("cannot start ssh: {}", ssh.exec()).into())
-}
-
-/// The machines that the run can log in to. Runs on a reused cluster have no machines of their own.
-fn machines(folder: &Folder) -> Vec<String> {
-    let files = std::fs::read_dir(folder.path().join("ssh"))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let names =
-        files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".conf")?.to_owned()));
-    let mut names: Vec<String> = names.collect();
-    names.sort();
-    names
 }

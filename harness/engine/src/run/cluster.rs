@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 
 use super::Options;
 use super::store::{Alive, Entry, Folder, StoreError};
+use crate::artifact::images::Digests;
 use crate::machine::provider::Provider;
 use crate::scenario::Scenario;
 
@@ -99,6 +100,7 @@ pub(super) fn fingerprint(
     scenario: &Scenario,
     provider: &dyn Provider,
     image: &str,
+    images: &Digests,
     options: &Options,
 ) -> String {
     // Every file of tests is an executable of its own.
@@ -108,7 +110,7 @@ pub(super) fn fingerprint(
         executable()
     };
     let vm_box = &options.vm_box;
-    let parts = format!("{build} {image} {vm_box:?} {}", needs(scenario));
+    let parts = format!("{build} {image} {images:?} {vm_box:?} {}", needs(scenario));
     format!("{} {:x}", provider.name(), Sha256::digest(parts))
 }
 

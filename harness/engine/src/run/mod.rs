@@ -11,6 +11,7 @@ mod diagnosis;
 mod evidence;
 mod finally;
 mod host;
+pub mod images;
 mod inspect;
 mod lock;
 mod procedure;

@@ -10,7 +10,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
 use super::store::{EVENTS, Folder, StoreError};
-use super::{Ending, Link, Options};
+use super::{Ending, Link, Options, images};
+use crate::artifact::images::Images;
 use crate::engine::failure::{Result, broken, bug, end, last_event};
 use crate::engine::record_plan;
 use crate::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, What};
@@ -28,6 +29,8 @@ pub struct Session {
     pub(super) cancel: CancellationToken,
     /// The run's log.
     pub recorder: Recorder,
+    /// The container images that its machines get.
+    pub(super) images: Images,
     /// The cluster that this run builds, unless it reuses one. It also holds the run's lock.
     pub(super) own: Cluster,
     /// The cluster that an earlier run left, until it is removed.
@@ -66,6 +69,7 @@ impl Session {
             options,
             seed,
             cancel,
+            images: Images::new(&recorder),
             recorder,
             own,
             left: None,
@@ -135,8 +139,9 @@ impl Session {
             }
             Ending::Keep => {
                 if folder.keep().map_err(broken)? {
+                    images::save(&self.images, folder).map_err(broken)?;
                     self.recorder.notice(format!(
-                        "the machines keep running: `quorate ssh MACHINE` opens a shell, `quorate clean {}` removes them",
+                        "the machines keep running: `quorate ssh MACHINE` opens a shell, `quorate serve` lets them pull images, `quorate clean {}` removes them",
                         folder.run()
                     ));
                 }

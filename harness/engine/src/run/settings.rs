@@ -46,6 +46,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         adaptations: _,
         kubernetes,
         load_balancer,
+        images: _,
         workload,
     } = recipe;
     let Kubernetes {

@@ -9,7 +9,9 @@ use super::session::Session;
 use super::store::Folder;
 use super::testbed::Testbed;
 use super::world::RealWorld;
-use super::{Link, attach, build, code, diagnosis, evidence, finally, reuse, settings, watchdog};
+use super::{
+    Link, attach, build, code, diagnosis, evidence, finally, images, reuse, settings, watchdog,
+};
 use crate::access::Access;
 use crate::artifact::{self, NodeImage};
 use crate::engine::failure::{Failure, Result, broken, end, stopped};
@@ -85,6 +87,8 @@ impl Session {
     /// else on a new one.
     async fn build_or_reuse(&mut self, recipe: Recipe) -> Result<()> {
         let provider = self.choose_provider().await?;
+        let brought = self.images.bring(&recipe.images, &self.cancel).await;
+        brought.map_err(|error| stopped(&error, &self.cancel))?;
         let image = self
             .node_image(provider.as_ref(), &recipe.kubernetes)
             .await?;
@@ -93,6 +97,7 @@ impl Session {
             &self.scenario,
             provider.as_ref(),
             &image.reference,
+            &self.images.digests(),
             &self.options,
         );
         let chosen = (!recipe.any_network).then_some(self.scenario.topology.network);
@@ -275,12 +280,15 @@ impl Session {
             is_blameless: Cell::default(),
             may_have_repaired: Cell::default(),
         };
+        let registry = images::serve(&self.images, &testbed, folder);
         let ended = on_cluster(&testbed, &self.link, get).await;
+        let ended = images::blame(ended, registry.problem());
         diagnosis::record(&testbed, &ended).await;
         let reverted = testbed.revert_faults().await;
         evidence::collect(&testbed).await;
         let finished = finally::run(&testbed).await;
         let finished = finished.and(code::clean_up(&testbed).await);
+        registry.stop().await;
         testbed.fleet.close().await;
         let cleaned_up = reverted.and(finished);
         self.is_intact

@@ -211,6 +211,20 @@ impl Folder {
         PathBuf::from("/tmp").join(site::prefix(&self.run))
     }
 
+    /// The machines that the run can log in to. Runs on a reused cluster have no machines of their
+    /// own.
+    pub fn logins(&self) -> Vec<String> {
+        let files = std::fs::read_dir(self.path.join("ssh"));
+        let mut names: Vec<String> = files
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".conf")?.to_owned()))
+            .collect();
+        names.sort();
+        names
+    }
+
     /// The folder of the cluster's credentials.
     pub(super) fn credentials(&self) -> PathBuf {
         self.path.join("credentials")

@@ -7,6 +7,7 @@ mod background;
 mod cluster;
 mod code;
 mod file;
+mod images;
 mod kind;
 mod kubernetes;
 mod library;

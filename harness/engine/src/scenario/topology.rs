@@ -4,7 +4,7 @@ use ipnet::Ipv4Net;
 use serde_json::{Value as Json, json};
 
 use super::library::{self, MergedTopology};
-use super::{LoadOptions, kubernetes, load_balancer, machine, network, workload};
+use super::{LoadOptions, images, kubernetes, load_balancer, machine, network, workload};
 use crate::model::{DEFAULT_NETWORK, Layout, Origin, Recipe, Topology, Workload};
 use crate::syntax::{Field, Node, Place, Problems, Scope, Table, Value, name, text_schema};
 
@@ -51,6 +51,11 @@ static TOPOLOGY: Table = Table {
             "load-balancer: { check: tcp }",
             "Configures HAProxy, or replaces it with kube-vip",
             || load_balancer::LOAD_BALANCER.schema(),
+        ),
+        Field::optional(
+            "images: [shop:dev]",
+            "Images that no registry has: names in Docker on this host, or paths of archives relative to this file",
+            images::schema,
         ),
         Field::optional(
             "workload: sh-cgi.yaml",
@@ -113,6 +118,7 @@ pub(super) fn decode(
         scope,
         problems,
     );
+    let images = fields.read("images", problems, |n, p| images::decode(n, options, p));
     let workload = match fields.get("workload") {
         Some(node) => workload::decode(node, options, problems),
         None => Some(Workload::ShCgi),
@@ -126,6 +132,7 @@ pub(super) fn decode(
         kubernetes: kubernetes?,
         load_balancer: load_balancer?,
         virtual_address: virtual_address.map(|(address, _)| address),
+        images: images.unwrap_or_default(),
         workload: workload?,
     };
     let file = || {

@@ -4,7 +4,8 @@
 //! `kubernetes/mirror-1f0c9a3e-v1.36.2`. The name of an incomplete folder ends with `.part` or
 //! `.work`. The file `origin` inside records where the release came from.
 
-use std::fs::{File, TryLockError};
+use std::fs::{DirBuilder, File, TryLockError};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -32,6 +33,8 @@ pub(crate) const RELEASES: [&str; 6] = [
 ];
 /// The folder for the Debian tree, the boxes, the bundles, and the scripts that build them.
 pub(crate) const NODE: &str = "node";
+/// The folder for container images, see [`super::images`].
+pub(crate) const IMAGES: &str = "images";
 /// The folder that records when each part of the cache was last used, see [`crate::unused`].
 pub(crate) const USED: &str = "used";
 
@@ -44,9 +47,13 @@ pub(crate) struct Cache {
 impl Cache {
     /// The user's cache, which may not exist yet.
     pub(crate) fn of_user() -> Result<Self> {
-        let root = paths::cache();
+        Self::in_folder(&paths::cache())
+    }
+
+    /// The cache in a folder, which may not exist yet.
+    pub(super) fn in_folder(root: &Path) -> Result<Self> {
         Ok(Self {
-            root: std::path::absolute(&root).map_err(ArtifactError::file("find", &root))?,
+            root: std::path::absolute(root).map_err(ArtifactError::file("find", root))?,
         })
     }
 
@@ -56,6 +63,13 @@ impl Cache {
             .iter()
             .chain(&[NODE, USED, "log"])
             .try_for_each(|name| create_folder(&self.folder(name)))?;
+        // Images may be private.
+        let images = self.folder(IMAGES);
+        let created = DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&images);
+        created.map_err(ArtifactError::file("create", &images))?;
         Ok(self)
     }
 

@@ -9,6 +9,7 @@ mod context;
 mod default;
 mod download;
 pub(crate) mod error;
+pub mod images;
 mod kubernetes;
 pub(crate) mod node;
 mod programs;
@@ -30,7 +31,7 @@ use self::error::Result;
 use self::programs::Needed;
 use self::source::obtain;
 use crate::event::{Artifact, What};
-use crate::model::{CalicoRelease, KubernetesVersion};
+use crate::model::{CalicoRelease, ImageName, KubernetesVersion};
 use crate::record::Recorder;
 
 pub use self::calico::Calico;
@@ -233,6 +234,18 @@ pub struct NodeImage {
     pub software: Software,
     /// The bundle with the Kubernetes that the cluster is upgraded to, if it is.
     pub next: Option<PathBuf>,
+}
+
+impl NodeImage {
+    /// Whether the machines have this container image from the start.
+    pub fn contains(&self, name: &ImageName) -> bool {
+        let calico = self.software.calico.iter().flat_map(|it| &it.images);
+        let mut names = self.software.images();
+        names.extend(calico.map(|image| image.imported.clone()));
+        names
+            .iter()
+            .any(|other| ImageName::parse(other).as_ref() == Some(name))
+    }
 }
 
 /// Gets the node image for a request. Downloads and builds what is not cached; after an

@@ -26,6 +26,8 @@ pub(crate) const BOX: &[Tool] = &[
 ];
 /// For the bundle of virtual machines, in addition to those for the node image.
 pub(super) const BUNDLE: &[Tool] = &[("apt-get", "apt"), ("dpkg-deb", "dpkg")];
+/// For the images of pods, other than those in the node image.
+pub(super) const IMAGES: &[Tool] = &[("skopeo", "skopeo")];
 /// For Kubernetes from Debian's source package.
 pub(super) const DEBIAN: &[Tool] = &[
     ("dpkg", "dpkg"),

@@ -47,7 +47,7 @@ pub struct Ssh {
 impl Ssh {
     /// The connection to a machine whose OpenSSH configuration is in `folder`. The path of
     /// `sockets` must be short: the path of a socket has at most 108 bytes.
-    pub(super) fn new(machine: &str, folder: &Path, sockets: &Path) -> Self {
+    pub(crate) fn new(machine: &str, folder: &Path, sockets: &Path) -> Self {
         let config = folder.join(format!("{machine}.conf"));
         Self {
             machine: machine.to_owned(),
@@ -62,7 +62,7 @@ impl Ssh {
     }
 
     /// Whether [`Self::configure`] has written the configuration, maybe in an earlier process.
-    pub(super) fn is_configured(&self) -> bool {
+    pub(crate) fn is_configured(&self) -> bool {
         self.config.exists()
     }
 
@@ -122,6 +122,29 @@ impl Ssh {
             .into_iter()
             .chain(args.iter().copied());
         self.command(words).stdin(with_functions(script))
+    }
+
+    /// Forwards a port on the loopback interface of the machine to a socket on this host, until the
+    /// command ends. It has a connection of its own, so that large transfers delay no command.
+    pub(crate) fn forward(&self, port: u16, socket: &Path) -> Command {
+        // After a restart, the machine answers the next of these probes with a reset.
+        let options = [
+            "ControlPath=none".to_owned(),
+            "BatchMode=yes".to_owned(),
+            "ExitOnForwardFailure=yes".to_owned(),
+            format!("ConnectTimeout={}", 2 * slowness()),
+            "ServerAliveInterval=1".to_owned(),
+            format!("ServerAliveCountMax={}", 30 * slowness()),
+        ];
+        Command::new("ssh")
+            .arg("-F")
+            .arg(&self.config)
+            .args(options.iter().flat_map(|option| ["-o", option]))
+            .args(["-N", "-R"])
+            .arg(format!("127.0.0.1:{port}:{}", socket.display()))
+            .arg(&self.machine)
+            .label(format!("ssh {}", self.machine))
+            .deadline(Duration::MAX)
     }
 
     /// Waits until the machine can run commands. It may still be booting.

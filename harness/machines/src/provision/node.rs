@@ -9,9 +9,12 @@ use minijinja::context;
 use super::context::{Provisioner, Result};
 use crate::model::{Machine, Role};
 use crate::process::slowness;
+use crate::registry;
 use crate::template::render;
 
 const DEADLINE: Duration = Duration::from_secs(90);
+/// Tells containerd where to pull images from, whatever their registry is.
+const HOSTS: &str = "/etc/containerd/certs.d/_default/hosts.toml";
 
 /// Prepares all nodes and etcd machines. Returns the cgroup driver, which is the same on all
 /// machines.
@@ -36,6 +39,11 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
                 &unit,
             )
             .await?;
+        let hosts = render(
+            include_str!("hosts.toml"),
+            context! { port => registry::PORT },
+        )?;
+        provisioner.upload(machine, HOSTS, "644", &hosts).await?;
         let address = machine.ip.to_string();
         let slowness = slowness().to_string();
         let output = provisioner

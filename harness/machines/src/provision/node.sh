@@ -62,4 +62,11 @@ systemctl enable --quiet kubelet
 systemctl enable --quiet --now containerd
 systemctl restart containerd
 ctr version >/dev/null
+
+# No registry has these images, so kubelet must not delete them when the disk is full. In a container, it deletes none.
+if [ ! -e /.dockerenv ]; then
+  for image in $(ctr --namespace k8s.io images list --quiet | grep -v '^sha256:'); do
+    ctr --namespace k8s.io images label "$image" io.cri-containerd.pinned=pinned >/dev/null
+  done
+fi
 echo "$cgroup_driver"

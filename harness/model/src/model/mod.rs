@@ -3,6 +3,7 @@
 mod adaptation;
 mod app;
 mod attachment;
+mod image;
 mod judgement;
 mod kubernetes;
 mod layout;
@@ -17,6 +18,7 @@ mod verb;
 pub use adaptation::*;
 pub use app::*;
 pub use attachment::*;
+pub use image::*;
 pub use judgement::*;
 pub use kubernetes::*;
 pub use layout::*;

@@ -10,8 +10,8 @@ use ipnet::Ipv4Net;
 
 use super::named::named;
 use super::{
-    Adaptation, Attachment, KubernetesVersion, Layout, Machine, MachineName, NetworkPlugin, Role,
-    Roles,
+    Adaptation, Attachment, KubernetesVersion, Layout, LocalImage, Machine, MachineName,
+    NetworkPlugin, Role, Roles,
 };
 use crate::source::Source;
 
@@ -65,6 +65,8 @@ pub struct Recipe {
     pub load_balancer: LoadBalancer,
     /// The address that moves between several balancers.
     pub virtual_address: Option<Ipv4Addr>,
+    /// The images that no registry has.
+    pub images: Vec<LocalImage>,
     /// What runs on the cluster.
     pub workload: Workload,
 }

@@ -1,0 +1,219 @@
+//! Copies images with skopeo. It knows the protocols of registries, the user's logins, proxies and
+//! certificates, and the formats of archives. It also verifies every digest.
+
+use std::fmt;
+use std::path::Path;
+use std::time::Duration;
+
+use sha2::{Digest, Sha256};
+use tokio_util::sync::CancellationToken;
+
+use super::archive::Position;
+use super::store::Entry;
+use crate::artifact::error::{ArtifactError, Result};
+use crate::artifact::tools;
+use crate::model::{ImageName, digits_of};
+use crate::problem::Problem;
+use crate::process::{Command, ProcessError};
+
+/// The variable with the address of a registry that takes the place of all others.
+pub(super) const MIRROR: &str = "QUORATE_REGISTRY_MIRROR";
+/// The name of an archive in the work folder. skopeo cannot read a path with a colon.
+pub(super) const ARCHIVE: &str = "archive.tar";
+/// The manifest that a name stands for, in the work folder. It may list one for each platform.
+const MANIFEST: &str = "manifest.json";
+/// How long a copy may take.
+const COPY: Duration = Duration::from_secs(3600);
+
+/// Where an image comes from.
+#[derive(Debug)]
+pub(super) struct Origin {
+    /// Its name in messages.
+    wanted: ImageName,
+    place: Place,
+}
+
+#[derive(Debug)]
+enum Place {
+    Registry { name: ImageName, has_tls: bool },
+    Archive(Position),
+}
+
+impl Origin {
+    /// The registry in the name of the image, or else the mirror.
+    pub(super) fn registry(wanted: &ImageName, mirror: Option<&str>) -> Result<Self> {
+        let mut name = wanted.clone();
+        // Docker needs no TLS for a registry on this host either.
+        let host = name.registry.split(':').next();
+        let mut has_tls = !matches!(host, Some("localhost" | "127.0.0.1"));
+        if let Some(mirror) = mirror {
+            let Some((scheme @ ("http" | "https"), address)) = mirror.split_once("://") else {
+                return Err(ArtifactError::new(
+                    format!("{MIRROR} is `{mirror}`, which is not the address of a registry"),
+                    "start it with `http://` or `https://`, as in `http://127.0.0.1:5000`",
+                ));
+            };
+            address.trim_end_matches('/').clone_into(&mut name.registry);
+            has_tls = scheme == "https";
+        }
+        Ok(Self {
+            wanted: wanted.clone(),
+            place: Place::Registry { name, has_tls },
+        })
+    }
+
+    /// The archive in the work folder.
+    pub(super) fn archive(wanted: &ImageName, position: Position) -> Self {
+        Self {
+            wanted: wanted.clone(),
+            place: Place::Archive(position),
+        }
+    }
+
+    /// The same image even if its tag moves meanwhile.
+    pub(super) fn with_digest(&self, digest: &str) -> Self {
+        let place = match &self.place {
+            Place::Archive(position) => Place::Archive(position.clone()),
+            Place::Registry { name, has_tls } => Place::Registry {
+                name: ImageName {
+                    reference: digest.to_owned(),
+                    ..name.clone()
+                },
+                has_tls: *has_tls,
+            },
+        };
+        Self {
+            wanted: self.wanted.clone(),
+            place,
+        }
+    }
+
+    /// The registry that is asked.
+    pub(super) fn host(&self) -> &str {
+        match &self.place {
+            Place::Registry { name, .. } => &name.registry,
+            Place::Archive(_) => "its archive",
+        }
+    }
+
+    /// Adds the image to the store, and returns its digest.
+    pub(super) async fn import(&self, entry: &Entry, cancel: &CancellationToken) -> Result<String> {
+        let digest = self.inspect(entry, COPY, cancel).await?;
+        self.copy(entry, &digest, cancel).await?;
+        Ok(digest)
+    }
+
+    /// Gets only the manifest, and returns its digest.
+    pub(super) async fn inspect(
+        &self,
+        entry: &Entry,
+        deadline: Duration,
+        cancel: &CancellationToken,
+    ) -> Result<String> {
+        tools::require(&format!("get the image {}", self.wanted), tools::IMAGES)?;
+        let manifest = entry.work().join(MANIFEST);
+        let inspect = skopeo(entry)
+            .args(["inspect", "--raw"])
+            .args(self.is_plain().then_some("--tls-verify=false"))
+            .arg(self.to_string())
+            .stdout_to(&manifest);
+        let inspected = inspect.deadline(deadline).run_async(cancel).await;
+        inspected.map_err(|error| self.explain(error))?;
+        digest_of(&manifest)
+    }
+
+    /// Adds the image that [`Self::inspect`] has found to the store, for the platform of this host
+    /// only.
+    pub(super) async fn copy(
+        &self,
+        entry: &Entry,
+        digest: &str,
+        cancel: &CancellationToken,
+    ) -> Result<()> {
+        let copy = skopeo(entry)
+            .args(["copy", "--quiet", "--preserve-digests", "--retry-times=2"])
+            .args(self.is_plain().then_some("--src-tls-verify=false"))
+            .args([&self.to_string(), "dir:image"]);
+        let copied = copy.deadline(COPY).run_async(cancel).await;
+        copied.map_err(|error| self.explain(error))?;
+        let image = entry.work().join("image");
+        for manifest in [image.join(MANIFEST), entry.work().join(MANIFEST)] {
+            let named = image.join(digits_of(&digest_of(&manifest)?).unwrap_or_default());
+            std::fs::rename(&manifest, named).map_err(ArtifactError::file("rename", &manifest))?;
+        }
+        entry.add(&image, digest)
+    }
+
+    fn is_plain(&self) -> bool {
+        matches!(self.place, Place::Registry { has_tls: false, .. })
+    }
+
+    /// Says what went wrong, in one line. A registry that does not answer is `Unavailable`.
+    fn explain(&self, error: ProcessError) -> ArtifactError {
+        let host = self.host();
+        let reason = match &error {
+            ProcessError::Deadline { deadline, .. } => format!("not done after {deadline:?}"),
+            ProcessError::Status { tail, .. } if !error.mentions("space left") => message(tail),
+            _ => return ArtifactError::command(&format!("copy {}", self.wanted))(error),
+        };
+        let problem = format!("cannot get the image {} from {host}: {reason}", self.wanted);
+        let says = |words: &[&str]| words.iter().any(|word| reason.contains(word));
+        if matches!(self.place, Place::Archive(_)) {
+            ArtifactError::new(problem, "write the archive again, with `docker save`")
+        } else if says(&["unauthorized", "denied", "authentication", "credentials"]) {
+            let fix = format!(
+                "check its name. If it is private, run `skopeo login {host}`. If you have built it, add it to `images` in the topology"
+            );
+            ArtifactError::new(problem, fix)
+        } else if says(&["no image found"]) {
+            ArtifactError::new(problem, "use an image for the processor of this host")
+        } else if says(&["manifest unknown", "name unknown", "not found"]) {
+            let fix =
+                "check its name and tag. If you have built it, add it to `images` in the topology";
+            ArtifactError::new(problem, fix)
+        } else {
+            let fix = format!(
+                "check its name, and that this host can reach {host}. {MIRROR} sends all pulls to another registry"
+            );
+            ArtifactError::Unavailable(Problem::new(problem, fix).into())
+        }
+    }
+}
+
+/// The image, as skopeo names it.
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.place {
+            Place::Registry { name, .. } => write!(f, "docker://{name}"),
+            Place::Archive(Position::Docker(index)) => {
+                write!(f, "docker-archive:{ARCHIVE}:@{index}")
+            }
+            Place::Archive(Position::Oci(None)) => write!(f, "oci-archive:{ARCHIVE}"),
+            Place::Archive(Position::Oci(Some(name))) => write!(f, "oci-archive:{ARCHIVE}:{name}"),
+        }
+    }
+}
+
+fn skopeo(entry: &Entry) -> Command {
+    Command::new("skopeo")
+        .dir(entry.work())
+        .arg("--tmpdir")
+        .arg(entry.work())
+}
+
+fn digest_of(file: &Path) -> Result<String> {
+    let content = std::fs::read(file).map_err(ArtifactError::file("read", file))?;
+    Ok(format!("sha256:{:x}", Sha256::digest(content)))
+}
+
+/// The message in skopeo's last line, without the name that it repeats.
+fn message(tail: &[String]) -> String {
+    let line = tail.last().map_or("skopeo failed", String::as_str);
+    let message = line.split_once(" msg=\"").map_or(line, |(_, rest)| rest);
+    let message = match message.split_once("\\\": ") {
+        Some((start, rest)) if start.starts_with("Error parsing image name") => rest,
+        _ => message,
+    };
+    let message = message.trim_end_matches('"').replace("\\n", " ");
+    message.replace("\\\"", "\"").trim().to_owned()
+}

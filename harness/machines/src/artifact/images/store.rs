@@ -1,0 +1,109 @@
+//! The images in the cache, which several processes may use at once.
+//!
+//! An image is a folder `sha256-DIGITS`, which appears only when it is complete. Its manifests and
+//! layers are named after their digests too. A file `name-HASH` holds the digest that a name last
+//! stood for. Both can be deleted at any time: then the image is copied again.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use sha2::{Digest, Sha256};
+use tokio_util::sync::CancellationToken;
+
+use crate::artifact::cache::{self, Cache, IMAGES};
+use crate::artifact::error::{ArtifactError, Result};
+use crate::model::digits_of;
+
+/// All images in the cache.
+#[derive(Debug, Clone)]
+pub(super) struct Store {
+    cache: Cache,
+}
+
+/// A name in the store. Nobody else works on it until this is dropped.
+#[derive(Debug)]
+pub(super) struct Entry {
+    store: Store,
+    path: PathBuf,
+    work: PathBuf,
+    _lock: File,
+}
+
+impl Store {
+    pub(super) fn new(cache: &Cache) -> Self {
+        Self {
+            cache: cache.clone(),
+        }
+    }
+
+    /// The file with this digest, in any complete image.
+    pub(super) fn file(&self, digest: &str) -> Option<PathBuf> {
+        let digits = digits_of(digest)?;
+        std::fs::read_dir(self.cache.folder(IMAGES))
+            .ok()?
+            .flatten()
+            .map(|entry| entry.path())
+            .filter(|folder| folder.extension().is_none())
+            .map(|folder| folder.join(digits))
+            .find(|file| file.is_file())
+    }
+
+    /// Waits until no other task or process works on a name.
+    pub(super) async fn lock(&self, name: &str, cancel: &CancellationToken) -> Result<Entry> {
+        let file = format!("name-{:.32x}", Sha256::digest(name));
+        let path = self.cache.folder(IMAGES).join(file);
+        let lock = cache::lock(&path.with_extension("lock"), cancel, || {}).await?;
+        let work = path.with_extension("work");
+        // A process that was killed may have left it.
+        let _ = std::fs::remove_dir_all(&work);
+        cache::create_folder(&work)?;
+        Ok(Entry {
+            store: self.clone(),
+            path,
+            work,
+            _lock: lock,
+        })
+    }
+}
+
+impl Entry {
+    /// An empty folder for temporary files.
+    pub(super) fn work(&self) -> &Path {
+        &self.work
+    }
+
+    /// The digest that the name last stood for, if the store still has that image.
+    pub(super) fn digest(&self) -> Option<String> {
+        let digest = std::fs::read_to_string(&self.path).ok()?;
+        self.store.file(&digest).map(|_| digest)
+    }
+
+    /// Lets the name stand for an image in the store, and marks both as used now.
+    pub(super) fn set_digest(&self, digest: &str) -> Result<()> {
+        let part = self.work.join("digest");
+        std::fs::write(&part, digest).map_err(ArtifactError::file("write", &part))?;
+        std::fs::rename(&part, &self.path).map_err(ArtifactError::file("rename", &part))?;
+        let cache = &self.store.cache;
+        let file = self.store.file(digest);
+        let image = file.and_then(|file| cache.name_of(file.parent()?));
+        cache::mark(cache, image.as_slice())
+    }
+
+    /// Moves a folder with the manifests and layers of an image into the store.
+    pub(super) fn add(&self, folder: &Path, digest: &str) -> Result<()> {
+        let image = self.path.with_file_name(digest.replace(':', "-"));
+        match std::fs::rename(folder, &image) {
+            // Somebody else has added the same image under another name.
+            Err(_) if image.is_dir() => Ok(()),
+            renamed => renamed.map_err(ArtifactError::file("rename", folder)),
+        }
+    }
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        if let Err(error) = std::fs::remove_dir_all(&self.work) {
+            tracing::debug!(%error, "the temporary files of an image were not removed");
+        }
+    }
+}

@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# Builds an image from Debian's busybox-static, in the format of `docker save`: busybox.sh ARCHIVE NAME PAGE
+# It answers HTTP on port 8080 with the text PAGE.
+set -euo pipefail
+archive=$(realpath "$1") name=$2 page=$3
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+umask 022
+
+mkdir -p root/{bin,www}
+install -d -m 1777 root/tmp
+cp "$(command -v busybox)" root/bin/
+for program in $(busybox --list | grep -vx busybox); do ln -s busybox "root/bin/$program"; done
+echo "$page" > root/www/index.html
+tar -c --numeric-owner --owner=0 --group=0 --sort=name --mtime=@0 -C root -f layer.tar .
+
+jq --null-input --arg architecture "$(dpkg --print-architecture)" --arg layer "sha256:$(sha256sum layer.tar | cut -d' ' -f1)" \
+  '{architecture: $architecture, os: "linux", rootfs: {type: "layers", diff_ids: [$layer]},
+    config: {Env: ["PATH=/bin"], Cmd: ["httpd", "-f", "-p", "8080", "-h", "/www"]}}' > config.json
+jq --null-input --arg name "$name" '[{Config: "config.json", RepoTags: [$name], Layers: ["layer.tar"]}]' > manifest.json
+tar -c -f "$archive" manifest.json config.json layer.tar

@@ -1,0 +1,129 @@
+//! A registry on this host that stands in for all others, and images made from Debian's packages.
+//! Needs `docker-registry`, `skopeo` and `busybox-static`.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use duct::{Handle, cmd};
+use serde_json::json;
+use tempfile::TempDir;
+
+/// The variable that sends all pulls to a registry.
+pub const MIRROR: &str = "QUORATE_REGISTRY_MIRROR";
+/// How long the registry may take to start.
+const START: Duration = Duration::from_secs(60);
+
+/// Debian's `docker-registry` on the loopback interface. Dropping it stops it.
+#[derive(Debug)]
+pub struct Registry {
+    address: String,
+    process: Handle,
+    folder: TempDir,
+}
+
+impl Registry {
+    /// Starts an empty registry.
+    pub fn start() -> Self {
+        Self::start_with(&json!(null))
+    }
+
+    /// Starts an empty registry with this `auth` in its configuration.
+    pub fn start_with(auth: &serde_json::Value) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr();
+        let address = free.unwrap().to_string();
+        let mut config = json!({
+            "version": "0.1",
+            "storage": { "filesystem": { "rootdirectory": folder.path().join("data") } },
+            "http": { "addr": address },
+        });
+        if !auth.is_null() {
+            config["auth"] = auth.clone();
+        }
+        let file = folder.path().join("config.yml");
+        std::fs::write(&file, config.to_string()).unwrap();
+        let process = cmd!(
+            "setpriv",
+            "--pdeathsig",
+            "KILL",
+            "docker-registry",
+            "serve",
+            file
+        )
+        .stderr_to_stdout()
+        .stdout_path(folder.path().join("log"))
+        .unchecked()
+        .start()
+        .unwrap();
+        let registry = Self {
+            address,
+            process,
+            folder,
+        };
+        let started = Instant::now();
+        while !registry.log().contains("listening on") {
+            let runs = registry.process.try_wait().unwrap().is_none();
+            assert!(runs && started.elapsed() < START, "{}", registry.log());
+            std::thread::sleep(crate::POLL);
+        }
+        registry
+    }
+
+    /// The value of [`MIRROR`] for this registry.
+    pub fn url(&self) -> String {
+        format!("http://{}", self.address)
+    }
+
+    /// Pushes the image in an archive, and returns its digest. `name` has no registry: `a/b:1`
+    /// stands in for `ghcr.io/a/b:1`, and `library/busybox:latest` for `busybox`.
+    pub fn push(&self, archive: &Path, name: &str) -> String {
+        self.push_with(archive, name, &[])
+    }
+
+    /// The same with more options for `skopeo copy`.
+    pub fn push_with(&self, archive: &Path, name: &str, options: &[&str]) -> String {
+        let digest = self.folder.path().join("digest");
+        let file = format!("--digestfile={}", digest.display());
+        let from = format!("docker-archive:{}", archive.display());
+        let to = format!("docker://{}/{name}", self.address);
+        let args = ["copy", "--quiet", "--dest-tls-verify=false", &file];
+        cmd("skopeo", [&args, options, &[&from, &to]].concat())
+            .run()
+            .unwrap();
+        std::fs::read_to_string(digest).unwrap()
+    }
+
+    /// Pushes [`busybox`] with the page `hello`, and returns its digest.
+    pub fn push_busybox(&self, name: &str) -> String {
+        self.push(&busybox(self.folder.path(), name, "hello"), name)
+    }
+
+    /// How many layers and configurations it has sent.
+    pub fn downloads(&self) -> usize {
+        let is_download = |line: &&str| line.contains("\"GET /v2/") && line.contains("/blobs/");
+        self.log().lines().filter(is_download).count()
+    }
+
+    fn log(&self) -> String {
+        std::fs::read_to_string(self.folder.path().join("log")).unwrap()
+    }
+}
+
+impl Drop for Registry {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// Writes `busybox.tar` to a folder, in the format of `docker save`. The image has all programs of
+/// busybox, and answers HTTP on port 8080 with `page`.
+pub fn busybox(folder: &Path, name: &str, page: &str) -> PathBuf {
+    let archive = folder.join("busybox.tar");
+    let script = include_str!("busybox.sh");
+    cmd!("bash", "-c", script, "busybox.sh", &archive, name, page)
+        .run()
+        .unwrap();
+    archive
+}
