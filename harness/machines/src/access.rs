@@ -1,6 +1,8 @@
 //! Access to a cluster: its credentials, and clients that use them.
 
+use std::fs::File;
 use std::net::Ipv4Addr;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -185,6 +187,27 @@ impl Access {
     /// A client for one API server, without the balancer.
     pub async fn directly(&self, address: Ipv4Addr) -> Result<Client, AccessError> {
         client(self.kubeconfig_of(address)?).await
+    }
+
+    /// Writes a kubeconfig for one API server, without the balancer. Returns its path.
+    pub fn write_direct(&self, address: Ipv4Addr) -> Result<PathBuf, AccessError> {
+        let mut kubeconfig = self.kubeconfig_of(address)?;
+        for context in kubeconfig
+            .contexts
+            .iter_mut()
+            .filter_map(|it| it.context.as_mut())
+        {
+            context.namespace = None;
+        }
+        let path = self.folder.join("kubeconfig-direct");
+        let mut file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&path)?;
+        serde_json::to_writer(&mut file, &kubeconfig).map_err(std::io::Error::from)?;
+        Ok(path)
     }
 
     /// Connects to the balancer without the `kube` client.

@@ -211,13 +211,17 @@ pub struct Span {
 }
 
 impl Span {
-    /// Reports what the span is doing or waiting for.
+    /// Reports what the span is doing or waiting for, if that has changed.
     pub fn progress(&self, message: impl Into<String>) {
         let message = message.into();
-        *self
+        let mut last = self
             .last_progress
             .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Some(message.clone());
+            .unwrap_or_else(PoisonError::into_inner);
+        if last.replace(message.clone()).as_ref() == Some(&message) {
+            return;
+        }
+        drop(last);
         self.recorder.record(What::Progress {
             span: self.id,
             message,

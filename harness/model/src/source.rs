@@ -14,6 +14,8 @@ use crate::text::format_size;
 
 /// The largest file that is read.
 pub const MAX_BYTES: u64 = 1 << 20;
+/// The same for manifests. Those of operators have large definitions.
+pub const MAX_MANIFEST_BYTES: u64 = 8 << 20;
 
 /// The text of a file, without a byte order mark.
 #[derive(Debug, Clone)]
@@ -60,6 +62,11 @@ impl Source {
 
     /// Reads a file that something in `folder` refers to.
     pub fn open(path: &Path, folder: &Path) -> io::Result<Arc<Self>> {
+        Self::open_up_to(path, folder, MAX_BYTES)
+    }
+
+    /// The same for a file of at most `most` bytes.
+    pub fn open_up_to(path: &Path, folder: &Path, most: u64) -> io::Result<Arc<Self>> {
         let problem = if !may_read(path, folder) {
             "this is outside the repository or folder, or a link that leads there; copy it into the folder"
         } else if path.is_dir() {
@@ -68,13 +75,11 @@ impl Source {
             "there is no file with this path"
         } else {
             let mut bytes = Vec::new();
-            File::open(path)?
-                .take(MAX_BYTES + 1)
-                .read_to_end(&mut bytes)?;
-            if bytes.len() as u64 > MAX_BYTES {
+            File::open(path)?.take(most + 1).read_to_end(&mut bytes)?;
+            if bytes.len() as u64 > most {
                 return Err(io::Error::other(format!(
                     "larger than {}",
-                    format_size(MAX_BYTES)
+                    format_size(most)
                 )));
             }
             let text =
@@ -149,7 +154,7 @@ impl SourceCode for Source {
 /// Scenarios may come from strangers, and messages quote the files that they name. So links are
 /// followed first, and `.git`, where CI systems keep credentials, is excluded. A missing file may
 /// be read, which gives the better message.
-fn may_read(path: &Path, folder: &Path) -> bool {
+pub fn may_read(path: &Path, folder: &Path) -> bool {
     let Ok(folder) = std::path::absolute(Path::new(".").join(folder)) else {
         return false;
     };

@@ -10,7 +10,7 @@ use super::{key, pods};
 use crate::event::Pod;
 use crate::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use crate::history::History;
-use crate::model::{Doubt, Judgement, NetworkPlugin, Placement, Service, Topology};
+use crate::model::{Doubt, Judgement, Placement, Service, Topology};
 use crate::syntax::name;
 use crate::syntax::table::{Field, Words};
 use crate::written;
@@ -50,18 +50,6 @@ pub struct DaemonSet {
     pub name: String,
     /// The machines that must have one of its pods.
     pub pods: Placement,
-}
-
-/// Checks whether Calico is ready on every node, if it connects the pods. Nodes can be Ready
-/// without it.
-pub(crate) fn calico_check(topology: &Topology) -> Option<Check> {
-    let plugin = &topology.recipe()?.kubernetes.network_plugin;
-    (*plugin != NetworkPlugin::Bridge).then(|| {
-        Check::new(DaemonSet {
-            name: "kube-system/calico-node".to_owned(),
-            pods: Placement::OnePerNode,
-        })
-    })
 }
 
 impl Definition for DaemonSet {

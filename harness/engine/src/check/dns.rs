@@ -9,7 +9,7 @@ use serde_json::json;
 use super::definition::{CheckSpec, Definition, TestContext, Tested};
 use super::key::Key;
 use super::statement::Check;
-use crate::model::{Doubt, Judgement, MachineName, Obstacle, Workload};
+use crate::model::{Doubt, Judgement, MachineName, Obstacle};
 use crate::probe::pod::{SCRIPT, attempt, doubt};
 use crate::syntax::table::{Field, Words};
 use crate::written;
@@ -103,7 +103,7 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Option<Jud
             let on_all = context
                 .topology
                 .recipe()
-                .is_some_and(|recipe| matches!(recipe.workload, Workload::ShCgi));
+                .is_some_and(|recipe| recipe.workload.is_default());
             without_lookups(doubt(machine, &error), on_all)
         }
     }

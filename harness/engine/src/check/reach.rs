@@ -5,13 +5,16 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::join_all;
 use serde_json::json;
+use tokio_util::sync::CancellationToken;
 
+use super::daemonset::DaemonSet;
 use super::definition::{CheckSpec, Definition, TestContext, Tested};
 use super::key::Key;
 use super::statement::Check;
 use crate::event::names::PODS;
 use crate::history::History;
-use crate::model::{Judgement, MachineName, Obstacle, Topology};
+use crate::machine::Fleet;
+use crate::model::{Doubt, Judgement, MachineName, NetworkPlugin, Obstacle, Placement, Topology};
 use crate::probe::pod::doubt;
 use crate::syntax::name;
 use crate::syntax::table::{Field, Words, number, number_schema};
@@ -20,7 +23,9 @@ use crate::written;
 /// The time limit for the script, which waits two seconds for each answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The port that the DaemonSet `sh-cgi` listens on.
-const PORT: u16 = 8080;
+pub(crate) const PORT: u16 = 8080;
+/// The DaemonSet that tests the user's network plugin.
+pub(crate) const POD_NETWORK: &str = "kube-system/quorate-pod-network";
 
 static CONNECTED: Words<()> = Words {
     what: "`connected`",
@@ -63,9 +68,31 @@ pub(crate) struct PodsConnected {
 
 /// A pod and the machine that it runs on.
 #[derive(Debug, Clone)]
-struct PodAddress {
-    machine: MachineName,
-    address: String,
+pub(crate) struct PodAddress {
+    pub machine: MachineName,
+    pub address: String,
+}
+
+/// What the gate checks to see that the network plugin works.
+pub(crate) fn network_checks(topology: &Topology) -> Vec<Check> {
+    let on_every_node = |name: &str| {
+        Check::new(DaemonSet {
+            name: name.to_owned(),
+            pods: Placement::OnePerNode,
+        })
+    };
+    let connected = Check::new(PodsConnected {
+        of: POD_NETWORK.to_owned(),
+        port: PORT,
+    });
+    match topology.recipe().map(|it| &it.kubernetes.network_plugin) {
+        None | Some(NetworkPlugin::Bridge) => Vec::new(),
+        Some(NetworkPlugin::Calico(_)) => vec![on_every_node("kube-system/calico-node")],
+        Some(NetworkPlugin::Workload) if topology.nodes().count() == 1 => {
+            vec![on_every_node(POD_NETWORK)]
+        }
+        Some(NetworkPlugin::Workload) => vec![on_every_node(POD_NETWORK), connected],
+    }
 }
 
 #[async_trait(?Send)]
@@ -154,27 +181,45 @@ async fn reach_from(
         .iter()
         .filter(|pod| pod.machine != from.machine)
         .collect();
+    match send(context.fleet, from, &others, port, context.cancel).await {
+        Ok(output) => Judgement::all(others.iter().map(|to| reached(&from.machine, to, &output))),
+        Err(doubt) => doubt.into(),
+    }
+}
+
+/// Sends a request from a pod to each of the others. Returns what the script prints.
+async fn send(
+    fleet: &Fleet,
+    from: &PodAddress,
+    others: &[&PodAddress],
+    port: u16,
+    cancel: &CancellationToken,
+) -> Result<String, Doubt> {
     let port = port.to_string();
     let mut args = vec![from.address.as_str(), &port];
     args.extend(others.iter().map(|pod| pod.address.as_str()));
-    let session = match context.fleet.ssh(&from.machine) {
-        Ok(session) => session,
-        Err(error) => return Judgement::unknown(Obstacle::Quorate, error.to_string()),
-    };
+    let session = fleet
+        .ssh(&from.machine)
+        .map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
     let script = session
         .script(include_str!("reach.sh"), &args)
-        .label("reach.sh");
-    match script
-        .deadline(context.fleet.timeout(TIMEOUT))
-        .run_async(context.cancel)
-        .await
-    {
-        Ok(output) => Judgement::all(
-            others
-                .iter()
-                .map(|to| reached(&from.machine, to, &output.stdout)),
-        ),
-        Err(error) => doubt(&from.machine, &error).into(),
+        .label("reach.sh")
+        .deadline(fleet.timeout(TIMEOUT));
+    let output = script.run_async(cancel).await;
+    Ok(output.map_err(|error| doubt(&from.machine, &error))?.stdout)
+}
+
+/// Whether one pod reaches a port of another. If not, the reason has the error of the request.
+pub(crate) async fn request(
+    fleet: &Fleet,
+    from: &PodAddress,
+    to: &PodAddress,
+    port: u16,
+    cancel: &CancellationToken,
+) -> Judgement {
+    match send(fleet, from, &[to], port, cancel).await {
+        Ok(output) => reached(&from.machine, to, &output),
+        Err(doubt) => doubt.into(),
     }
 }
 

@@ -61,13 +61,16 @@ pub(super) async fn pass(engine: &Engine<'_>, phase: Phase) -> Result<()> {
     .await;
     clocks.into_iter().chain(basics).collect::<Result<()>>()?;
 
-    let calico = crate::check::calico_check(topology).map(|check| ("check Calico", check));
+    let network: Vec<_> = crate::check::network_checks(topology)
+        .into_iter()
+        .map(|check| ("check the network plugin", check))
+        .collect();
     // In a cluster that somebody else built, the address may belong to a machine that Quorate does
     // not know.
     let address = topology.recipe().and_then(|recipe| recipe.virtual_address);
     let address = address.map(|_| ("check the virtual address", Check::new(VirtualAddressHeld)));
     let checks = try_join_all(
-        calico
+        network
             .iter()
             .chain(&address)
             .map(|(title, check)| gate.expect(title, check)),

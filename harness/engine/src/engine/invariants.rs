@@ -72,7 +72,7 @@ impl Engine<'_> {
             (Some(check), _) => check
                 .spec()
                 .workload
-                .is_some_and(|(kind, name)| !self.scenario.topology.has_object(kind, name)),
+                .is_some_and(|(kind, name)| !self.scenario.has_object(kind, name)),
             (None, app) => {
                 app.is_some_and(|app| !matches!(app, App::ReusedConnection | App::ApiFromPod(_)))
             }

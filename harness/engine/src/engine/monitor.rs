@@ -63,7 +63,7 @@ impl Monitor {
     }
 
     /// Awaits `work`, and meanwhile judges each event as it happens.
-    pub(super) async fn follow<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn follow<T>(&self, work: impl Future<Output = T>) -> T {
         self.updated.set(Some(self.recorder.now()));
         let done = tokio::select! {
             biased;

@@ -65,7 +65,7 @@ pub enum Inspection {
     Peers,
     /// The cluster's DNS works.
     Dns,
-    /// The workload of the topology has all its pods.
+    /// The workloads of the topology and the scenario have all their pods.
     Workload,
 }
 

@@ -25,10 +25,20 @@ answering() {
 }
 # Sends packets through a chain. The chain must be complete by then.
 hook() {
-  case $1 in
-  in) ipt -I PREROUTING -i "$interface" -m comment --comment quorate -j "quorate-$verb-in" ;;
-  out) ipt -I POSTROUTING -o "$interface" -m comment --comment quorate -j "quorate-$verb-out" ;;
-  esac
+  local on
+  for on in "$interface" $(if [ "$verb" = block ]; then tunnels; fi); do
+    case $1 in
+    in) ipt -I PREROUTING -i "$on" -m comment --comment quorate -j "quorate-$verb-in" ;;
+    out) ipt -I POSTROUTING -o "$on" -m comment --comment quorate -j "quorate-$verb-out" ;;
+    esac
+  done
+}
+# Network plugins wrap the packets of pods in these, which hides their ports from the private interface.
+tunnels() {
+  local type
+  for type in vxlan geneve ipip wireguard; do
+    ip -o link show type "$type" 2> /dev/null | awk -F '[:@] *' '$2 ~ /./ { print $2 }' || true
+  done
 }
 remove() {
   local chain

@@ -118,8 +118,9 @@ async fn missing(
     uses: &[Use<'_>],
     cancel: &CancellationToken,
 ) -> Result<Problems> {
-    // A Rust test may create its workloads itself.
-    let workloads = if scenario.test.is_some() {
+    // A Rust test may create its workloads itself. The run looks for them after it has installed
+    // the workload of the scenario.
+    let workloads = if scenario.test.is_some() || !scenario.workload.parts.is_empty() {
         Vec::new()
     } else {
         workloads(scenario)

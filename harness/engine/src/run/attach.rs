@@ -3,16 +3,19 @@
 //! The ledger of the run always has the active faults, so `quorate clean` can revert them even if
 //! the run was killed.
 
+use std::cell::RefCell;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
 use super::lock::Lock;
 use super::reuse;
-use super::store::{Entry, Folder};
+use super::store::{EVENTS, Entry, Folder, owned_objects};
 use super::testbed::Testbed;
+use super::workload::owned;
 use crate::access::Access;
 use crate::attach::{api, credentials};
 use crate::engine::failure::{Result, broken, end, stopped, within};
@@ -202,6 +205,24 @@ async fn connect_to_running(fleet: &Fleet, cancel: &CancellationToken) -> Result
     futures::future::try_join_all(connections).await.map(drop)
 }
 
+/// Removes the workload of the scenario.
+async fn remove_workload(folder: &Folder, access: &Access) -> Result<(), Error> {
+    let objects = owned_objects(&folder.ledger()?);
+    if objects.is_empty() {
+        return Ok(());
+    }
+    // The run may have been killed long ago, and somebody may have used the same names since.
+    let last_event = folder.path().join(EVENTS).metadata()?.modified()?;
+    let ended = Timestamp::try_from(last_event + LIMIT)?;
+    let client = access.through_balancer().await?;
+    let obstacle = RefCell::new(String::new());
+    let remove = owned::remove(&client, &objects, Some(ended), |it| {
+        _ = obstacle.replace(it)
+    });
+    let removed = tokio::time::timeout(owned::LIMIT, remove).await;
+    removed.map_err(|_| format!("cannot remove the workload: {}", obstacle.borrow()).into())
+}
+
 /// The part of [`release`] that needs the lock.
 async fn restore(
     folder: &Folder,
@@ -247,6 +268,7 @@ async fn restore(
         tokio::time::timeout(LIMIT, clear)
             .await
             .map_err(|_| "the API did not delete what the run created")??;
+        remove_workload(folder, &access).await?;
     }
     // Only empty folders are removed.
     let script = "rmdir /etc/kubernetes/quorate-stopped /run/quorate 2> /dev/null || true";

@@ -1,4 +1,4 @@
-//! Builds a new cluster: starts machines with Vagrant and provisions them.
+//! Builds a new cluster: starts machines with Vagrant, provisions them, and installs the workload.
 
 use std::sync::Arc;
 
@@ -6,6 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::store::Entry;
 use super::testbed::Testbed;
+use super::workload;
 use crate::artifact::NodeImage;
 use crate::engine::failure::{Result, broken, end, stopped};
 use crate::event::Phase;
@@ -28,7 +29,7 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
     let provisioner = Provisioner {
         topology,
         haproxy,
-        recipe,
+        recipe: recipe.clone(),
         fleet: Arc::clone(&testbed.fleet),
         image,
         access: testbed.access.clone(),
@@ -41,7 +42,8 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
     provisioner
         .run()
         .await
-        .map_err(|error| stopped(&error, &testbed.cancel))
+        .map_err(|error| stopped(&error, &testbed.cancel))?;
+    workload::install_shared(testbed, &recipe).await
 }
 
 /// Adds the machines to the ledger before they exist, and writes their Vagrantfile.

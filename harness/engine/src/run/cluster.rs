@@ -1,8 +1,8 @@
 //! A cluster that one run leaves for the next. The ledger of the run that built it records whether
 //! another run has taken it.
 //!
-//! A run leaves its cluster if it passed and did not upgrade it. The next run reuses it if it would
-//! build an identical one.
+//! A run leaves its cluster if it has reverted all faults and has not changed the cluster for good.
+//! The next run reuses it if it would build an identical one, and if it passes the gate.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 
 use super::Options;
 use super::store::{Alive, Entry, Folder, StoreError};
+use super::workload::Workloads;
 use crate::artifact::images::Digests;
 use crate::machine::provider::Provider;
 use crate::scenario::Scenario;
@@ -101,6 +102,7 @@ pub(super) fn fingerprint(
     provider: &dyn Provider,
     image: &str,
     images: &Digests,
+    workloads: &Workloads,
     options: &Options,
 ) -> String {
     // Every file of tests is an executable of its own.
@@ -110,7 +112,11 @@ pub(super) fn fingerprint(
         executable()
     };
     let vm_box = &options.vm_box;
-    let parts = format!("{build} {image} {images:?} {vm_box:?} {}", needs(scenario));
+    let workloads = workloads.fingerprint();
+    let parts = format!(
+        "{build} {image} {images:?} {workloads} {vm_box:?} {}",
+        needs(scenario)
+    );
     format!("{} {:x}", provider.name(), Sha256::digest(parts))
 }
 

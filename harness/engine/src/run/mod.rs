@@ -14,6 +14,7 @@ mod host;
 pub mod images;
 mod inspect;
 mod lock;
+mod pod_network;
 mod procedure;
 mod removal;
 pub mod retention;

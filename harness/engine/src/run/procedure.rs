@@ -66,13 +66,7 @@ async fn run_on(
     let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
     let (command, log) = match machine {
         None => {
-            let shell = Command::new("bash")
-                .args(["-c", &text])
-                .dir(Path::new(".").join(folder))
-                .label(title);
-            let shell = variables
-                .iter()
-                .fold(shell, |shell, (name, value)| shell.env(name, value));
+            let shell = bash(&text, folder, &variables).label(title);
             (shell, format!("logs/{name}.log"))
         }
         Some(machine) => {
@@ -109,6 +103,25 @@ async fn run_on(
         .log(testbed.folder.path().join(log))
         .deadline(testbed.fleet.timeout(procedure.within));
     judge(procedure, command.run_async(cancel).await.map(drop))
+}
+
+/// Bash commands for this host that stop at the first error, and have the variables of a procedure.
+pub(super) fn strict_on_host(testbed: &Testbed, command: &str, folder: &Path) -> Result<Command> {
+    let procedure = Procedure {
+        command: command.to_owned(),
+        ..Procedure::default()
+    };
+    let shell = bash(&shell_text(&procedure)?, folder, &variables(testbed)?);
+    Ok(shell.label(procedure.title()))
+}
+
+fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
+    let shell = Command::new("bash")
+        .args(["-c", text])
+        .dir(Path::new(".").join(folder));
+    variables
+        .iter()
+        .fold(shell, |shell, (name, value)| shell.env(name, value))
 }
 
 /// What the shell gets, so that it stops at the first error of a procedure.

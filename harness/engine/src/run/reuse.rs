@@ -9,8 +9,8 @@ use kube::api::DeleteParams;
 use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, Client, ResourceExt};
 
-use super::code;
 use super::testbed::Testbed;
+use super::{code, workload};
 use crate::engine::failure::{Result, broken, end, within};
 use crate::event::Phase;
 use crate::probe::NAMESPACE;
@@ -36,7 +36,8 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
             .await
             .map_err(broken)
     };
-    end(&span, within(deadline, &span, &testbed.cancel, work).await)
+    end(&span, within(deadline, &span, &testbed.cancel, work).await)?;
+    workload::prepare_reuse(testbed).await
 }
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
 use super::store::{EVENTS, Folder, StoreError};
+use super::workload::Workloads;
 use super::{Ending, Link, Options, images};
 use crate::artifact::images::Images;
 use crate::engine::failure::{Result, broken, bug, end, last_event};
@@ -37,7 +38,10 @@ pub struct Session {
     pub(super) left: Option<Cluster>,
     /// The link to the code of a Rust test, until the test begins.
     pub(super) link: RefCell<Option<Link>>,
-    /// Whether the cluster has done nothing wrong, and has no fault left.
+    /// What the run installs, once that is rendered.
+    pub(super) workloads: Workloads,
+    /// Whether the cluster is as it was built, as far as this run knows. The gate of the next one
+    /// decides whether it is healthy.
     pub(super) is_intact: Cell<bool>,
 }
 
@@ -74,6 +78,7 @@ impl Session {
             own,
             left: None,
             link: RefCell::default(),
+            workloads: Workloads::default(),
             is_intact: Cell::default(),
         })
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use sha2::{Digest, Sha256};
 
 use crate::haproxy::{Behavior, Haproxy};
-use crate::model::{Kubernetes, Machine, Origin, Recipe, Topology, Workload};
+use crate::model::{Kubernetes, Machine, Origin, Recipe, Topology};
 use crate::scenario::{Scenario, format_duration, format_size};
 
 /// The settings of a scenario on this host. Addresses are left out: they do not influence
@@ -47,7 +47,8 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         kubernetes,
         load_balancer,
         images: _,
-        workload,
+        // It is known once it has been rendered.
+        workload: _,
     } = recipe;
     let Kubernetes {
         version: _,
@@ -107,13 +108,6 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
             format!("sha256 {}", digest(&template.text)),
         );
     }
-    set(
-        "workload",
-        match workload {
-            Workload::ShCgi => "sh-cgi".to_owned(),
-            Workload::Manifest { text, .. } => format!("sha256 {}", digest(text)),
-        },
-    );
     settings
 }
 

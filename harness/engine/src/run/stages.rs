@@ -8,12 +8,14 @@ use super::lock::Lock;
 use super::session::Session;
 use super::store::Folder;
 use super::testbed::Testbed;
+use super::workload::{self, Workloads};
 use super::world::RealWorld;
 use super::{
-    Link, attach, build, code, diagnosis, evidence, finally, images, reuse, settings, watchdog,
+    Ending, Link, attach, build, code, diagnosis, evidence, finally, images, reuse, settings,
+    watchdog,
 };
 use crate::access::Access;
-use crate::artifact::{self, NodeImage};
+use crate::artifact::{self, NodeImage, Programs};
 use crate::engine::failure::{Failure, Result, broken, end, stopped};
 use crate::engine::{Engine, Monitor};
 use crate::event::{self, FileRole, Phase, REMOVE_MACHINES, What};
@@ -42,7 +44,8 @@ impl Session {
     }
 
     /// Runs the scenario on a cluster that somebody else built.
-    async fn attach(&self, attachment: Attachment) -> Result<()> {
+    async fn attach(&mut self, attachment: Attachment) -> Result<()> {
+        self.render(None).await?;
         let span = self.recorder.span(Phase::Prepare, "check the machines");
         let (fleet, lock) = end(&span, self.check(&attachment).await)?;
         let get = async |testbed: &Testbed| attach::attach(testbed, &attachment).await;
@@ -92,12 +95,15 @@ impl Session {
         let image = self
             .node_image(provider.as_ref(), &recipe.kubernetes)
             .await?;
+        self.render(Some(&image.software.kubernetes.programs))
+            .await?;
         let vm_box = VmBox::new(self.options.vm_box.as_deref(), &image);
         self.own.fingerprint = fingerprint(
             &self.scenario,
             provider.as_ref(),
             &image.reference,
             &self.images.digests(),
+            &self.workloads,
             &self.options,
         );
         let chosen = (!recipe.any_network).then_some(self.scenario.topology.network);
@@ -185,6 +191,23 @@ impl Session {
         end(&span, choose.await)
     }
 
+    /// Renders the workloads, for this Kubernetes if Quorate builds the cluster.
+    async fn render(&mut self, kubernetes: Option<&Programs>) -> Result<()> {
+        let mut parts = self
+            .scenario
+            .workloads()
+            .flat_map(|workload| &workload.parts);
+        let takes_time = parts.any(|part| !part.is_shipped());
+        let span = takes_time.then(|| self.recorder.span(Phase::Prepare, "render the workload"));
+        let rendered = Workloads::render(&self.scenario, kubernetes, &self.cancel).await;
+        let rendered = rendered.map_err(|error| stopped(&error, &self.cancel));
+        self.workloads = match span {
+            Some(span) => end(&span, rendered)?,
+            None => rendered?,
+        };
+        Ok(())
+    }
+
     /// Fails if the machines do not support a step.
     async fn refuse_unsupported(&self, provider: Option<&dyn Provider>) -> Result<()> {
         let problems = plan::unsupported(&self.scenario, provider, &self.cancel);
@@ -259,6 +282,7 @@ impl Session {
         let recorder = &self.recorder;
         let own = &self.own.folder;
         let mut settings = settings::of(scenario);
+        settings.extend(self.workloads.settings());
         settings.extend(setting.map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
         recorder.record(What::Settings { settings });
         let topology = &scenario.topology;
@@ -276,9 +300,12 @@ impl Session {
             monitor: Monitor::new(recorder, topology),
             cancel: self.cancel.clone(),
             seed: self.seed,
+            workloads: self.workloads.clone(),
+            owned: RefCell::default(),
             proven: Cell::default(),
             is_blameless: Cell::default(),
             may_have_repaired: Cell::default(),
+            has_run_command: Cell::default(),
         };
         let registry = images::serve(&self.images, &testbed, folder);
         let ended = on_cluster(&testbed, &self.link, get).await;
@@ -289,11 +316,27 @@ impl Session {
         let finished = finally::run(&testbed).await;
         let finished = finished.and(code::clean_up(&testbed).await);
         registry.stop().await;
-        testbed.fleet.close().await;
         let cleaned_up = reverted.and(finished);
-        self.is_intact
-            .set(cleaned_up.is_ok() && (ended.is_ok() || testbed.is_blameless.get()));
+        let is_intact = self.options.ending == Ending::Leave
+            && cleaned_up.is_ok()
+            && is_as_built(&testbed, &ended)
+            && workload::remove_own(&testbed).await;
+        self.is_intact.set(is_intact);
+        testbed.fleet.close().await;
         (testbed.proven.get(), ended.and(cleaned_up))
+    }
+}
+
+/// Whether a run that has reverted its faults leaves the cluster as it found it. After a failure,
+/// later steps have not undone what a command did.
+fn is_as_built(testbed: &Testbed, ended: &Result<()>) -> bool {
+    match ended {
+        Ok(()) => true,
+        Err(_) if testbed.is_blameless.get() => true,
+        Err(Failure::Failed(_) | Failure::Violated(_)) => {
+            testbed.proven.get() && !testbed.has_run_command.get()
+        }
+        Err(Failure::Broken(_) | Failure::Interrupted) => false,
     }
 }
 
@@ -328,8 +371,12 @@ async fn on_cluster(
     );
     let ended = watchdog::guard(testbed, async {
         engine.prove().await?;
-        build::flush(testbed).await?;
         testbed.proven.set(true);
+        testbed
+            .monitor
+            .follow(workload::install_own(testbed))
+            .await?;
+        build::flush(testbed).await?;
         match link.take().zip(testbed.scenario.test.clone()) {
             Some((link, test)) => {
                 code::run(testbed, &engine, observers.balancer(), test, link).await

@@ -19,8 +19,8 @@ use crate::fault;
 use crate::fault::Verb;
 use crate::history::log;
 use crate::machine::{MachineError, providers, site};
-use crate::model::MachineName;
 use crate::model::named::named;
+use crate::model::{MachineName, Object};
 use crate::paths;
 use crate::problem::Problem;
 
@@ -52,6 +52,8 @@ pub enum Entry {
     Attached { file: PathBuf },
     /// The faults that are active there, in the order in which they were injected.
     Faults { active: Vec<(MachineName, Verb)> },
+    /// Objects that the workload of the scenario creates there.
+    Objects { objects: Vec<Object> },
     /// The machines were kept on purpose.
     Kept,
     /// The cluster is left for a later run.
@@ -473,6 +475,15 @@ pub(super) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, Verb)> {
         _ => None,
     });
     latest.unwrap_or_default()
+}
+
+/// The objects that the workload of the scenario has created in a cluster that somebody else built.
+pub(super) fn owned_objects(ledger: &[Entry]) -> Vec<Object> {
+    let each = ledger.iter().filter_map(|entry| match entry {
+        Entry::Objects { objects } => Some(objects),
+        _ => None,
+    });
+    each.flatten().cloned().collect()
 }
 
 /// The folder that contains the folders of all runs.

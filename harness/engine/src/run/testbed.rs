@@ -1,11 +1,12 @@
 //! The real cluster of a run, and what happens to it before and after the steps.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
 use super::store::Folder;
+use super::workload::Workloads;
 use crate::access::Access;
 use crate::engine::Monitor;
 use crate::engine::failure::{Failure, Result, end, stopped};
@@ -13,7 +14,7 @@ use crate::event::Phase;
 use crate::fault::active::Active;
 use crate::fault::{self, FaultContext};
 use crate::machine::Fleet;
-use crate::model::MachineName;
+use crate::model::{MachineName, Object};
 use crate::record::Recorder;
 use crate::scenario::Scenario;
 
@@ -29,12 +30,17 @@ pub(super) struct Testbed {
     pub(super) cancel: CancellationToken,
     pub(super) active: Active,
     pub(super) seed: u64,
+    pub(super) workloads: Workloads,
+    /// The objects that the workload of the scenario has created, or is about to create.
+    pub(super) owned: RefCell<Vec<Object>>,
     /// Whether the cluster has passed the gate before the first step.
     pub(super) proven: Cell<bool>,
     /// Whether the run has failed only because of the code of a Rust test.
     pub(super) is_blameless: Cell<bool>,
     /// Whether a procedure has run since the first fault. It may have ended faults.
     pub(super) may_have_repaired: Cell<bool>,
+    /// Whether a procedure has begun. If the run ends early, it may leave the cluster changed.
+    pub(super) has_run_command: Cell<bool>,
 }
 
 impl Testbed {

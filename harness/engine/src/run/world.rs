@@ -9,7 +9,7 @@ use kube::{Api, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
 use super::testbed::Testbed;
-use super::{inspect, procedure};
+use super::{inspect, pod_network, procedure};
 use crate::check::{Check, Doubt, TestContext, Tested};
 use crate::engine::failure::{Result, broken};
 use crate::engine::{Inspection, World};
@@ -37,11 +37,9 @@ impl World for RealWorld<'_> {
     }
 
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
-        self.testbed
-            .faults(Some(step), &self.testbed.cancel)
-            .inject(verb, on)
-            .await
-            .map_err(broken)
+        let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
+        let inject = async { faults.inject(verb, on).await.map_err(broken) };
+        pod_network::verify(self.testbed, verb, on, inject).await
     }
 
     async fn revert(&self, on: &[MachineName]) -> Ended {
@@ -61,6 +59,7 @@ impl World for RealWorld<'_> {
         if !self.testbed.monitor.history().faults.is_empty() {
             self.testbed.may_have_repaired.set(true);
         }
+        self.testbed.has_run_command.set(true);
         let before = self.observers.acknowledged();
         procedure::run(
             self.testbed,
@@ -147,7 +146,15 @@ impl World for RealWorld<'_> {
             inspections.push(Inspection::Clocks);
         }
         if fleet.is_built() {
-            inspections.extend([Inspection::Dns, Inspection::Workload]);
+            inspections.push(Inspection::Dns);
+        }
+        if self
+            .testbed
+            .scenario
+            .workloads()
+            .any(|it| !it.parts.is_empty())
+        {
+            inspections.push(Inspection::Workload);
         }
         inspections
     }

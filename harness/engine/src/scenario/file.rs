@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use super::{
     Action, LoadOptions, Procedure, RustTest, Scenario, background, cluster, library, shipped,
-    step, topology, upgrade,
+    step, topology, upgrade, workload,
 };
 use crate::check::invariant;
-use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Topology, Workload, relocate};
+use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Topology, relocate};
 use crate::syntax::{
     Field, Node, Place, Problems, Scope, Source, Table, at_most, finish, name, target, text,
     text_schema, yaml,
@@ -37,6 +37,11 @@ pub static SCENARIO: Table = Table {
             "Cluster to test: the name of a topology, the path of its file relative to this one, or the topology \
              itself",
             topology::reference_schema,
+        ),
+        Field::optional(
+            "workload: shop.yaml",
+            "What to install before the first step and remove at the end, on your own cluster too: manifests, Kustomize folders and Helm charts",
+            workload::schema,
         ),
         Field::optional(
             "always: [{ api: { outage-below: 15s } }]",
@@ -170,6 +175,14 @@ pub(super) fn decode_scenario(
         }
         topology = found;
     }
+    let own = fields.read("workload", problems, |node, problems| {
+        workload::decode_own(node, scope.workload.as_ref(), problems)
+    });
+    match (&mut scope.workload, &own) {
+        (Some(all), Some(own)) => all.parts.extend(own.parts.iter().cloned()),
+        (_, None) if fields.get("workload").is_some() => scope.workload = None,
+        _ => {}
+    }
     let steps = fields
         .get("steps")
         .and_then(Node::items)
@@ -191,6 +204,7 @@ pub(super) fn decode_scenario(
         path: shipped::as_written(&source.path),
         text: source.text.clone(),
         topology: topology?,
+        workload: own.unwrap_or_default(),
         load: load.unwrap_or_default(),
         always: always.unwrap_or_default(),
         steps: steps?,
@@ -247,8 +261,12 @@ fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
     if let Some(template) = &recipe.load_balancer.template {
         addresses.extend(addresses_in(&template.text));
     }
-    if let Workload::Manifest { text, .. } = &recipe.workload {
-        addresses.extend(addresses_in(text));
+    for part in scenario.workloads().flat_map(|workload| &workload.parts) {
+        addresses.extend(
+            part.manifest()
+                .into_iter()
+                .flat_map(|it| addresses_in(&it.text)),
+        );
     }
     let mut machines = topology
         .machines

@@ -12,6 +12,8 @@ pub(super) struct FileKind {
     pub(super) what: &'static str,
     /// The folder with these files, next to the file that refers to them.
     pub(super) folder: &'static str,
+    /// The size of the largest one that is read, in bytes.
+    pub(super) most_bytes: u64,
     /// The names and texts of those that ship with Quorate.
     pub(super) shipped: &'static [(&'static str, &'static str)],
 }
@@ -36,7 +38,13 @@ impl FileKind {
             own.get(name).cloned()
         };
         if let Some(path) = path {
-            return crate::syntax::file::read_named(&path, by, self.what, problems);
+            return crate::syntax::file::read_up_to(
+                &path,
+                by,
+                self.what,
+                self.most_bytes,
+                problems,
+            );
         }
         let found = self.shipped(name);
         if found.is_none() {

@@ -26,7 +26,7 @@ pub(super) static KUBERNETES: Table = Table {
         ),
         Field::optional(
             "network-plugin: bridge",
-            "Network plugin: `bridge`, `calico`, `calico:VERSION` or `calico:VERSION@sha256:SUM`. Calico does \
+            "Network plugin: `bridge`, `calico`, `calico:VERSION`, `calico:VERSION@sha256:SUM`, or `workload` if the workload installs yours. Calico does \
              not work with Kubernetes 1.20. Default: bridge",
             network_plugin::schema,
         ),

@@ -13,6 +13,7 @@ mod kubernetes;
 mod library;
 mod load_balancer;
 mod machine;
+pub(crate) mod manifest;
 mod network;
 mod network_plugin;
 mod options;
@@ -32,7 +33,7 @@ use crate::check::{Always, Check, DnsResolves, Invariant};
 use crate::fault::Fault;
 use crate::fault::VerbExt;
 use crate::machine::capability::Capability;
-use crate::model::{App, Part, Target, Topology};
+use crate::model::{App, Part, Target, Topology, Workload};
 use crate::probe::Subjects;
 use crate::problem::Problem;
 use crate::syntax::Scope;
@@ -70,6 +71,8 @@ pub struct Scenario {
     pub text: String,
     /// The cluster that it runs on.
     pub topology: Topology,
+    /// What it installs before the first step, and removes at its end.
+    pub workload: Workload,
     /// What keeps the cluster busy meanwhile.
     pub load: Load,
     /// The invariants, which must hold from the first step to the end.
@@ -129,8 +132,20 @@ impl Scenario {
         let checks = self.checks().map(|(_, check)| check);
         self.test.is_some()
             || checks
-                .chain(&crate::check::calico_check(&self.topology))
+                .chain(&crate::check::network_checks(&self.topology))
                 .any(Check::needs_all_namespaces)
+    }
+
+    /// The workloads of its topology and its own.
+    pub(crate) fn workloads(&self) -> impl Iterator<Item = &Workload> {
+        let shared = self.topology.recipe().map(|recipe| &recipe.workload);
+        shared.into_iter().chain([&self.workload])
+    }
+
+    /// Whether a workload is known to have an object of this kind and name.
+    pub(crate) fn has_object(&self, kind: &str, name: &str) -> bool {
+        let mut objects = self.workloads().flat_map(Workload::objects);
+        objects.any(|object| object.kind == kind && object.qualified_name() == name)
     }
 
     /// Fails if it would run on a cluster of the user's that must not be broken.

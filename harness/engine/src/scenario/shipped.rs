@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::kind::{FileKind, shipped_path};
+use crate::syntax::source::{MAX_BYTES, MAX_MANIFEST_BYTES};
 use crate::syntax::{Diagnostic, Problems, Source, did_you_mean, quoted};
 
 /// A scenario that ships with Quorate.
@@ -276,6 +277,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
 pub(super) static TOPOLOGIES: FileKind = FileKind {
     what: "topology",
     folder: "topologies",
+    most_bytes: MAX_BYTES,
     shipped: &[
         ("external-etcd", text_of!("topologies/", "external-etcd")),
         ("single", text_of!("topologies/", "single")),
@@ -300,7 +302,11 @@ pub(super) static TOPOLOGIES: FileKind = FileKind {
 pub(super) static WORKLOADS: FileKind = FileKind {
     what: "manifest",
     folder: "workloads",
-    shipped: &[("web", text_of!("workloads/", "web"))],
+    most_bytes: MAX_MANIFEST_BYTES,
+    shipped: &[
+        ("sh-cgi", text_of!("workloads/", "sh-cgi")),
+        ("web", text_of!("workloads/", "web")),
+    ],
 };
 
 impl Shipped {

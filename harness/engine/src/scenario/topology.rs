@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::library::{self, MergedTopology};
 use super::{LoadOptions, images, kubernetes, load_balancer, machine, network, workload};
-use crate::model::{DEFAULT_NETWORK, Layout, Origin, Recipe, Topology, Workload};
+use crate::model::{DEFAULT_NETWORK, Layout, Origin, Recipe, Topology, WorkloadPart};
 use crate::syntax::{Field, Node, Place, Problems, Scope, Table, Value, name, text_schema};
 
 static TOPOLOGY: Table = Table {
@@ -58,10 +58,9 @@ static TOPOLOGY: Table = Table {
             images::schema,
         ),
         Field::optional(
-            "workload: sh-cgi.yaml",
-            "Manifest to apply to the cluster: its path relative to this file, or `web` for four pods on workers. Default: the \
-             DaemonSet `sh-cgi`",
-            text_schema,
+            "workload: [operator.yaml, deploy/staging]",
+            "What to install, in order: manifests, Kustomize folders, Helm charts and commands. Default: the DaemonSet `sh-cgi`",
+            workload::schema,
         ),
     ],
 };
@@ -120,8 +119,8 @@ pub(super) fn decode(
     );
     let images = fields.read("images", problems, |n, p| images::decode(n, options, p));
     let workload = match fields.get("workload") {
-        Some(node) => workload::decode(node, options, problems),
-        None => Some(Workload::ShCgi),
+        Some(node) => workload::decode(node, problems),
+        None => workload::default(problems),
     };
     // A base that was not found may have another workload.
     scope.workload = workload.clone().filter(|_| *complete);
@@ -162,6 +161,17 @@ pub(super) fn decode(
         &subnet.unwrap_or(node).place,
         problems,
     );
+    if recipe.kubernetes.network_plugin.is_workload()
+        && recipe
+            .workload
+            .parts
+            .first()
+            .is_none_or(WorkloadPart::is_shipped)
+    {
+        problems
+            .error(&fields.get("workload").unwrap_or(node).place, "the workload has no network plugin")
+            .fix("list its manifest or chart first in `workload`, or remove `network-plugin: workload`");
+    }
     load_balancer::check_template(&topology, &recipe.load_balancer, problems);
     Some(topology)
 }

@@ -1,83 +1,411 @@
-//! The workload of a topology.
+//! `workload` in a topology or a scenario. Reading it runs no program.
 
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
-use super::LoadOptions;
+use serde_json::{Value as Json, json};
+
+use super::manifest;
 use super::shipped::WORKLOADS;
-use crate::model::Workload;
-use crate::syntax::{Node, Problems, Source, quoted, text, yaml};
+use crate::model::{Chart, DEFAULT_WORKLOAD, Manifest, Workload, WorkloadPart, WorkloadSource};
+use crate::syntax::source::{self, MAX_MANIFEST_BYTES};
+use crate::syntax::table::Fields;
+use crate::syntax::{
+    Choice, Field, Node, Place, Problems, Source, Table, at_most, duration, name, text, text_schema,
+};
 
-pub(super) fn decode(
+/// The time limit of a part that has no `within`.
+const DEFAULT_LIMIT: Duration = Duration::from_secs(300);
+const MOST_PARTS: usize = 100;
+/// The most text in all manifests of a workload, in bytes.
+const MOST_TEXT: usize = 32 << 20;
+
+const NAMESPACE: Field = Field::optional(
+    "namespace: shop",
+    "Namespace of its objects, which is created if it is missing. Default: `default`",
+    name::label_schema,
+);
+const WITHIN: Field = Field::optional(
+    "within: 10m",
+    "Time limit until it is installed and ready. Default: 5m",
+    duration::schema,
+);
+
+pub(super) static APPLY: Table = Table {
+    what: "`apply`",
+    fields: &[
+        Field::required(
+            "apply: deploy/shop.yaml",
+            "A manifest, a folder of manifests, a Kustomize folder, or the `https` address of a manifest",
+            text_schema,
+        ),
+        NAMESPACE,
+        WITHIN,
+    ],
+};
+
+pub(super) static CHART: Table = Table {
+    what: "`chart`",
+    fields: &[
+        Field::required(
+            "chart: ./charts/shop",
+            "Helm chart as `helm install` takes it: a folder, an archive, a name in a repository, or an `oci://` address",
+            text_schema,
+        ),
+        Field::optional(
+            "values: values.yaml",
+            "File with its values, or a list of files",
+            || one_or_list(&text_schema()),
+        ),
+        Field::optional(
+            "release: shop",
+            "Name of the release. Default: the last part of `chart`",
+            name::label_schema,
+        ),
+        Field::optional(
+            "repo: https://charts.example.com",
+            "Repository of the chart",
+            text_schema,
+        ),
+        Field::optional(
+            "version: 1.2.3",
+            "Version of the chart. Default: the newest",
+            || json!({ "type": ["string", "number"] }),
+        ),
+        NAMESPACE,
+        WITHIN,
+    ],
+};
+
+pub(super) static COMMAND: Table = Table {
+    what: "`command`",
+    fields: &[
+        Field::required(
+            "command: ./install.sh",
+            "Bash commands that run on this host, in the folder of this file, with the variables of `run`. Only in a topology",
+            text_schema,
+        ),
+        WITHIN,
+    ],
+};
+
+static PART: LazyLock<Choice> = LazyLock::new(|| Choice {
+    what: "a part of a workload",
+    example: "apply: shop.yaml",
+    tables: vec![APPLY, CHART, COMMAND],
+});
+
+/// The JSON Schema of `workload`.
+pub(super) fn schema() -> Json {
+    one_or_list(&json!({ "anyOf": [text_schema(), PART.schema()] }))
+}
+
+fn one_or_list(item: &Json) -> Json {
+    json!({ "anyOf": [item, { "type": "array", "items": item }] })
+}
+
+/// The workload of a topology that names none.
+pub(super) fn default(problems: &mut Problems) -> Option<Workload> {
+    let source = WORKLOADS.shipped(DEFAULT_WORKLOAD)?;
+    let manifest = manifest::decode(&source, None, None, problems)?;
+    let part = WorkloadPart {
+        name: DEFAULT_WORKLOAD.to_owned(),
+        source: WorkloadSource::Shipped(manifest),
+        namespace: None,
+        within: DEFAULT_LIMIT,
+    };
+    Some(Workload { parts: vec![part] })
+}
+
+/// Reads the workload of a topology.
+pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
+    decode_after(node, Some(Vec::new()), problems)
+}
+
+/// Reads the workload of a scenario. `shared` is that of its topology, if Quorate builds the
+/// cluster.
+pub(super) fn decode_own(
     node: &Node,
-    options: &LoadOptions,
+    shared: Option<&Workload>,
     problems: &mut Problems,
 ) -> Option<Workload> {
-    let source = WORKLOADS.find(text(node, problems)?, &node.place, problems)?;
-    let objects = yaml::documents(&source, problems)?
-        .iter()
-        .flat_map(objects)
-        .collect();
-    // Other people's clusters have their own workload.
-    if options.cluster.is_none() {
-        check_images(&source, problems);
+    for command in one_or_many(node).iter().filter_map(|it| it.get("command")) {
+        problems
+            .error(
+                &command.place,
+                "Quorate cannot remove what a command creates",
+            )
+            .fix("move it to the `workload` of the topology, or use a `run` step and `finally`");
     }
-    Some(Workload::Manifest {
-        path: source.path.clone(),
-        text: source.text.clone(),
-        objects,
+    let definitions = shared.and_then(|shared| definitions(&shared.parts));
+    decode_after(node, definitions, problems)
+}
+
+/// Reads a workload for a cluster that has these custom kinds, if they are known.
+fn decode_after(
+    node: &Node,
+    earlier: Option<Vec<(String, String)>>,
+    problems: &mut Problems,
+) -> Option<Workload> {
+    let items = one_or_many(node);
+    if node.items().is_some() {
+        at_most(node, MOST_PARTS, "parts", problems)?;
+    }
+    let mut reader = Reader {
+        definitions: earlier,
+        text: 0,
+    };
+    let parts: Vec<_> = items
+        .iter()
+        .map(|item| reader.part(item, problems))
+        .collect();
+    Some(Workload {
+        parts: parts.into_iter().collect::<Option<_>>()?,
     })
 }
 
-/// Warns about images that Quorate does not bring to the machines. They cannot pull any.
-fn check_images(source: &Arc<Source>, problems: &mut Problems) {
-    for (number, line) in source
-        .text
-        .lines()
-        .enumerate()
-        .filter(|(_, line)| !line.trim_start().starts_with('#'))
-    {
-        let Some((_, image)) = line.split_once("image: ") else {
-            continue;
-        };
-        let image = image
-            .trim_start()
-            .split([' ', ',', '}'])
-            .next()
-            .unwrap_or_default()
-            .trim_matches(['"', '\'']);
-        if !["hectorvido/sh-cgi", "/pause:"]
-            .iter()
-            .any(|known| image.contains(known))
-        {
-            let problem = format!(
-                "the machines that Quorate builds have no image {}",
-                quoted(image)
-            );
-            let fix = "write `image: docker.io/hectorvido/sh-cgi:latest`, which answers HTTP on port 8080";
-            problems.warning(&source.line(number), problem).fix(fix);
+fn one_or_many(node: &Node) -> &[Node] {
+    node.items().unwrap_or(std::slice::from_ref(node))
+}
+
+/// The custom kinds that parts define. Unknown unless all of them are plain manifests.
+fn definitions(parts: &[WorkloadPart]) -> Option<Vec<(String, String)>> {
+    let each = parts
+        .iter()
+        .map(|part| Some(part.manifest()?.defines.clone()));
+    Some(each.collect::<Option<Vec<_>>>()?.concat())
+}
+
+/// Reads the parts of a workload in their order.
+struct Reader {
+    /// The custom kinds of the parts so far, while they are known.
+    definitions: Option<Vec<(String, String)>>,
+    /// The size of their manifests in bytes.
+    text: usize,
+}
+
+impl Reader {
+    fn part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
+        let part = self.decode_part(node, problems);
+        if part.as_ref().and_then(WorkloadPart::manifest).is_none() {
+            self.definitions = None;
         }
+        part
+    }
+
+    fn decode_part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
+        if node.entries().is_none() {
+            return Some(WorkloadPart {
+                source: self.locate(node, None, problems)?,
+                name: node.scalar()?.to_owned(),
+                namespace: None,
+                within: DEFAULT_LIMIT,
+            });
+        }
+        let (key, fields) = PART.open(node, problems)?;
+        let within = fields.read("within", problems, duration::decode);
+        let namespace = node.get("namespace").filter(|_| key != "command");
+        let namespace = namespace.and_then(|it| name::decode_label(it, "a namespace", problems));
+        let value = fields.get(key)?;
+        let source = match key {
+            "apply" => self.locate(value, namespace.as_deref(), problems)?,
+            "chart" => WorkloadSource::Chart(decode_chart(&fields, problems)?),
+            _ => WorkloadSource::Command {
+                command: text(value, problems)?.to_owned(),
+                folder: Path::new(".").join(value.place.source.folder()),
+            },
+        };
+        Some(WorkloadPart {
+            name: value.scalar()?.trim().lines().next()?.to_owned(),
+            source,
+            namespace,
+            within: within.unwrap_or(DEFAULT_LIMIT),
+        })
+    }
+
+    /// Finds out what a name, a path or an address stands for.
+    fn locate(
+        &mut self,
+        node: &Node,
+        namespace: Option<&str>,
+        problems: &mut Problems,
+    ) -> Option<WorkloadSource> {
+        let written = text(node, problems)?;
+        let place = &node.place;
+        if written.contains("://") {
+            return check_url(written, place, problems)
+                .then(|| WorkloadSource::Url(written.into()));
+        }
+        let folder = place.source.folder().join(written);
+        if !folder.is_dir() {
+            let source = WORKLOADS.find(written, place, problems)?;
+            let manifest = self.manifest(&[Arc::clone(&source)], namespace, place, problems)?;
+            return Some(if source.path.is_file() {
+                WorkloadSource::Manifest(manifest)
+            } else {
+                WorkloadSource::Shipped(manifest)
+            });
+        }
+        let folder = existing(node, problems)?;
+        let has = |file: &str| folder.join(file).is_file();
+        if ["kustomization.yaml", "kustomization.yml", "Kustomization"]
+            .into_iter()
+            .any(has)
+        {
+            return Some(WorkloadSource::Kustomization(folder));
+        }
+        if has("Chart.yaml") {
+            return Some(WorkloadSource::Chart(Chart {
+                reference: folder.display().to_string(),
+                release: release_of(&folder.display().to_string()),
+                repo: None,
+                version: None,
+                values: Vec::new(),
+            }));
+        }
+        let files = manifests_in(&folder, place, problems)?;
+        let manifest = self.manifest(&files, namespace, place, problems)?;
+        Some(WorkloadSource::Manifest(manifest))
+    }
+
+    /// Reads files as one manifest. `by` is the place that names them.
+    fn manifest(
+        &mut self,
+        files: &[Arc<Source>],
+        namespace: Option<&str>,
+        by: &Place,
+        problems: &mut Problems,
+    ) -> Option<Manifest> {
+        let mut all = Manifest::default();
+        for file in files {
+            self.text += file.text.len();
+            if self.text > MOST_TEXT {
+                problems
+                    .error(by, "the manifests of this workload have more than 32 MiB")
+                    .fix("put some of them into a Kustomize folder");
+                return None;
+            }
+            let one = manifest::decode(file, namespace, self.definitions.as_deref(), problems)?;
+            if let Some(definitions) = &mut self.definitions {
+                definitions.extend(one.defines.iter().cloned());
+            }
+            all.append(one);
+        }
+        if all.objects.is_empty() && all.companions.is_empty() && !problems.has_errors() {
+            problems
+                .error(by, "this has no objects of Kubernetes")
+                .fix("name a manifest, or a folder with manifests, a `kustomization.yaml` or a `Chart.yaml`");
+        }
+        Some(all)
     }
 }
 
-/// The kinds of the objects in a document, and their names as in checks.
-fn objects(document: &Node) -> Vec<(String, String)> {
-    if let Some(items) = document.get("items").and_then(Node::items) {
-        return items.iter().flat_map(objects).collect();
-    }
-    let metadata = |key| document.get("metadata")?.get(key)?.scalar();
-    let Some((kind, name)) = document
-        .get("kind")
-        .and_then(Node::scalar)
-        .zip(metadata("name"))
-    else {
-        return vec![];
+/// The files that `kubectl apply` would read in a folder, in the same order.
+fn manifests_in(folder: &Path, by: &Place, problems: &mut Problems) -> Option<Vec<Arc<Source>>> {
+    let entries = folder.read_dir().into_iter().flatten().flatten();
+    let is_manifest = |path: &PathBuf| {
+        path.extension()
+            .is_some_and(|end| end == "yaml" || end == "yml" || end == "json")
     };
-    let namespace = metadata("namespace").filter(|namespace| *namespace != "default");
-    let name = namespace.map_or_else(
-        || name.to_owned(),
-        |namespace| format!("{namespace}/{name}"),
-    );
-    vec![(kind.to_owned(), name)]
+    let mut paths: Vec<PathBuf> = entries.map(|it| it.path()).filter(is_manifest).collect();
+    paths.sort();
+    let mut size = 0;
+    let mut files = Vec::new();
+    for path in paths {
+        let file =
+            crate::syntax::file::read_up_to(&path, by, "manifest", MAX_MANIFEST_BYTES, problems)?;
+        size += file.text.len();
+        files.push(file);
+        if size > MOST_TEXT {
+            break;
+        }
+    }
+    Some(files)
+}
+
+fn check_url(url: &str, place: &Place, problems: &mut Problems) -> bool {
+    let is_safe = crate::artifact::is_safe(url) && url.starts_with("http");
+    if !is_safe {
+        problems
+            .error(place, "a manifest can only be downloaded with `https`")
+            .fix("write an `https://` address; for a Helm chart, write `{ chart: ADDRESS }`");
+    }
+    is_safe
+}
+
+/// The absolute path of a file or folder that a node names, if it exists and may be read.
+fn existing(node: &Node, problems: &mut Problems) -> Option<PathBuf> {
+    let from = node.place.source.folder();
+    let path = Path::new(".").join(from).join(text(node, problems)?);
+    let Ok(found) = path.canonicalize() else {
+        problems
+            .error(&node.place, "there is no file or folder with this path")
+            .fix("check the path, which is relative to this file");
+        return None;
+    };
+    if !source::may_read(&found, from) {
+        problems
+            .error(&node.place, "this is outside the repository or folder")
+            .fix("copy it into the folder of this file");
+        return None;
+    }
+    Some(found)
+}
+
+fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
+    let own_text = |node: &Node, problems: &mut Problems| text(node, problems).map(str::to_owned);
+    let repo = fields.read("repo", problems, own_text);
+    let version = fields.read("version", problems, own_text);
+    let release = fields.read("release", problems, |node, problems| {
+        name::decode_label(node, "a release", problems)
+    });
+    let values = fields.get("values").map(one_or_many).unwrap_or_default();
+    let values: Vec<_> = values.iter().map(|it| existing(it, problems)).collect();
+    let node = fields.get("chart")?;
+    let written = text(node, problems)?;
+    let is_remote = repo.is_some()
+        || written.contains("://")
+        || written.split('/').count() == 2
+            && !written.starts_with(['.', '/'])
+            && !node.place.source.folder().join(written).exists();
+    let reference = if is_remote {
+        written.to_owned()
+    } else {
+        local_chart(node, problems)?.display().to_string()
+    };
+    Some(Chart {
+        release: release.unwrap_or_else(|| release_of(&reference)),
+        reference,
+        repo,
+        version,
+        values: values.into_iter().collect::<Option<_>>()?,
+    })
+}
+
+fn local_chart(node: &Node, problems: &mut Problems) -> Option<PathBuf> {
+    let path = existing(node, problems)?;
+    let is_chart =
+        path.join("Chart.yaml").is_file() || path.extension().is_some_and(|it| it == "tgz");
+    if !is_chart {
+        problems
+            .error(&node.place, "this is not a Helm chart")
+            .fix("name the folder with its `Chart.yaml`, or its `.tgz` archive");
+    }
+    is_chart.then_some(path)
+}
+
+/// The name of a chart's release: the last part of its path, without a version.
+fn release_of(reference: &str) -> String {
+    let last = reference.trim_end_matches('/').rsplit('/').next();
+    let last = last.unwrap_or_default().to_ascii_lowercase();
+    let name = last.split([':', '@', '.']).next().unwrap_or_default();
+    // What is left of the version in `shop-1.2.3.tgz`.
+    let name = match name.rsplit_once('-') {
+        Some((name, _)) if last.ends_with(".tgz") => name,
+        _ => name,
+    };
+    name.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
 }
 
 #[cfg(test)]
@@ -85,30 +413,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn objects_come_from_all_documents_and_lists() {
-        let manifest = "\
-            kind: DaemonSet\nmetadata: { name: one, labels: { a: b } }\nspec: { x: [1, 2] }\n---\n# nothing\n---\n\
-            kind: List\nitems:\n- kind: Deployment\n  metadata: { name: two, namespace: default }\n\
-            - kind: DaemonSet\n  metadata: { name: three, namespace: other }\n- kind: Service\n  metadata: { name: four }\n";
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), manifest).unwrap();
-        let mut problems = Problems::default();
-        let source = crate::syntax::file::read(file.path(), &mut problems).unwrap();
-        let mut found: Vec<_> = yaml::documents(&source, &mut problems)
-            .unwrap()
-            .iter()
-            .flat_map(objects)
-            .collect();
-        found.sort();
-        let expected = [
-            ("DaemonSet", "one"),
-            ("DaemonSet", "other/three"),
-            ("Deployment", "two"),
-            ("Service", "four"),
-        ];
-        assert_eq!(
-            found,
-            expected.map(|(kind, name)| (kind.to_owned(), name.to_owned()))
-        );
+    fn a_release_is_named_after_its_chart() {
+        for (reference, release) in [
+            ("/deploy/charts/shop/", "shop"),
+            ("cnpg/cloudnative-pg", "cloudnative-pg"),
+            ("oci://registry.example.com/charts/my-shop:1.2.3", "my-shop"),
+            ("/deploy/my-shop-1.2.3.tgz", "my-shop"),
+            ("/deploy/My_Shop", "my-shop"),
+        ] {
+            assert_eq!(release_of(reference), release);
+        }
     }
 }

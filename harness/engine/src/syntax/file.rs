@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::source::MAX_BYTES;
 use super::{Place, Problems, Source};
 
 /// Reads a file from the command line.
@@ -24,6 +25,17 @@ pub(crate) fn read_named(
     what: &str,
     problems: &mut Problems,
 ) -> Option<Arc<Source>> {
+    read_up_to(path, by, what, MAX_BYTES, problems)
+}
+
+/// The same for a file of at most `most` bytes.
+pub(crate) fn read_up_to(
+    path: &Path,
+    by: &Place,
+    what: &str,
+    most: u64,
+    problems: &mut Problems,
+) -> Option<Arc<Source>> {
     // Without `.` in the middle.
     let path = &path.components().collect::<PathBuf>();
     let report = |error| {
@@ -32,5 +44,7 @@ pub(crate) fn read_named(
             .error(by, problem)
             .fix("check the path, which is relative to this file");
     };
-    Source::open(path, by.source.folder()).map_err(report).ok()
+    Source::open_up_to(path, by.source.folder(), most)
+        .map_err(report)
+        .ok()
 }

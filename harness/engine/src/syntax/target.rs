@@ -19,6 +19,7 @@ pub(crate) struct Scope {
     pub complete: bool,
     /// Whether somebody else built the cluster.
     pub attached: bool,
+    /// The workloads of the topology and the scenario together.
     pub workload: Option<Workload>,
     /// Whether the scenario runs commands, which can create more than the workload.
     pub runs: bool,
@@ -85,18 +86,20 @@ impl Scope {
         place: &Place,
         problems: &mut Problems,
     ) -> bool {
-        let Some(workload) = self.workload.as_ref().filter(|_| !name.contains('/')) else {
+        let is_known =
+            |workload: &&Workload| !workload.has_unknown_objects() && !name.contains('/');
+        let Some(workload) = self.workload.as_ref().filter(is_known) else {
             return true;
         };
-        let known: Vec<&str> = kinds.iter().flat_map(|kind| workload.names(kind)).collect();
-        if known.contains(&name) {
+        let known: Vec<String> = kinds.iter().flat_map(|kind| workload.names(kind)).collect();
+        if known.iter().any(|known| known == name) {
             return true;
         }
         // The search for a similar name is slow.
         let similar = if problems.is_incomplete() {
             None
         } else {
-            did_you_mean(name, known)
+            did_you_mean(name, known.iter().map(String::as_str))
         };
         let fix = similar.unwrap_or_else(|| {
             format!(

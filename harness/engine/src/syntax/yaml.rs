@@ -146,7 +146,8 @@ impl Node {
     }
 }
 
-/// The limits for a tree. Aliases could make it far larger and deeper than its text.
+/// The limits for a tree, for each MiB of text. Aliases could make it far larger and deeper than its
+/// text.
 const MOST_VALUES: usize = 100_000;
 const MOST_BYTES: usize = 4 << 20;
 const DEEPEST_ALIAS: usize = 64;
@@ -182,7 +183,11 @@ pub(crate) fn documents(source: &Arc<Source>, problems: &mut Problems) -> Option
         source,
         parser,
         anchors: HashMap::new(),
-        size: Size::default(),
+        size: Size {
+            values: 0,
+            bytes: 0,
+            mebibytes: source.text.len().div_ceil(1 << 20).max(1),
+        },
         problems,
     };
     let mut documents = reader
@@ -231,11 +236,13 @@ fn place(source: &Arc<Source>, span: Span) -> Place {
 }
 
 /// The size of a tree.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 struct Size {
     values: usize,
     /// The length of all its text.
     bytes: usize,
+    /// The size of its file, rounded up.
+    mebibytes: usize,
 }
 
 impl Size {
@@ -247,7 +254,7 @@ impl Size {
     }
 
     fn check(self, span: Span, problem: &'static str) -> Result<(), ScanError> {
-        if self.values > MOST_VALUES || self.bytes > MOST_BYTES {
+        if self.values > MOST_VALUES * self.mebibytes || self.bytes > MOST_BYTES * self.mebibytes {
             return Err(ScanError::new(span.start, problem));
         }
         Ok(())
@@ -308,6 +315,7 @@ impl Reader<'_> {
                 let size = Size {
                     values: self.size.values - before.values,
                     bytes: self.size.bytes - before.bytes,
+                    ..self.size
                 };
                 self.size.add_copy(size, span)?;
                 self.anchors.insert(anchor, (node.clone(), size));

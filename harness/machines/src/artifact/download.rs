@@ -92,7 +92,7 @@ async fn checksum(file: &Path, cancel: &CancellationToken) -> Result<String> {
 }
 
 /// Whether nobody can tamper with downloads from a site: it uses https or is on this host.
-pub(super) fn is_safe(url: &str) -> bool {
+pub fn is_safe(url: &str) -> bool {
     let Ok(url) = url.parse::<Uri>() else {
         return false;
     };

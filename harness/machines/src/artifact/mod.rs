@@ -37,6 +37,7 @@ use crate::record::Recorder;
 pub use self::calico::Calico;
 pub(crate) use self::calico::CalicoImage;
 pub(crate) use self::default::DefaultKubernetes;
+pub use self::download::is_safe;
 pub(crate) use self::error::ArtifactError;
 pub use self::kubernetes::Kubernetes;
 pub(crate) use self::node::BOX;

@@ -15,7 +15,7 @@ mod node;
 mod software;
 #[cfg(test)]
 mod testing;
-mod workload;
+mod untaint;
 
 use futures::future::{try_join, try_join3};
 
@@ -38,7 +38,7 @@ impl Provisioner {
         try_join3(
             balancer::extend(self),
             dns::start(self),
-            workload::apply(self),
+            untaint::untaint(self),
         )
         .await?;
         software::stage(self).await

@@ -1,4 +1,5 @@
-//! Connects pods: with Calico, or with a bridge on each machine and routes between the machines.
+//! Connects pods: with Calico, or with a bridge on each machine and routes between the machines. If
+//! the workload brings a plugin, only prepares the machines for it.
 //!
 //! A node gets its pod subnet when it joins.
 
@@ -27,10 +28,54 @@ pub(super) async fn connect(provisioner: &Provisioner) -> Result {
     if let Some(calico) = &provisioner.image.software.calico {
         return calico::install(provisioner, calico).await;
     }
+    if provisioner.recipe.kubernetes.network_plugin.is_workload() {
+        let each = provisioner
+            .topology
+            .nodes()
+            .map(|node| prepare_for_plugin(provisioner, node));
+        let work = |_| futures::future::try_join_all(each);
+        let title = "prepare the machines for the network plugin";
+        return provisioner
+            .step(title, None, DEADLINE, work)
+            .await
+            .map(drop);
+    }
     let work = |span| connect_all(provisioner, span);
     provisioner
         .step("connect the pods", None, DEADLINE, work)
         .await
+}
+
+/// Makes a node use the private network for everything, now and after each boot.
+async fn prepare_for_plugin(provisioner: &Provisioner, node: &Machine) -> Result {
+    // With every provider, the host has the first address.
+    let gateway = provisioner
+        .topology
+        .network
+        .hosts()
+        .next()
+        .map(|it| it.to_string());
+    let values = context! { address => node.ip.to_string(), gateway };
+    let unit = render(include_str!("one-network.service"), values)?;
+    let script = include_str!("one-network.sh");
+    provisioner
+        .upload(node, "/usr/local/sbin/quorate-one-network", "755", script)
+        .await?;
+    provisioner
+        .upload(
+            node,
+            "/etc/systemd/system/one-network.service",
+            "644",
+            &unit,
+        )
+        .await?;
+    let start = provisioner.script(
+        node,
+        "network",
+        include_str!("network.sh"),
+        &["one-network"],
+    );
+    start.await.map(drop)
 }
 
 /// Connects each node as soon as it has joined.
@@ -97,7 +142,12 @@ async fn configure(
             )
             .await?;
         provisioner
-            .script(machine, "network", include_str!("network.sh"), &[])
+            .script(
+                machine,
+                "network",
+                include_str!("network.sh"),
+                &["pod-routes"],
+            )
             .await?;
         provisioner
             .upload(

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Sets the routes to the pods on other machines.
+# Starts a unit that sets routes, now and after each boot: network.sh UNIT
 set -euo pipefail
 systemctl daemon-reload
-systemctl enable --quiet pod-routes
-systemctl restart pod-routes
+systemctl enable --quiet "$1"
+systemctl restart "$1"

@@ -14,6 +14,7 @@ mod service;
 mod target;
 mod topology;
 mod verb;
+mod workload;
 
 pub use adaptation::*;
 pub use app::*;
@@ -28,3 +29,4 @@ pub use service::*;
 pub use target::*;
 pub use topology::*;
 pub use verb::*;
+pub use workload::*;

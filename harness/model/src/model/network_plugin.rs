@@ -1,4 +1,5 @@
-//! The network plugin of a topology: `bridge`, `calico`, `calico:3.32.1`, `calico:3.32.1@sha256:…`.
+//! The network plugin of a topology: `bridge`, `workload`, `calico`, `calico:3.32.1`,
+//! `calico:3.32.1@sha256:…`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,11 +11,18 @@ use semver::Version;
 pub enum NetworkPlugin {
     /// A bridge on each machine and static routes between them.
     Bridge,
+    /// The user's own, which the workload installs.
+    Workload,
     /// This release of Calico.
     Calico(CalicoRelease),
 }
 
 impl NetworkPlugin {
+    /// Whether the workload installs it.
+    pub fn is_workload(&self) -> bool {
+        *self == Self::Workload
+    }
+
     /// The release of Calico, if it is Calico.
     pub fn into_calico(self) -> Option<CalicoRelease> {
         if let Self::Calico(release) = self {
@@ -40,7 +48,7 @@ pub const CALICO: &str = "3.32.1";
 /// The error for an invalid network plugin.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "write `bridge`, `calico` or `calico:{CALICO}`; to test another plugin, use your own cluster (`quorate attach`)"
+    "write `bridge`, `calico` or `calico:{CALICO}`; for another plugin, write `workload` and list it first in `workload`"
 )]
 pub struct NotAPlugin;
 
@@ -50,6 +58,9 @@ impl FromStr for NetworkPlugin {
     fn from_str(text: &str) -> Result<Self, NotAPlugin> {
         if text == "bridge" {
             return Ok(Self::Bridge);
+        }
+        if text == "workload" {
+            return Ok(Self::Workload);
         }
         let rest = text.strip_prefix("calico").ok_or(NotAPlugin)?;
         let (version, sha256) = match rest.split_once('@') {
@@ -77,8 +88,10 @@ impl FromStr for NetworkPlugin {
 
 impl fmt::Display for NetworkPlugin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self::Calico(CalicoRelease { version, sha256 }) = self else {
-            return f.write_str("bridge");
+        let CalicoRelease { version, sha256 } = match self {
+            Self::Bridge => return f.write_str("bridge"),
+            Self::Workload => return f.write_str("workload"),
+            Self::Calico(release) => release,
         };
         write!(f, "calico:{version}")?;
         sha256.iter().try_for_each(|sum| write!(f, "@sha256:{sum}"))
@@ -105,6 +118,7 @@ mod tests {
         let sum = "0123456789abcdef".repeat(4);
         for text in [
             "bridge",
+            "workload",
             "calico:3.31.2",
             &format!("calico:3.31.2@sha256:{sum}"),
         ] {

@@ -1,6 +1,5 @@
 //! The topology of a cluster: its machines, Kubernetes, balancer and workload.
 
-use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use ipnet::Ipv4Net;
 use super::named::named;
 use super::{
     Adaptation, Attachment, KubernetesVersion, Layout, LocalImage, Machine, MachineName,
-    NetworkPlugin, Role, Roles,
+    NetworkPlugin, Role, Roles, Workload,
 };
 use crate::source::Source;
 
@@ -136,12 +135,6 @@ impl Topology {
             .filter(move |machine| can_have(machine.role))
     }
 
-    /// Whether the workload has an object of this kind and name.
-    pub fn has_object(&self, kind: &str, name: &str) -> bool {
-        self.recipe()
-            .is_some_and(|recipe| recipe.workload.names(kind).contains(&name))
-    }
-
     /// The machines that run the pods of a DaemonSet.
     pub fn placed(&self, pods: Placement) -> impl Iterator<Item = &Machine> {
         self.nodes()
@@ -248,48 +241,6 @@ pub struct LoadBalancer {
     pub template: Option<Arc<Source>>,
     /// The program of kube-vip on this host, if that takes the place of HAProxy and keepalived.
     pub kube_vip: Option<PathBuf>,
-}
-
-/// What runs on the cluster.
-#[derive(Debug, Clone)]
-pub enum Workload {
-    /// The default workload: the DaemonSet and Service `sh-cgi`.
-    ShCgi,
-    /// A custom manifest.
-    Manifest {
-        /// The file of the manifest.
-        path: PathBuf,
-        /// The content of the file.
-        text: String,
-        /// The kinds and names of the objects that checks can name.
-        objects: Vec<(String, String)>,
-    },
-}
-
-impl fmt::Display for Workload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::ShCgi => f.write_str("DaemonSet sh-cgi"),
-            Self::Manifest { path, .. } => write!(f, "{}", path.display()),
-        }
-    }
-}
-
-impl Workload {
-    /// The names of the objects of a kind that checks can name.
-    pub fn names(&self, kind: &str) -> Vec<&str> {
-        match self {
-            Self::ShCgi => ["sh-cgi"]
-                .into_iter()
-                .filter(|_| matches!(kind, "DaemonSet" | "Service"))
-                .collect(),
-            Self::Manifest { objects, .. } => objects
-                .iter()
-                .filter(|(other, _)| other == kind)
-                .map(|(_, name)| name.as_str())
-                .collect(),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,300 @@
+//! Finds the objects in a manifest, and refuses files that only look like one.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::model::{Manifest, Object};
+use crate::syntax::{Node, Problems, Source, Value, did_you_mean, quoted, yaml};
+
+/// The kinds that Kubernetes has without any extension. Each line begins with their API version.
+const KINDS: &str = include_str!("kinds.txt");
+
+/// The most claims that are listed for a template of a StatefulSet.
+const MOST_CLAIMS: u32 = 100;
+
+/// Reads a manifest of the user's. `namespace` is the one that they have chosen for it.
+/// `definitions` has the API groups and kinds that earlier parts define, if all are known.
+pub(super) fn decode(
+    source: &Arc<Source>,
+    namespace: Option<&str>,
+    definitions: Option<&[(String, String)]>,
+    problems: &mut Problems,
+) -> Option<Manifest> {
+    if let Some(line) = source.text.lines().position(is_helm_tag) {
+        problems
+            .error(&source.line(line), "this is a template, not a manifest")
+            .fix("name the folder of its Helm chart instead");
+        return None;
+    }
+    let documents = yaml::documents(source, problems)?;
+    let items: Vec<&Node> = documents.iter().flat_map(items).collect();
+    let manifest = collect(&source.text, &items, namespace);
+    let known = definitions.map(|earlier| [earlier, &manifest.defines].concat());
+    for item in items {
+        if problems.has_too_many_errors() {
+            return None;
+        }
+        if let Some(object) = check_object(item, namespace, problems) {
+            check_kind(item, &object, known.as_deref(), problems);
+        }
+    }
+    Some(manifest)
+}
+
+/// Reads what Kustomize or Helm has printed.
+pub(crate) fn rendered(text: &str, namespace: Option<&str>) -> Result<Manifest, String> {
+    let mut problems = Problems::default();
+    let source = Source::new(Path::new("the rendered manifest"), text);
+    let documents = yaml::documents(&source, &mut problems).ok_or_else(|| problems.brief())?;
+    let items: Vec<&Node> = documents.iter().flat_map(items).collect();
+    Ok(collect(text, &items, namespace))
+}
+
+/// Whether Kubernetes has the kind of an object without any extension.
+pub(crate) fn is_built_in(object: &Object) -> bool {
+    built_in().any(|(version, kind)| version == object.api_version && kind == object.kind)
+}
+
+fn built_in() -> impl Iterator<Item = (&'static str, &'static str)> + Clone {
+    let lines = KINDS.lines().filter_map(|line| line.split_once(' '));
+    lines.flat_map(|(version, kinds)| kinds.split(' ').map(move |kind| (version, kind)))
+}
+
+/// A tag at the beginning of a line is no YAML. Indented ones may be data, such as alerting rules.
+fn is_helm_tag(line: &str) -> bool {
+    line.starts_with("{{") || line.starts_with("  name: {{")
+}
+
+/// The objects in a document, which may be a list of them.
+fn items(document: &Node) -> Vec<&Node> {
+    let is_list = text_at(document, &["kind"]).is_some_and(|kind| kind.ends_with("List"));
+    match document.get("items").and_then(Node::items) {
+        Some(list) if is_list => list.iter().flat_map(items).collect(),
+        _ => vec![document],
+    }
+}
+
+fn node_at<'a>(node: &'a Node, path: &[&str]) -> Option<&'a Node> {
+    path.iter().try_fold(node, |node, key| node.get(key))
+}
+
+fn text_at<'a>(node: &'a Node, path: &[&str]) -> Option<&'a str> {
+    node_at(node, path)?.scalar()
+}
+
+fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
+    let mut manifest = Manifest {
+        text: text.to_owned(),
+        ..Manifest::default()
+    };
+    for item in items {
+        let Some(object) = object(item, namespace) else {
+            continue;
+        };
+        let hook = text_at(item, &["metadata", "annotations", "helm.sh/hook"]);
+        if hook.is_none_or(|hook| hook.contains("install")) && !object.is_custom() {
+            add_images(item, &mut manifest.images);
+        }
+        manifest.defines.extend(definition(item, &object));
+        manifest.companions.extend(claims(item, &object));
+        match hook {
+            Some(_) => manifest.companions.push(object),
+            None => manifest.objects.push(object),
+        }
+    }
+    manifest
+}
+
+fn object(item: &Node, namespace: Option<&str>) -> Option<Object> {
+    let own = text_at(item, &["metadata", "namespace"]).filter(|own| !own.is_empty());
+    Some(Object {
+        api_version: text_at(item, &["apiVersion"])?.to_owned(),
+        kind: text_at(item, &["kind"])?.to_owned(),
+        namespace: own.or(namespace).unwrap_or("default").to_owned(),
+        name: text_at(item, &["metadata", "name"])?.to_owned(),
+    })
+}
+
+/// Adds the images of all containers in a node.
+fn add_images(node: &Node, images: &mut Vec<String>) {
+    let Value::Map(entries) = &node.value else {
+        return;
+    };
+    for entry in entries {
+        if !matches!(entry.key.as_str(), "containers" | "initContainers") {
+            add_images(&entry.value, images);
+            continue;
+        }
+        let containers = entry.value.items().unwrap_or_default().iter();
+        images.extend(containers.filter_map(|it| Some(text_at(it, &["image"])?.to_owned())));
+    }
+}
+
+/// The API group and the kind that a CustomResourceDefinition defines.
+fn definition(item: &Node, object: &Object) -> Option<(String, String)> {
+    if object.kind != "CustomResourceDefinition" {
+        return None;
+    }
+    let group = text_at(item, &["spec", "group"])?;
+    let kind = text_at(item, &["spec", "names", "kind"])?;
+    Some((group.to_owned(), kind.to_owned()))
+}
+
+/// The claims that a StatefulSet creates for its pods. They stay when it is deleted.
+fn claims(item: &Node, object: &Object) -> Vec<Object> {
+    if object.kind != "StatefulSet" {
+        return Vec::new();
+    }
+    let replicas = text_at(item, &["spec", "replicas"]).and_then(|count| count.parse().ok());
+    let replicas = replicas.unwrap_or(1).min(MOST_CLAIMS);
+    let templates = node_at(item, &["spec", "volumeClaimTemplates"]).and_then(Node::items);
+    let templates = templates.unwrap_or_default().iter().take(10);
+    let names = templates.filter_map(|template| text_at(template, &["metadata", "name"]));
+    let claim = |template: &str, pod: u32| {
+        let name = format!("{template:.253}-{:.253}-{pod}", object.name);
+        Object::core("PersistentVolumeClaim", &object.namespace, &name)
+    };
+    names
+        .flat_map(|template| (0..replicas).map(move |pod| claim(template, pod)))
+        .collect()
+}
+
+/// Reports a document that `kubectl apply` would refuse. Returns its object otherwise.
+fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -> Option<Object> {
+    if let Some((problem, fix)) = other_file(item) {
+        problems.error(&item.place, problem).fix(fix);
+        return None;
+    }
+    let Some(object) = object(item, namespace) else {
+        let fix = "give each object an `apiVersion`, a `kind` and a `metadata.name`; the values of \
+                   a chart belong into `{ chart: FOLDER, values: FILE }`";
+        problems
+            .error(&item.place, "this is not an object of Kubernetes")
+            .fix(fix);
+        return None;
+    };
+    if let Some(chosen) = namespace.filter(|chosen| *chosen != object.namespace) {
+        let place = &node_at(item, &["metadata", "namespace"])?.place;
+        problems
+            .error(
+                place,
+                format!("the workload chooses the namespace `{chosen}`"),
+            )
+            .fix("remove `namespace` here, or from the workload");
+    }
+    Some(object)
+}
+
+/// The problem and its fix, if a document belongs to another tool.
+fn other_file(item: &Node) -> Option<(&'static str, &'static str)> {
+    let version = text_at(item, &["apiVersion"]).unwrap_or_default();
+    let (group, _) = version.split_once('/').unwrap_or_default();
+    let has = |key| item.get(key).is_some();
+    let is_untyped = !has("kind");
+    if group == "kustomize.config.k8s.io" || is_untyped && has("resources") && !has("image") {
+        Some((
+            "this is a kustomization, not a manifest",
+            "name its folder instead",
+        ))
+    } else if is_untyped && has("apiVersion") && has("name") && has("version") {
+        Some((
+            "this describes a Helm chart, and is not a manifest",
+            "name its folder instead",
+        ))
+    } else if group == "kubeadm.k8s.io"
+        || group == "kubelet.config.k8s.io"
+        || group == "kubeproxy.config.k8s.io"
+    {
+        Some((
+            "this is a configuration of kubeadm, not a manifest",
+            "name the file in `kubernetes: { kubeadm: FILE }` instead",
+        ))
+    } else {
+        None
+    }
+}
+
+/// Reports a kind that the cluster will not have. `defined` is missing if a program may define it.
+fn check_kind(
+    item: &Node,
+    object: &Object,
+    defined: Option<&[(String, String)]>,
+    problems: &mut Problems,
+) {
+    if is_built_in(object) || problems.is_incomplete() {
+        return;
+    }
+    let (group, version) = object.group_and_version();
+    let place = &item.get("kind").unwrap_or(item).place;
+    let current = built_in().find(|(_, kind)| *kind == object.kind);
+    let is_removed = version.contains("beta") && !object.is_custom();
+    if let Some((current, kind)) = current.filter(|_| is_removed) {
+        let problem = format!("Kubernetes no longer has {kind} in {}", object.api_version);
+        problems
+            .warning(place, problem)
+            .fix(format!("write `apiVersion: {current}`"));
+    } else if defined.is_some_and(|all| !all.contains(&(group.to_owned(), object.kind.clone()))) {
+        let similar = built_in().filter(|(version, _)| *version == object.api_version);
+        let fix = did_you_mean(&object.kind, similar.map(|(_, kind)| kind)).unwrap_or_else(|| {
+            "list its CustomResourceDefinition or its operator before it in `workload`".to_owned()
+        });
+        let version = quoted(&object.api_version);
+        let problem = format!("unknown kind {} in {version}", quoted(&object.kind));
+        problems.warning(place, problem).fix(fix);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(objects: &[Object]) -> Vec<String> {
+        objects.iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn objects_come_from_all_documents_and_lists() {
+        let text = "\
+            { apiVersion: apps/v1, kind: DaemonSet, metadata: { name: one } }\n---\n# nothing\n---\n\
+            kind: List\nitems:\n\
+            - { apiVersion: apps/v1, kind: Deployment, metadata: { name: two, namespace: default } }\n\
+            - { apiVersion: v1, kind: Service, metadata: { name: three, namespace: other } }\n";
+        assert_eq!(
+            names(&rendered(text, Some("shop")).unwrap().objects),
+            [
+                "the DaemonSet `shop/one`",
+                "the Deployment `two`",
+                "the Service `other/three`"
+            ]
+        );
+    }
+
+    #[test]
+    fn hooks_and_claims_are_companions_and_only_images_that_run_count() {
+        let text = "
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: { name: db }
+spec:
+  replicas: 2
+  volumeClaimTemplates: [{ metadata: { name: data } }]
+  template: { spec: { initContainers: [{ image: init }], containers: [{ image: 'db:1' }] } }
+---
+apiVersion: v1
+kind: Pod
+metadata: { name: test, annotations: { helm.sh/hook: test } }
+spec: { containers: [{ image: unused }] }
+";
+        let manifest = rendered(text, None).unwrap();
+        assert_eq!(names(&manifest.objects), ["the StatefulSet `db`"]);
+        assert_eq!(
+            names(&manifest.companions),
+            [
+                "the PersistentVolumeClaim `data-db-0`",
+                "the PersistentVolumeClaim `data-db-1`",
+                "the Pod `test`"
+            ]
+        );
+        assert_eq!(manifest.images, ["init", "db:1"]);
+    }
+}

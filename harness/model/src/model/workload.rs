@@ -1,0 +1,226 @@
+//! What runs on a cluster besides Kubernetes: manifests, Kustomize folders, Helm charts and
+//! commands.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// The name of the workload that a topology has unless it names one.
+pub const DEFAULT_WORKLOAD: &str = "sh-cgi";
+
+/// The namespace of objects that name none.
+pub const DEFAULT_NAMESPACE: &str = "default";
+
+/// What a topology or a scenario installs.
+#[derive(Debug, Clone, Default)]
+pub struct Workload {
+    /// Its parts, in the order in which they are installed.
+    pub parts: Vec<WorkloadPart>,
+}
+
+/// One item of `workload`.
+#[derive(Debug, Clone)]
+pub struct WorkloadPart {
+    /// What messages call it.
+    pub name: String,
+    /// Where its objects come from.
+    pub source: WorkloadSource,
+    /// The namespace of its objects, if the user has chosen one.
+    pub namespace: Option<String>,
+    /// The time limit for installing it and for its pods to become ready.
+    pub within: Duration,
+}
+
+/// Where the objects of a part come from.
+#[derive(Debug, Clone)]
+pub enum WorkloadSource {
+    /// A manifest that ships with Quorate. All machines have its image.
+    Shipped(Manifest),
+    /// A manifest of the user's, or a folder of them.
+    Manifest(Manifest),
+    /// A folder with a `kustomization.yaml`.
+    Kustomization(PathBuf),
+    /// The address of a manifest.
+    Url(String),
+    /// A Helm chart.
+    Chart(Chart),
+    /// Bash commands that run on this host.
+    Command {
+        /// The commands.
+        command: String,
+        /// Their working directory.
+        folder: PathBuf,
+    },
+}
+
+/// A Helm chart with its settings.
+#[derive(Debug, Clone)]
+pub struct Chart {
+    /// The chart as `helm install` takes it: a path, a name in a repository, or a URL.
+    pub reference: String,
+    /// The name of the release.
+    pub release: String,
+    /// The URL of its repository.
+    pub repo: Option<String>,
+    /// Its version.
+    pub version: Option<String>,
+    /// The files with its values.
+    pub values: Vec<PathBuf>,
+}
+
+/// Objects of Kubernetes as YAML.
+#[derive(Debug, Clone, Default)]
+pub struct Manifest {
+    /// The YAML documents.
+    pub text: String,
+    /// The objects in them.
+    pub objects: Vec<Object>,
+    /// The objects that come with them, but that nobody waits for: Helm's hooks, and the claims of
+    /// StatefulSets.
+    pub companions: Vec<Object>,
+    /// The images of their containers.
+    pub images: Vec<String>,
+    /// The API groups and kinds that their CustomResourceDefinitions define.
+    pub defines: Vec<(String, String)>,
+}
+
+impl Manifest {
+    /// Adds the documents of another manifest.
+    pub fn append(&mut self, other: Self) {
+        if !self.text.is_empty() {
+            self.text.push_str("\n---\n");
+        }
+        self.text.push_str(&other.text);
+        self.objects.extend(other.objects);
+        self.companions.extend(other.companions);
+        self.images.extend(other.images);
+        self.defines.extend(other.defines);
+    }
+}
+
+/// Identifies an object of Kubernetes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Object {
+    /// Its API group and version, such as `apps/v1`.
+    pub api_version: String,
+    /// Its kind, such as `Deployment`.
+    pub kind: String,
+    /// Its namespace. Objects of the whole cluster ignore it.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+}
+
+impl Object {
+    /// An object of the core group, such as a Namespace or a Secret.
+    pub fn core(kind: &str, namespace: &str, name: &str) -> Self {
+        Self {
+            api_version: "v1".to_owned(),
+            kind: kind.to_owned(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+
+    /// Its API group and version. The core group is empty.
+    pub fn group_and_version(&self) -> (&str, &str) {
+        self.api_version
+            .split_once('/')
+            .unwrap_or(("", &self.api_version))
+    }
+
+    /// Its name in checks: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    pub fn qualified_name(&self) -> String {
+        if self.namespace == DEFAULT_NAMESPACE {
+            self.name.clone()
+        } else {
+            format!("{}/{}", self.namespace, self.name)
+        }
+    }
+
+    /// Whether its kind comes from outside the Kubernetes project, so an operator looks after it.
+    pub fn is_custom(&self) -> bool {
+        let (group, _) = self.group_and_version();
+        group.contains('.') && !group.ends_with(".k8s.io")
+    }
+
+    /// Whether it is a pod, or Kubernetes starts pods for it.
+    pub fn has_pods(&self) -> bool {
+        let kinds = [
+            "Deployment",
+            "StatefulSet",
+            "ReplicaSet",
+            "DaemonSet",
+            "Job",
+            "ReplicationController",
+            "Pod",
+        ];
+        !self.is_custom() && kinds.contains(&self.kind.as_str())
+    }
+}
+
+impl fmt::Display for Object {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the {} `{}`", self.kind, self.qualified_name())
+    }
+}
+
+impl WorkloadPart {
+    /// Its manifest, if that is known without running a program.
+    pub fn manifest(&self) -> Option<&Manifest> {
+        match &self.source {
+            WorkloadSource::Shipped(manifest) | WorkloadSource::Manifest(manifest) => {
+                Some(manifest)
+            }
+            _ => None,
+        }
+    }
+
+    /// The namespace of those of its objects that name none.
+    pub fn namespace(&self) -> &str {
+        self.namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE)
+    }
+
+    /// Whether it ships with Quorate.
+    pub fn is_shipped(&self) -> bool {
+        matches!(self.source, WorkloadSource::Shipped(_))
+    }
+}
+
+impl Workload {
+    /// Whether this is only the DaemonSet `sh-cgi`, which has a pod on every node.
+    pub fn is_default(&self) -> bool {
+        matches!(&self.parts[..], [part] if part.is_shipped() && part.name == DEFAULT_WORKLOAD)
+    }
+
+    /// The objects that are known without running a program.
+    pub fn objects(&self) -> impl Iterator<Item = &Object> {
+        let manifests = self.parts.iter().filter_map(WorkloadPart::manifest);
+        manifests.flat_map(|manifest| &manifest.objects)
+    }
+
+    /// Whether it can have more than [`Self::objects`]: what a program renders, or what an operator
+    /// creates.
+    pub fn has_unknown_objects(&self) -> bool {
+        self.parts.iter().any(|part| part.manifest().is_none())
+            || self.objects().any(Object::is_custom)
+    }
+
+    /// The names of the known objects of a kind, as checks write them.
+    pub fn names(&self, kind: &str) -> Vec<String> {
+        let of_kind = self.objects().filter(|object| object.kind == kind);
+        of_kind.map(Object::qualified_name).collect()
+    }
+}
+
+impl fmt::Display for Workload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_default() {
+            return write!(f, "DaemonSet {DEFAULT_WORKLOAD}");
+        }
+        let names: Vec<&str> = self.parts.iter().map(|part| part.name.as_str()).collect();
+        f.write_str(&names.join(", "))
+    }
+}
