@@ -847,6 +847,44 @@ mod full {
     }
 
     #[test]
+    fn the_workload_of_a_scenario_is_removed_and_takes_nothing_over() {
+        let tutorial = Tutorial::up();
+        let bench = tutorial.bench();
+        let file = attach(&tutorial, &bench);
+        let scenario = fixture("portable-workload.yaml");
+        let objects = || tutorial.on("master1", "kubectl get -A -o name ns,crd,deploy");
+        on_masters(&tutorial, "wait-for-health.sh");
+        let before = objects();
+        bench
+            .run_on(&scenario, &file)
+            .finish()
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+        assert_eq!(objects(), before);
+
+        let mut killed = bench.run_on(&scenario, &file);
+        killed.wait_for_start("hold for");
+        killed.signal(Signal::KILL);
+        killed.finish();
+        assert!(objects().contains("deployment.apps/shop"));
+        let cleaned = bench.quorate(&["clean"]);
+        assert!(cleaned.status.success(), "{}", text(&cleaned));
+        assert_eq!(objects(), before);
+
+        tutorial.on(
+            "master1",
+            "kubectl create ns staging && kubectl create -n staging deploy shop --image theirs --replicas 0",
+        );
+        let before = objects();
+        bench
+            .run_on(&scenario, &file)
+            .finish()
+            .assert(Verdict::Broken)
+            .assert_reason(&["would take over the Deployment `staging/shop`"]);
+        assert_eq!(objects(), before);
+    }
+
+    #[test]
     fn services_are_found_where_other_distributions_have_them() {
         let tutorial = Tutorial::up();
         let bench = tutorial.bench();

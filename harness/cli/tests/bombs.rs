@@ -120,12 +120,10 @@ fn only_the_first_hundred_errors_are_shown() {
 
 #[test]
 fn many_warnings_do_not_hide_an_error() {
+    let unknown = "---\n{ apiVersion: a/v1, kind: A, metadata: { name: a } }\n";
     let files = [
         ("x.yaml", WITH_WORKLOAD),
-        (
-            "web.yaml",
-            &format!("a: |\n{}", " image: x\n".repeat(100_000)),
-        ),
+        ("web.yaml", &unknown.repeat(5_000)),
     ];
     assert_reports(&files, "1 error, 100 warnings, and more that are not shown");
 }
@@ -141,7 +139,7 @@ fn a_long_line_next_to_an_error_is_not_shown() {
 #[test]
 fn long_names_are_not_searched_for_typos() {
     let workload = format!(
-        "kind: Deployment\nmetadata: {{ name: {} }}\n",
+        "apiVersion: apps/v1\nkind: Deployment\nmetadata: {{ name: {} }}\n",
         "a".repeat(100_000)
     );
     let scenario = format!("{WITH_WORKLOAD}- kill: worker-of {}\n", "b".repeat(100_000));

@@ -25,6 +25,7 @@ use crate::panic;
 pub fn test(topology: &str) -> Test {
     let declaration = Declaration {
         topology: Written::here(topology),
+        workload: Vec::new(),
         always: Vec::new(),
         announced: Vec::new(),
         finally: Vec::new(),
@@ -74,6 +75,16 @@ impl Test {
         self.declaration
             .always
             .push(Written::here(invariant.into()));
+        self
+    }
+
+    /// Installs a manifest, a Kustomize folder or a Helm chart before the test begins, and waits until
+    /// it is ready. Quorate removes it at the end, from your own cluster too.
+    ///
+    /// `path` is relative to your package. Several calls install their parts in order.
+    #[track_caller]
+    pub fn workload(mut self, path: &str) -> Self {
+        self.declaration.workload.push(Written::here(path));
         self
     }
 

@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use super::Options;
 use super::store::{Alive, Entry, Folder, StoreError};
 use super::workload::Workloads;
-use crate::artifact::images::Digests;
+
 use crate::machine::provider::Provider;
 use crate::scenario::Scenario;
 
@@ -95,13 +95,13 @@ impl Cluster {
     }
 }
 
-/// Identifies everything that a cluster is built from, except its network. Clusters with equal
+/// Identifies everything that a cluster is built from, except its network and its images. Clusters with equal
 /// fingerprints are interchangeable.
 pub(super) fn fingerprint(
     scenario: &Scenario,
     provider: &dyn Provider,
     image: &str,
-    images: &Digests,
+
     workloads: &Workloads,
     options: &Options,
 ) -> String {
@@ -114,7 +114,7 @@ pub(super) fn fingerprint(
     let vm_box = &options.vm_box;
     let workloads = workloads.fingerprint();
     let parts = format!(
-        "{build} {image} {images:?} {workloads} {vm_box:?} {}",
+        "{build} {image}  {workloads} {vm_box:?} {}",
         needs(scenario)
     );
     format!("{} {:x}", provider.name(), Sha256::digest(parts))

@@ -2,10 +2,13 @@
 
 use std::io::ErrorKind;
 
+use tokio_util::sync::CancellationToken;
+
 use super::store::{Folder, StoreError};
 use super::testbed::Testbed;
-use crate::artifact::images::Images;
+use crate::artifact::images::{Digests, Images};
 use crate::engine::failure::{Failure, Result};
+use crate::model::ImageName;
 use crate::record::Recorder;
 use crate::registry::Registry;
 
@@ -38,23 +41,53 @@ pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
     }
 }
 
-/// Remembers the images of a cluster that is kept.
+/// Remembers the images of a cluster that is kept, or left for the next run.
 pub(super) fn save(images: &Images, folder: &Folder) -> Result<(), StoreError> {
     let path = folder.path().join(USED);
     let json = serde_json::json!(images.digests()).to_string();
     std::fs::write(&path, json).map_err(StoreError::file(&path))
 }
 
+/// The images that the cluster of the run in `folder` has used.
+fn used(folder: &Folder) -> Result<Digests, StoreError> {
+    let path = folder.path().join(USED);
+    match std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Digests::new()),
+        used => used.map_err(StoreError::file(&path)),
+    }
+}
+
+/// Whether the names of all images that a cluster has used still stand for the same images. Its
+/// nodes would not pull a newer one.
+pub(super) async fn are_current(
+    images: &Images,
+    folder: &Folder,
+    recorder: &Recorder,
+    cancel: &CancellationToken,
+) -> bool {
+    let Ok(used) = used(folder) else {
+        return false;
+    };
+    let names: Vec<ImageName> = used.keys().filter_map(|it| ImageName::parse(it)).collect();
+    let Ok(current) = images.fetch(&names, cancel).await else {
+        return false;
+    };
+    let changed = used
+        .iter()
+        .find(|(name, digest)| current.get(*name) != Some(digest));
+    if let Some((name, _)) = changed {
+        recorder.notice(format!(
+            "building a new cluster, because the image {name} has changed"
+        ));
+    }
+    changed.is_none()
+}
+
 /// Serves images to the machines that a run has kept. Names stand for the same images as in the
 /// run.
 pub fn serve_kept(folder: &Folder, recorder: &Recorder) -> Result<Registry, StoreError> {
     let images = Images::new(recorder);
-    let path = folder.path().join(USED);
-    let used = std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?));
-    match used {
-        Err(error) if error.kind() == ErrorKind::NotFound => {}
-        used => images.adopt(used.map_err(StoreError::file(&path))?),
-    }
+    images.adopt(used(folder)?);
     Ok(Registry::start(
         &images,
         folder.logins(),

@@ -132,7 +132,7 @@ impl Session {
     async fn clean_up(&self, ending: Ending) -> Result<()> {
         let folder = &self.left.as_ref().unwrap_or(&self.own).folder;
         match ending {
-            Ending::Leave => Ok(()),
+            Ending::Leave => images::save(&self.images, folder).map_err(broken),
             Ending::Remove => self.remove(folder, Phase::CleanUp, REMOVE_MACHINES).await,
             // The cluster may be in use by another run.
             Ending::Restore if !folder.has_changed_cluster() => {

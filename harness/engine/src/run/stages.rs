@@ -97,12 +97,15 @@ impl Session {
             .await?;
         self.render(Some(&image.software.kubernetes.programs))
             .await?;
+        let mut names = self.workloads.images();
+        names.retain(|name| !image.contains(name));
+        let fetched = self.images.fetch(&names, &self.cancel).await;
+        fetched.map_err(|error| stopped(&error, &self.cancel))?;
         let vm_box = VmBox::new(self.options.vm_box.as_deref(), &image);
         self.own.fingerprint = fingerprint(
             &self.scenario,
             provider.as_ref(),
             &image.reference,
-            &self.images.digests(),
             &self.workloads,
             &self.options,
         );
@@ -124,6 +127,7 @@ impl Session {
             let folder = folder.clone();
             if *fingerprint == self.own.fingerprint
                 && chosen.is_none_or(|chosen| chosen == *network)
+                && images::are_current(&self.images, &folder, &self.recorder, &self.cancel).await
             {
                 self.recorder
                     .notice(format!("reusing the cluster of run {}", folder.run()));

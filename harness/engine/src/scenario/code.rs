@@ -27,6 +27,8 @@ pub struct Written {
 pub struct Declaration {
     /// The name or the path of its topology.
     pub topology: Written,
+    /// The paths of the parts of its workload.
+    pub workload: Vec<Written>,
     /// Its invariants.
     pub always: Vec<Written>,
     /// Steps that the cluster must be built for.
@@ -66,6 +68,9 @@ impl Declaration {
             entry("topology", self.topology.node()),
             entry("steps", here(Value::List(steps))),
         ];
+        if !self.workload.is_empty() {
+            entries.push(entry("workload", list(&self.workload)));
+        }
         if !self.always.is_empty() {
             entries.push(entry("always", list(&self.always)));
         }

@@ -115,7 +115,7 @@ fn object(item: &Node, namespace: Option<&str>) -> Option<Object> {
     })
 }
 
-/// Adds the images of all containers in a node.
+/// Adds the images that the containers in a node pull.
 fn add_images(node: &Node, images: &mut Vec<String>) {
     let Value::Map(entries) = &node.value else {
         return;
@@ -126,7 +126,8 @@ fn add_images(node: &Node, images: &mut Vec<String>) {
             continue;
         }
         let containers = entry.value.items().unwrap_or_default().iter();
-        images.extend(containers.filter_map(|it| Some(text_at(it, &["image"])?.to_owned())));
+        let pulled = containers.filter(|it| text_at(it, &["imagePullPolicy"]) != Some("Never"));
+        images.extend(pulled.filter_map(|it| Some(text_at(it, &["image"])?.to_owned())));
     }
 }
 

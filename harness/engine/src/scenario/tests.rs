@@ -35,6 +35,13 @@ fn mappings(table: &str) -> Vec<Json> {
         "topology" => vec![topology],
         "steps" => steps.clone(),
         "upgrade" => vec![super::upgrade::UPGRADE.schema()],
+        "workload" => [
+            super::workload::APPLY,
+            super::workload::CHART,
+            super::workload::COMMAND,
+        ]
+        .map(|table| table.schema())
+        .to_vec(),
         "checks" => always.last().unwrap()["oneOf"].as_array().unwrap().clone(),
         "machines" => {
             vec![topology["else"]["properties"]["machines"]["additionalProperties"].clone()]
@@ -136,7 +143,10 @@ fn value(key: &str, schema: &Json) -> String {
             "on" if !schema["type"].is_string() => "`host` or [target](#targets)",
             "topology" => "name, path or [mapping](#topology)",
             "extends" => "name or path",
-            "workload" | "template" | "kube-vip" => "path",
+            "workload" => "one [part](#workload), or a list",
+            "values" => "path, or a list",
+            "apply" | "chart" => "path or address",
+            "template" | "kube-vip" => "path",
             "from" if !is_name => "`others`, `other-masters` or [target](#targets)",
             "ports" => "such as `[2379, 2380]`",
             "network" => "such as `172.27.11.0/24`",

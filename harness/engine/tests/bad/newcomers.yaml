@@ -1,6 +1,6 @@
 name: newcomers
 topology: stacked-3
-workload: web.yaml
+images: [shop]
 always:
   - writes: none-lost
   - api: 15s

@@ -77,6 +77,7 @@ fn declaration() -> Declaration {
     Declaration {
         topology: Written::here("stacked-3"),
         always: vec![Written::here(Invariant::api_outage_below(MINUTE / 4))],
+        workload: Vec::new(),
         announced: Vec::new(),
         finally: Vec::new(),
         load: None,

@@ -1,6 +1,7 @@
 //! Turns the parts of workloads into objects. This needs no cluster, so a mistake in a chart is
 //! found before a machine starts.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::artifact::Programs;
 use crate::model::{
-    Chart, Manifest, NetworkPlugin, Object, Workload, WorkloadPart, WorkloadSource,
+    Chart, ImageName, Manifest, NetworkPlugin, Object, Workload, WorkloadPart, WorkloadSource,
 };
 use crate::problem::{Error, Problem};
 use crate::process::{Command, ProcessError};
@@ -74,6 +75,16 @@ impl Workloads {
             std::env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string())
         });
         format!("{} {call:?}", digest(&self.shared))
+    }
+
+    /// The images that the objects name. Operators may use more.
+    pub(in crate::run) fn images(&self) -> Vec<ImageName> {
+        let parts = self.shared.iter().chain(&self.own);
+        let written: BTreeSet<&String> = parts.flat_map(|it| &it.manifest.images).collect();
+        written
+            .into_iter()
+            .filter_map(|it| ImageName::parse(it))
+            .collect()
     }
 
     /// What the workloads add to the settings of a run.

@@ -4,14 +4,14 @@
 
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::PersistentVolume;
-use kube::Api;
 use kube::api::ListParams;
+use kube::{Api, ResourceExt};
 use minijinja::context;
 
 use super::SHORT;
 use super::install::Installer;
 use crate::engine::failure::{Result, broken};
-use crate::model::{Machine, WorkloadPart};
+use crate::model::WorkloadPart;
 use crate::run::testbed::Testbed;
 use crate::scenario::Scenario;
 use crate::template::render;
@@ -33,33 +33,60 @@ pub(super) async fn provide(installer: &Installer<'_>) -> Result<()> {
         scenario, fleet, ..
     } = installer.testbed;
     let work = async {
-        let count = used(installer).await + SPARE;
-        let nodes: Vec<&Machine> = scenario.topology.nodes().collect();
-        let create_folders = nodes.iter().map(async |node| {
+        let existing = volumes(installer).await;
+        let each = scenario.topology.nodes().map(async |node| {
+            let numbers = missing(node.name.as_str(), &existing);
+            if numbers.is_empty() {
+                return Ok(String::new());
+            }
             let mkdir = ["mkdir", "--parents", "--mode=777"].map(str::to_owned);
-            let folders = (0..count).map(|number| format!("{FOLDER}/{number}"));
+            let folders = numbers.iter().map(|number| format!("{FOLDER}/{number}"));
             let ssh = fleet.ssh(&node.name).map_err(broken)?;
             installer
                 .run(ssh.command(mkdir.into_iter().chain(folders)))
-                .await
+                .await?;
+            let values = context! { node => node.name.as_str(), numbers, folder => FOLDER };
+            render(include_str!("volumes.yaml"), values).map_err(broken)
         });
-        try_join_all(create_folders).await?;
-        let nodes: Vec<String> = nodes.iter().map(|node| node.name.to_string()).collect();
-        let numbers: Vec<usize> = (0..count).collect();
-        let values = context! { nodes, numbers, folder => FOLDER };
-        let manifest = render(include_str!("storage.yaml"), values).map_err(broken)?;
+        let mut manifest = try_join_all(each).await?.concat();
+        if existing.is_empty() {
+            manifest.insert_str(0, include_str!("storage-class.yaml"));
+        }
+        if manifest.is_empty() {
+            return Ok(());
+        }
         installer.apply(&manifest, None).await
     };
     installer.step("create volumes", SHORT, work).await
 }
 
-/// How many volumes have been claimed. They keep their data, so they are never used again.
-async fn used(installer: &Installer<'_>) -> usize {
+/// The numbers of the volumes that a node needs. One that was claimed keeps its data, so it is never
+/// used again.
+fn missing(node: &str, existing: &[PersistentVolume]) -> Vec<usize> {
+    let number = |volume: &PersistentVolume| {
+        let name = volume.name_any();
+        name.strip_prefix(node)?
+            .strip_prefix("-volume-")?
+            .parse::<usize>()
+            .ok()
+    };
+    let is_unused = |it: &&PersistentVolume| it.spec.iter().all(|spec| spec.claim_ref.is_none());
+    let unused = existing.iter().filter(is_unused).filter_map(number).count();
+    let next = existing
+        .iter()
+        .filter_map(number)
+        .max()
+        .map_or(0, |last| last + 1);
+    (next..next + SPARE.saturating_sub(unused)).collect()
+}
+
+/// The volumes that Quorate has created.
+async fn volumes(installer: &Installer<'_>) -> Vec<PersistentVolume> {
     let volumes: Api<PersistentVolume> = Api::all(installer.client.clone());
-    let is_used = |it: &&PersistentVolume| it.spec.iter().any(|spec| spec.claim_ref.is_some());
+    let ours = ListParams::default().labels("app.kubernetes.io/managed-by=quorate");
     loop {
-        if let Ok(all) = volumes.list(&ListParams::default()).await {
-            return all.iter().filter(is_used).count();
+        if let Ok(all) = volumes.list(&ours).await {
+            return all.items;
         }
         tokio::time::sleep(super::PAUSE).await;
     }

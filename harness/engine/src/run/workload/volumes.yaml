@@ -1,18 +1,10 @@
-apiVersion: storage.k8s.io/v1
-kind: StorageClass
-metadata:
-  name: standard
-  annotations:
-    storageclass.kubernetes.io/is-default-class: "true"
-provisioner: kubernetes.io/no-provisioner
-volumeBindingMode: WaitForFirstConsumer
-{%- for node in nodes %}
 {%- for number in numbers %}
 ---
 apiVersion: v1
 kind: PersistentVolume
 metadata:
-  name: {{ node }}-{{ number }}
+  name: {{ node }}-volume-{{ number }}
+  labels: {app.kubernetes.io/managed-by: quorate}
 spec:
   storageClassName: standard
   # Every claim fits. The disk of the node is the real limit.
@@ -24,5 +16,4 @@ spec:
       nodeSelectorTerms:
       - matchExpressions:
         - {key: kubernetes.io/hostname, operator: In, values: ["{{ node }}"]}
-{%- endfor %}
 {%- endfor %}

@@ -1,0 +1,4 @@
+name: command
+topology: stacked-3
+workload: { command: ./install.sh }
+steps: [{ hold: 1s }]

@@ -1,0 +1,2 @@
+extends: stacked-3
+workload: workloads/nothing

@@ -1,0 +1,2 @@
+extends: stacked-3
+kubernetes: { network-plugin: workload }

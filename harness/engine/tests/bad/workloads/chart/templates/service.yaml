@@ -1,0 +1,3 @@
+{{- if .Values.enabled }}
+kind: Service
+{{- end }}
