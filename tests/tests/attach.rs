@@ -325,8 +325,6 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
     on_masters(&tutorial, "wait-for-health.sh");
     let traces = tutorial
         .on("master2", "ls -d /etc/kubernetes/*quorate* /run/quorate /var/lib/quorate* 2> /dev/null; kubectl get ns");
-    let traces = tutorial
-        .on("master2", "ls -d /etc/kubernetes/*quorate* /run/quorate /var/lib/quorate* 2> /dev/null; kubectl get ns");
     assert!(
         traces.contains("kube-system") && !traces.contains("quorate"),
         "{traces}"

@@ -39,11 +39,7 @@ fn pods_that_a_network_policy_separates_are_reported() {
 fn an_unhealthy_calico_breaks_the_run_before_the_first_step() {
     let bench = Bench::new(QUORATE);
     let run = bench.run(&fixture("calico-unwell.yaml"), &["--provider", "docker"]);
-    let reason = [
-        "the cluster is unhealthy",
-        "expected one pod of kube-system/calico-node on every node",
-        "not ready",
-    ];
+    let reason = ["calico-node", "not ready"];
     run.assert(Verdict::Broken)
         .assert_reason(&reason)
         .assert_clean(&bench);

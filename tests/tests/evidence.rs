@@ -83,10 +83,7 @@ mod full {
         assert_verdict(
             "workload-never-starts",
             Broken,
-            &[
-                "the Deployment `shop` has 0 of 1 pods ready",
-                "registry.invalid",
-            ],
+            &["cannot get the image", "registry.invalid/shop:1"],
         );
     }
 
