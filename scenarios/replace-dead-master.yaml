@@ -43,6 +43,8 @@ steps:
         join=$(on "$live" kubeadm token create --print-join-command --certificate-key "$key")
         # Under another name, it would be a second node, and the pods of the first would never run again.
         node=$(on "$live" kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes --output wide | awk -v ip="$ip" '$6 == ip { print $1 }')
+        # kubeadm does not remember patches.
+        if on "$new" test -d /etc/kubernetes/patches; then join+=" --patches /etc/kubernetes/patches"; fi
         on "$new" "$join" --node-name "$node" --apiserver-advertise-address "$ip" --ignore-preflight-errors all
   - expect: { etcd: healthy, members: 3, within: 2m }
   - expect: { nodes: ready, within: 2m }

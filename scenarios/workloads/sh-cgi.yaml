@@ -11,6 +11,8 @@ spec:
       labels: {name: sh-cgi}
     spec:
       terminationGracePeriodSeconds: 2
+      # Nodes with taints of the topology get a pod too.
+      tolerations: [{operator: Exists}]
       containers:
       - name: sh-cgi
         image: hectorvido/sh-cgi

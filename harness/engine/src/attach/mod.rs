@@ -139,6 +139,8 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
                 ip,
                 memory: 0,
                 cpus: 0,
+                labels: Vec::new(),
+                taints: Vec::new(),
             },
         )
     };

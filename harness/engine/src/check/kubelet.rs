@@ -11,11 +11,24 @@ use crate::history::History;
 use crate::model::{Doubt, Judgement, Obstacle, Role, Service, Topology};
 use crate::process::slowness;
 
-/// After this many seconds without a renewal of its lease, a kubelet counts as silent. It renews
-/// its lease every 10 s.
-const SILENT: f64 = 20.0;
-/// If the API shows no renewal for this many seconds, the kubelet has missed one.
-const OVERDUE: f64 = 12.0;
+/// How often a kubelet reports the changes of its pods, and by default renews its lease, in seconds.
+const PERIOD: f64 = 10.0;
+/// After this many periods without a renewal of its lease, a kubelet counts as silent.
+const SILENT: f64 = 2.0;
+/// If the API shows no renewal for this many periods, the kubelet has missed one.
+const OVERDUE: f64 = 1.2;
+
+/// The seconds between two renewals of a lease. The user's settings can change them.
+fn renewal(topology: &Topology) -> f64 {
+    topology
+        .kubeadm()
+        .map_or(PERIOD, |it| it.lease_renewal().as_secs_f64())
+}
+
+/// The seconds within which a healthy kubelet renews its lease and reports its pods.
+fn period(topology: &Topology) -> f64 {
+    renewal(topology).max(PERIOD)
+}
 
 /// A kubelet has not confirmed what the API says. Times are in seconds since the run started.
 pub(super) struct Unconfirmed {
@@ -44,8 +57,8 @@ pub(super) fn confirms_node(
 /// The same for a pod.
 ///
 /// When a kubelet renews its lease again, it is back. It reports within 10 s how its pods have
-/// changed in the meantime, so they count after the next renewal, or earlier if they have started
-/// since.
+/// changed in the meantime, so they count with the first renewal after that, or earlier if they
+/// have started since.
 pub(super) fn confirms_pod(
     pod: &Pod,
     machine: &str,
@@ -61,7 +74,9 @@ pub(super) fn confirms_pod(
     }
     let is_new =
         disturbed(machine, topology, history).is_some_and(|since| has_started_since(pod, since));
-    has_renewed(machine, if is_new { 1 } else { 2 }, topology, history)
+    let within_period = (0..).take_while(|n| f64::from(*n) * renewal(topology) < PERIOD);
+    let needed = if is_new { 1 } else { 1 + within_period.count() };
+    has_renewed(machine, needed, topology, history)
 }
 
 /// Whether a container of the pod has started since then. Kubernetes reports that in whole seconds.
@@ -107,7 +122,7 @@ fn has_renewed(
         alive,
         obstacle: obstacle(machine, alive, topology, history),
     };
-    if renewals.is_empty() || is_older(alive, SILENT, history) {
+    if renewals.is_empty() || is_older(alive, SILENT * period(topology), history) {
         return Err(unconfirmed(alive));
     }
     let Some(disturbed) = disturbed(machine, topology, history) else {
@@ -134,7 +149,8 @@ fn obstacle(machine: &str, alive: f64, topology: &Topology, history: &History) -
     let leases = history.listed.get(LEASES);
     let looked =
         leases.and_then(|leases| leases.error.as_ref().map(|error| error.at).or(leases.at));
-    let is_overdue = looked.is_some_and(|at| at - alive > OVERDUE * f64::from(slowness()));
+    let limit = OVERDUE * period(topology) * f64::from(slowness());
+    let is_overdue = looked.is_some_and(|at| at - alive > limit);
     if is_disabled || is_overdue {
         Obstacle::Cluster
     } else {

@@ -11,7 +11,7 @@ use crate::event::names::{LEASES, NODES, PODS};
 use crate::event::{Pod, Ready};
 use crate::history::History;
 use crate::model::named::named;
-use crate::model::{Doubt, Judgement, Machine, Target, Topology};
+use crate::model::{Doubt, Judgement, Machine, Program, Target, Topology};
 use crate::syntax::diagnostic::Problems;
 use crate::syntax::table::{Field, number, number_schema};
 use crate::syntax::{name, target};
@@ -176,7 +176,10 @@ impl Definition for Replicas {
                 format!("Kubernetes replaces no pods while {NO_EVICTIONS} % of the nodes or more are dead")
             }
             Replicated::Deployment => {
-                "Kubernetes replaces pods on a dead node after their `tolerationSeconds`, by default 5 minutes".to_owned()
+                let flag = "default-unreachable-toleration-seconds";
+                let own = topology.kubeadm().and_then(|it| it.flag(Program::ApiServer, flag));
+                let default = own.map_or("5 minutes".to_owned(), |seconds| format!("{seconds} s (`{flag}`)"));
+                format!("Kubernetes replaces pods on a dead node after their `tolerationSeconds`, by default {default}")
             }
         })
     }

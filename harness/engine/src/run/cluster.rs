@@ -189,6 +189,23 @@ mod tests {
         folders
     }
 
+    #[test]
+    fn a_cluster_with_other_settings_for_kubeadm_is_not_shared() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let with = |level: u8| {
+            let kubeadm = format!("{{ apiServer: {{ extraArgs: {{ v: {level} }} }} }}");
+            let topology = format!("{{ extends: single, kubernetes: {{ kubeadm: {kubeadm} }} }}");
+            let text = format!("name: a\ntopology: {topology}\nsteps: [kill: master1]");
+            std::fs::write(&file, text).unwrap();
+            let options = crate::scenario::LoadOptions::default();
+            crate::scenario::load(file.path(), &options)
+                .unwrap()
+                .scenario
+        };
+        assert!(can_share_cluster(&with(1), &with(1)));
+        assert!(!can_share_cluster(&with(1), &with(2)));
+    }
+
     #[tokio::test]
     async fn a_cluster_is_taken_once_and_can_be_left_again() {
         let temp = private_folder();

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use sha2::{Digest, Sha256};
 
 use crate::haproxy::{Behavior, Haproxy};
-use crate::model::{Kubernetes, Machine, Origin, Recipe, Topology};
+use crate::model::{Kubeadm, Kubernetes, Machine, Origin, Recipe, Topology};
 use crate::scenario::{Scenario, format_duration, format_size};
 
 /// The settings of a scenario on this host. Addresses are left out: they do not influence
@@ -55,6 +55,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         upgraded_from: _,
         pod_subnet: _,
         network_plugin,
+        kubeadm,
     } = kubernetes;
     let mut set = |name: &str, value: String| settings.insert(name.to_owned(), value);
     for Machine {
@@ -63,12 +64,22 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         ip: _,
         memory,
         cpus,
+        labels,
+        taints,
     } in machines.values()
     {
         set(
             &format!("machines.{name}"),
             format!("{role}, {cpus} CPUs, {}", format_size(*memory)),
         );
+        for (key, values) in [("labels", labels), ("taints", taints)] {
+            if !values.is_empty() {
+                set(&format!("machines.{name}.{key}"), values.join(", "));
+            }
+        }
+    }
+    for (name, value) in of_kubeadm(kubeadm) {
+        set(&name, value);
     }
     set("kubernetes.network-plugin", network_plugin.to_string());
     if let Some(program) = &load_balancer.kube_vip {
@@ -109,6 +120,19 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         );
     }
     settings
+}
+
+/// The user's settings for kubeadm, and the hashes of the files that come with them.
+fn of_kubeadm(kubeadm: &Kubeadm) -> impl Iterator<Item = (String, String)> {
+    let settings = kubeadm.settings.iter().filter_map(|setting| {
+        let (name, value) = setting.words.split_once(": ")?;
+        Some((format!("{}.{name}", setting.program), value.to_owned()))
+    });
+    let files = kubeadm.files.iter().chain(&kubeadm.patches).map(|file| {
+        let hash = format!("sha256 {}", digest(&file.content));
+        (format!("kubeadm.{}", file.path), hash)
+    });
+    settings.chain(files)
 }
 
 /// The first 16 hexadecimal digits of a text's SHA-256 hash.

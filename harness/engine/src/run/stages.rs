@@ -30,6 +30,7 @@ use crate::machine::site::{Site, VmBox};
 use crate::model::{Attachment, Kubernetes, Origin, Recipe};
 use crate::plan;
 use crate::probe::Observers;
+use crate::provision;
 
 /// The output of Vagrant, in the run's folder.
 const VAGRANT_LOG: &str = "logs/vagrant.log";
@@ -95,6 +96,7 @@ impl Session {
         let image = self
             .node_image(provider.as_ref(), &recipe.kubernetes)
             .await?;
+        self.rehearse(&recipe.kubernetes, &image).await?;
         self.render(Some(&image.software.kubernetes.programs))
             .await?;
         let mut names = self.workloads.images();
@@ -246,6 +248,22 @@ impl Session {
         let form = provider.form(self.options.vm_box.is_some());
         let image = artifact::node_image(form, &request, &self.recorder, &self.cancel).await;
         image.map_err(|error| stopped(&error, &self.cancel))
+    }
+
+    /// Fails if the programs of Kubernetes refuse one of the user's settings.
+    async fn rehearse(&self, kubernetes: &Kubernetes, image: &NodeImage) -> Result<()> {
+        if kubernetes.kubeadm.settings.is_empty() {
+            return Ok(());
+        }
+        let span = self
+            .recorder
+            .span(Phase::Prepare, "check the settings for kubeadm");
+        let checked = provision::rehearse(&kubernetes.kubeadm, image);
+        let checked = match self.cancel.run_until_cancelled(checked).await {
+            Some(checked) => checked.map_err(broken),
+            None => Err(Failure::Interrupted),
+        };
+        end(&span, checked)
     }
 
     /// The machines that the run in `folder` creates or has created.

@@ -5,8 +5,9 @@ use std::net::Ipv4Addr;
 use ipnet::Ipv4Net;
 use serde_json::{Value as Json, json};
 
+use super::kubeadm::{self, Surroundings};
 use super::{LoadOptions, network, network_plugin};
-use crate::model::{Kubernetes, KubernetesVersion, NetworkPlugin};
+use crate::model::{Adaptation, Kubernetes, KubernetesVersion, Machine, NetworkPlugin, Role};
 use crate::problem::Problem;
 use crate::syntax::{Field, Node, Problems, Table};
 
@@ -21,7 +22,7 @@ pub(super) static KUBERNETES: Table = Table {
         ),
         Field::optional(
             "pod-subnet: 10.244.0.0/16",
-            "Network of the pods, /8 to /24; each node takes a /24 of it. Default: 10.244.0.0/16",
+            "Network of the pods, /8 to /24; each node takes a /24 of it. Default: `podSubnet` of `kubeadm`, or 10.244.0.0/16",
             network::schema,
         ),
         Field::optional(
@@ -30,13 +31,22 @@ pub(super) static KUBERNETES: Table = Table {
              not work with Kubernetes 1.20. Default: bridge",
             network_plugin::schema,
         ),
+        Field::optional(
+            "kubeadm: kubeadm-config.yaml",
+            "[Your configuration of kubeadm](kubeadm.md): its path relative to this file, or some of its lines",
+            kubeadm::schema,
+        ),
     ],
 };
 
-/// Reads `kubernetes`. Options of the command line override it.
+/// Reads `kubernetes`. Options of the command line override it. Adds what becomes of the user's
+/// kubeadm settings to `adaptations`.
 pub(super) fn decode(
     node: &Node,
+    network: Ipv4Net,
+    machines: &[&Machine],
     options: &LoadOptions,
+    adaptations: &mut Vec<Adaptation>,
     problems: &mut Problems,
 ) -> Option<Kubernetes> {
     let fields = KUBERNETES.open(node, problems)?;
@@ -45,9 +55,7 @@ pub(super) fn decode(
         None => fields.read("version", problems, decode_version),
     };
     let default = Ipv4Net::new_assert(Ipv4Addr::new(10, 244, 0, 0), 16);
-    let pod_subnet = fields
-        .read("pod-subnet", problems, |n, p| network::decode(n, 24, p))
-        .unwrap_or(default);
+    let pod_subnet = fields.read("pod-subnet", problems, |n, p| network::decode(n, 24, p));
     let network_plugin = match &options.network_plugin {
         Some(plugin) => plugin.clone(),
         None => fields
@@ -65,11 +73,30 @@ pub(super) fn decode(
         }
         .fix("use a newer one, or the network plugin `bridge`");
     }
+    let nodes = machines
+        .iter()
+        .filter(|it| matches!(it.role, Role::Master | Role::Worker));
+    let surroundings = Surroundings {
+        network,
+        nodes: nodes.map(|node| (node.memory, node.cpus)).collect(),
+        has_pod_subnet: pod_subnet.is_some(),
+        needs_proxy: matches!(
+            network_plugin,
+            NetworkPlugin::Bridge | NetworkPlugin::Calico(_)
+        ),
+    };
+    let own = fields
+        .read("kubeadm", problems, |n, p| {
+            kubeadm::decode(n, &surroundings, p)
+        })
+        .unwrap_or_default();
+    adaptations.extend(own.adaptations);
     Some(Kubernetes {
         version,
         upgraded_from: None,
-        pod_subnet,
+        pod_subnet: pod_subnet.or(own.pod_subnet).unwrap_or(default),
         network_plugin,
+        kubeadm: Box::new(own.kubeadm),
     })
 }
 

@@ -6,7 +6,7 @@ use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 use serde_json::{Value as Json, json};
 
-use super::network;
+use super::{label, network};
 use crate::model::{Machine, MachineName, Role};
 use crate::syntax::{
     Field, MapEntry, Node, Problems, Scope, Table, Words, at_most, format_size, name, number,
@@ -44,6 +44,16 @@ pub(super) static MACHINE: Table = Table {
         IP_KEY,
         Field::required("memory: 2GiB", "Memory", size::schema),
         Field::required("cpus: 2", "Number of CPUs", || number_schema(1, 256)),
+        Field::optional(
+            "labels: { topology.kubernetes.io/zone: a }",
+            "Labels of the node",
+            label::labels_schema,
+        ),
+        Field::optional(
+            "taints: [dedicated=db:NoSchedule]",
+            "Taints of the node, as `kubectl taint` takes them. Default: none, on masters too",
+            label::taints_schema,
+        ),
     ],
 };
 
@@ -147,7 +157,10 @@ pub(super) fn decode(
             machines.insert(machine.name.clone(), machine);
         }
     }
-    (scope.complete && machines.len() == scope.machines.len()).then_some(machines)
+    let machines =
+        (scope.complete && machines.len() == scope.machines.len()).then_some(machines)?;
+    label::check_room_for_dns(node, machines.values(), problems);
+    Some(machines)
 }
 
 fn decode_one(
@@ -175,6 +188,8 @@ fn decode_one(
             ip: ip?,
             memory: 0,
             cpus: 0,
+            labels: Vec::new(),
+            taints: Vec::new(),
         });
     }
     let memory = fields.read("memory", problems, |node, problems| {
@@ -205,12 +220,16 @@ fn decode_one(
         }
         Some(cpus)
     });
+    let labels = fields.read("labels", problems, |n, p| label::labels(n, *role, p));
+    let taints = fields.read("taints", problems, |n, p| label::taints(n, *role, p));
     Some(Machine {
         name,
         role: (*role)?,
         ip: ip?,
         memory: memory?,
         cpus: cpus?,
+        labels: labels.unwrap_or_default(),
+        taints: taints.unwrap_or_default(),
     })
 }
 

@@ -235,6 +235,8 @@ pub struct NodeImage {
     pub software: Software,
     /// The bundle with the Kubernetes that the cluster is upgraded to, if it is.
     pub next: Option<PathBuf>,
+    /// The programs of that Kubernetes.
+    pub upgrade: Option<Programs>,
 }
 
 impl NodeImage {
@@ -274,6 +276,7 @@ pub async fn node_image(
     };
     let mut software = request.obtain(context).await?;
     let mut next = None;
+    let mut upgraded_to = None;
     if let Some(upgrade) = &request.upgrade {
         let [old, new] = upgrade.software(request, software, context).await?;
         let (reference, _) = get_or_build(Form::Bundle, &new, context).await?;
@@ -283,6 +286,7 @@ pub async fn node_image(
             record("etcd-upgrade", &new.etcd);
         }
         software = old;
+        upgraded_to = Some(new.kubernetes.programs);
     }
     let (reference, checksum) = get_or_build(form, &software, context).await?;
     software
@@ -311,6 +315,7 @@ pub async fn node_image(
         bundle,
         software,
         next,
+        upgrade: upgraded_to,
     })
 }
 

@@ -428,7 +428,10 @@ impl Fleet {
         name: &MachineName,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
-        if let Control::Built(built) = &self.control {
+        // Docker would signal systemd directly, and kubelet only hears of a shutdown from logind.
+        let grace = self.topology.kubeadm().and_then(|it| it.shutdown_grace());
+        let grace = grace.filter(|_| self.topology.nodes().any(|node| node.name == *name));
+        if let (Control::Built(built), None) = (&self.control, grace) {
             self.disconnect(name).await;
             return built
                 .vagrant
@@ -451,7 +454,7 @@ impl Fleet {
             }
             Ok(())
         };
-        let limit = self.timeout(vagrant::HALT);
+        let limit = self.timeout(vagrant::HALT) + grace.unwrap_or_default();
         let stopped = tokio::time::timeout(limit, stopped).await;
         self.disconnect(name).await;
         stopped.unwrap_or_else(|_| {

@@ -5,7 +5,10 @@
 
 use std::time::Duration;
 
+use minijinja::context;
+
 use super::context::{Provisioner, Result};
+use crate::template::render;
 
 const DEADLINE: Duration = Duration::from_secs(90);
 const COREFILE: &str = "/etc/kubernetes/Corefile";
@@ -17,8 +20,10 @@ pub(super) async fn start(provisioner: &Provisioner) -> Result {
     }
     let first = provisioner.first_master();
     let work = |_| async {
+        let domain = provisioner.recipe.kubernetes.kubeadm.dns_domain();
+        let corefile = render(include_str!("Corefile"), context! { domain })?;
         provisioner
-            .upload(first, COREFILE, "644", include_str!("Corefile"))
+            .upload(first, COREFILE, "644", &corefile)
             .await?;
         provisioner
             .script(first, "dns", include_str!("dns.sh"), &[COREFILE])

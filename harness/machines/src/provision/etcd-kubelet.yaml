@@ -15,5 +15,6 @@ cgroupDriver: {{ cgroup_driver }}
 failCgroupV1: false
 {%- endif %}
 {%- if container %}
-{{ kubelet_in_container }}
+evictionHard:
+  memory.available: 50Mi
 {%- endif %}

@@ -21,7 +21,10 @@ pub(super) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
         provisioner
             .upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config)
             .await?;
-        let args = [&kubeadm::ignored(provisioner), kubeadm::SKIPPED];
+        let args = [
+            &kubeadm::ignored(provisioner),
+            kubeadm::skipped(provisioner),
+        ];
         provisioner
             .script(machine, "init", include_str!("init.sh"), &args)
             .await?;

@@ -1,12 +1,12 @@
-apiVersion: kubeadm.k8s.io/{{ api }}
+apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 localAPIEndpoint:
   advertiseAddress: {{ address }}
 nodeRegistration:
-  name: {{ node }}
+  name: "{{ node }}"
   criSocket: {{ cri_socket }}
 ---
-apiVersion: kubeadm.k8s.io/{{ api }}
+apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: v{{ version }}
 etcd:
@@ -14,12 +14,7 @@ etcd:
     imageTag: {{ etcd_tag }}
     # kubeadm derives the other arguments from the name and the address.
     extraArgs:
-{%- if api == "v1beta4" %}
     - name: initial-cluster
       value: {{ initial_cluster }}
     - name: initial-cluster-state
       value: new
-{%- else %}
-      initial-cluster: {{ initial_cluster }}
-      initial-cluster-state: new
-{%- endif %}

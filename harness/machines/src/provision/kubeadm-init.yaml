@@ -1,23 +1,18 @@
-apiVersion: kubeadm.k8s.io/{{ api }}
+apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 bootstrapTokens:
 - token: {{ token }}
   ttl: 2h0m0s
-certificateKey: {{ certificate_key }}
+certificateKey: "{{ certificate_key }}"
 localAPIEndpoint:
   advertiseAddress: {{ address }}
   bindPort: 6443
 nodeRegistration:
-  name: {{ node }}
+  name: "{{ node }}"
   criSocket: {{ cri_socket }}
-{%- if api == "v1beta4" %}
   kubeletExtraArgs:
   - name: node-ip
     value: {{ address }}
-{%- else %}
-  kubeletExtraArgs:
-    node-ip: {{ address }}
-{%- endif %}
 {%- if timeout and api == "v1beta4" %}
 timeouts:
   controlPlaneComponentHealthCheck: {{ timeout }}m0s
@@ -26,7 +21,7 @@ timeouts:
   etcdAPICall: {{ timeout }}m0s
 {%- endif %}
 ---
-apiVersion: kubeadm.k8s.io/{{ api }}
+apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: v{{ version }}
 controlPlaneEndpoint: {{ balancer }}
@@ -66,14 +61,10 @@ cgroupDriver: {{ cgroup_driver }}
 failCgroupV1: false
 {%- endif %}
 {%- if container %}
-{{ kubelet_in_container }}
+evictionHard:
+  memory.available: 50Mi
 {%- endif %}
 ---
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
 mode: iptables
-{%- if container %}
-# A container cannot change the size of the connection tracking table, which belongs to the host.
-conntrack:
-  maxPerCore: 0
-{%- endif %}

@@ -1,4 +1,4 @@
-apiVersion: kubeadm.k8s.io/{{ api }}
+apiVersion: kubeadm.k8s.io/v1beta4
 kind: JoinConfiguration
 discovery:
   bootstrapToken:
@@ -14,19 +14,14 @@ controlPlane:
   localAPIEndpoint:
     advertiseAddress: {{ address }}
     bindPort: 6443
-  certificateKey: {{ certificate_key }}
+  certificateKey: "{{ certificate_key }}"
 {%- endif %}
 nodeRegistration:
-  name: {{ node }}
+  name: "{{ node }}"
   criSocket: {{ cri_socket }}
-{%- if api == "v1beta4" %}
   kubeletExtraArgs:
   - name: node-ip
     value: {{ address }}
-{%- else %}
-  kubeletExtraArgs:
-    node-ip: {{ address }}
-{%- endif %}
 {%- if timeout and api == "v1beta4" %}
 timeouts:
   controlPlaneComponentHealthCheck: {{ timeout }}m0s

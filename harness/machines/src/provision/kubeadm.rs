@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use minijinja::{Value, context};
+use serde_json::Value as Json;
 
-use super::context::Provisioner;
-use crate::model::{Machine, Role};
+use super::context::{Provisioner, Result};
+use super::documents;
+use crate::model::{Machine, Role, merge_documents};
 use crate::template::render;
 
 /// The preflight errors to ignore.
@@ -25,9 +27,32 @@ pub(super) fn ignored(provisioner: &Provisioner) -> String {
     ignored.join(",")
 }
 
-/// The phase to skip: the DNS starts after all nodes have joined, so that its pods are on different
+/// The folder for the user's patches. Upgrades look for them there too.
+pub(super) const PATCHES: &str = "/etc/kubernetes/patches";
+
+/// The phases to skip. The DNS starts after all nodes have joined, so that its pods are on different
 /// nodes.
-pub(super) const SKIPPED: &str = "addon/coredns";
+pub(super) fn skipped(provisioner: &Provisioner) -> &'static str {
+    if provisioner.recipe.kubernetes.kube_proxy() {
+        "addon/coredns"
+    } else {
+        "addon/coredns,addon/kube-proxy"
+    }
+}
+
+/// Adds the user's settings to Quorate's own documents, and then what containers need.
+fn complete(provisioner: &Provisioner, own: &str, role: Role) -> Result<String> {
+    let user = &provisioner.recipe.kubernetes.kubeadm;
+    let mut documents = documents::merged(own, user, role, PATCHES)?;
+    if provisioner.fleet.in_containers() {
+        let needed: Json = serde_saphyr::from_str(include_str!("in-container.yaml"))?;
+        for document in &mut documents {
+            let kind = document["kind"].as_str().unwrap_or_default();
+            merge_documents(document, &needed[kind]);
+        }
+    }
+    documents::text(documents, provisioner.release())
+}
 
 /// The socket of containerd as kubeadm and kubelet expect it.
 fn cri_socket(provisioner: &Provisioner) -> String {
@@ -38,47 +63,40 @@ fn cri_socket(provisioner: &Provisioner) -> String {
 }
 
 /// The configuration of `kubeadm init`.
-pub(super) fn init(
-    provisioner: &Provisioner,
-    machine: &Machine,
-    driver: &str,
-) -> Result<String, minijinja::Error> {
+pub(super) fn init(provisioner: &Provisioner, machine: &Machine, driver: &str) -> Result<String> {
     let own = context! {
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
         etcd => provisioner.topology.of_role(Role::Etcd).map(|etcd| format!("https://{}:2379", etcd.ip)).collect::<Vec<_>>(),
         ..kubelet(provisioner, driver)
     };
-    render(
+    let own = render(
         include_str!("kubeadm-init.yaml"),
         context! { ..own, ..common(provisioner, machine) },
-    )
+    )?;
+    complete(provisioner, &own, machine.role)
 }
 
 /// The configuration of the `kubeadm init` phases that create an etcd member on its own machine.
-pub(super) fn etcd(
-    provisioner: &Provisioner,
-    machine: &Machine,
-) -> Result<String, minijinja::Error> {
+pub(super) fn etcd(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
     let members = provisioner
         .topology
         .members()
         .map(|member| format!("{}=https://{}:2380", member.name, member.ip));
     let own = context! { initial_cluster => members.collect::<Vec<_>>().join(",") };
-    render(
+    let own = render(
         include_str!("kubeadm-etcd.yaml"),
         context! { ..own, ..common(provisioner, machine) },
-    )
+    )?;
+    complete(provisioner, &own, machine.role)
 }
 
 /// The configuration of that member's kubelet.
-pub(super) fn etcd_kubelet(
-    provisioner: &Provisioner,
-    driver: &str,
-) -> Result<String, minijinja::Error> {
-    render(
+pub(super) fn etcd_kubelet(provisioner: &Provisioner, driver: &str) -> Result<String> {
+    let own = render(
         include_str!("etcd-kubelet.yaml"),
         kubelet(provisioner, driver),
-    )
+    )?;
+    complete(provisioner, &own, Role::Etcd)
 }
 
 /// The runtime flags of a kubelet that kubeadm does not configure.
@@ -104,21 +122,17 @@ fn kubelet(provisioner: &Provisioner, driver: &str) -> Value {
         // With cgroup v2, systemd is the driver.
         tolerate_cgroup_v1 => driver == "cgroupfs" && provisioner.release().refuses_cgroup_v1,
         container => provisioner.fleet.in_containers(),
-        kubelet_in_container => include_str!("kubelet-in-container.yaml").trim_end(),
     }
 }
 
 /// The configuration of `kubeadm join`.
-pub(super) fn join(
-    provisioner: &Provisioner,
-    machine: &Machine,
-    ca_hash: &str,
-) -> Result<String, minijinja::Error> {
+pub(super) fn join(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) -> Result<String> {
     let own = context! { ca_hash, control_plane => machine.role == Role::Master };
-    render(
+    let own = render(
         include_str!("kubeadm-join.yaml"),
         context! { ..own, ..common(provisioner, machine) },
-    )
+    )?;
+    complete(provisioner, &own, machine.role)
 }
 
 fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
@@ -186,9 +200,29 @@ mod tests {
             let mut environment = minijinja::Environment::new();
             environment.set_undefined_behavior(minijinja::UndefinedBehavior::Lenient);
             let rendered = files.map(|file| environment.render_str(file, values.clone()).unwrap());
-            insta::assert_snapshot!(format!("slow-{version}"), rendered.join("\n======\n"));
+            let provisioner = super::super::testing::provisioner("stacked-3", version);
+            let complete = |own: String| complete(&provisioner, &own, Role::Master).unwrap();
+            let rendered = rendered.map(complete).join("======\n");
+            insta::assert_snapshot!(format!("slow-{version}"), rendered);
         }
         assert_eq!(timeout(DEFAULT_TIMEOUT), None);
+    }
+
+    #[test]
+    fn the_settings_of_the_user_are_in_all_files_of_every_version() {
+        for version in ["1.30.0", "1.36.2"] {
+            let provisioner = super::super::testing::with_settings("external-etcd", version);
+            let masters: Vec<_> = provisioner.topology.masters().collect();
+            let member = provisioner.topology.members().next().unwrap();
+            let parts = [
+                init(&provisioner, masters[0], "cgroupfs").unwrap(),
+                join(&provisioner, masters[1], "sha256:0123456789abcdef").unwrap(),
+                etcd(&provisioner, member).unwrap(),
+            ];
+            let text = parts.join("======\n");
+            assert!(!text.contains("192.0.2.") && !text.contains("corp.example"));
+            insta::assert_snapshot!(format!("settings-{version}"), text);
+        }
     }
 
     #[test]

@@ -5,13 +5,16 @@ mod balancer;
 mod calico;
 mod context;
 mod dns;
+mod documents;
 mod etcd;
 mod etcd_disk;
 mod init;
 mod join;
 mod kubeadm;
+mod labels;
 mod network;
 mod node;
+mod rehearsal;
 mod software;
 #[cfg(test)]
 mod testing;
@@ -21,6 +24,7 @@ use futures::future::{try_join, try_join3};
 
 use context::Result;
 pub use context::{Provisioner, Secrets};
+pub use rehearsal::rehearse;
 
 impl Provisioner {
     /// Forms the cluster.
@@ -41,6 +45,7 @@ impl Provisioner {
             untaint::untaint(self),
         )
         .await?;
+        labels::apply(self).await?;
         software::stage(self).await
     }
 }

@@ -7,6 +7,7 @@ use futures::future::try_join_all;
 use minijinja::context;
 
 use super::context::{Provisioner, Result};
+use super::kubeadm::PATCHES;
 use crate::model::{Machine, Role};
 use crate::process::slowness;
 use crate::registry;
@@ -44,6 +45,7 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
             context! { port => registry::PORT },
         )?;
         provisioner.upload(machine, HOSTS, "644", &hosts).await?;
+        follow_settings(provisioner, machine).await?;
         let address = machine.ip.to_string();
         let slowness = slowness().to_string();
         let output = provisioner
@@ -59,4 +61,28 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
     provisioner
         .step("prepare the machine", Some(machine), DEADLINE, work)
         .await
+}
+
+/// Gives a machine what the user's settings for kubeadm need. Files may contain keys, so they do
+/// not become evidence.
+async fn follow_settings(provisioner: &Provisioner, machine: &Machine) -> Result {
+    let user = &provisioner.recipe.kubernetes.kubeadm;
+    for file in user.files.iter().filter(|_| machine.role == Role::Master) {
+        provisioner
+            .write(machine, &file.path, "600", &file.content)
+            .await?;
+    }
+    for patch in user.patches.iter().filter(|_| machine.role != Role::Worker) {
+        let path = format!("{PATCHES}/{}", patch.path);
+        provisioner
+            .write(machine, &path, "600", &patch.content)
+            .await?;
+    }
+    if let Some(grace) = user.shutdown_grace().filter(|_| machine.role != Role::Etcd) {
+        let seconds = grace.as_secs_f64().ceil().to_string();
+        provisioner
+            .script(machine, "logind", include_str!("logind.sh"), &[&seconds])
+            .await?;
+    }
+    Ok(())
 }

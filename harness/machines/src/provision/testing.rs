@@ -24,6 +24,16 @@ pub(super) fn topology(name: &str) -> Topology {
     load_topology(Some(&file), &LoadOptions::default()).expect("the shipped topology is valid")
 }
 
+/// A provisioner with the kubeadm file of the tests on real machines.
+pub(super) fn with_settings(name: &str, version: &str) -> Provisioner {
+    let file =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/kubeadm/topology.yaml");
+    let own = load_topology(Some(&file), &LoadOptions::default()).expect("the fixture is valid");
+    let mut provisioner = provisioner(name, version);
+    provisioner.recipe.kubernetes = own.recipe().expect("Quorate builds it").kubernetes.clone();
+    provisioner
+}
+
 /// A provisioner for containers, with fixed secrets.
 pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     let topology = topology(name);
@@ -73,6 +83,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
             bundle: None,
             software,
             next: None,
+            upgrade: None,
         },
         access: Access::new("/the-run/credentials".into(), API_PORT),
         recorder,

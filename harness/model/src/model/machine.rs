@@ -47,6 +47,10 @@ pub struct Machine {
     pub memory: u64,
     /// Its number of CPUs.
     pub cpus: u32,
+    /// The labels of its node, each as `KEY=VALUE`.
+    pub labels: Vec<String>,
+    /// The taints of its node, each as `KEY=VALUE:EFFECT` or `KEY:EFFECT`.
+    pub taints: Vec<String>,
 }
 
 named! {

@@ -9,7 +9,7 @@ use ipnet::Ipv4Net;
 
 use super::named::named;
 use super::{
-    Adaptation, Attachment, KubernetesVersion, Layout, LocalImage, Machine, MachineName,
+    Adaptation, Attachment, Kubeadm, KubernetesVersion, Layout, LocalImage, Machine, MachineName,
     NetworkPlugin, Role, Roles, Workload,
 };
 use crate::source::Source;
@@ -155,6 +155,11 @@ impl Topology {
         }
     }
 
+    /// The user's settings for kubeadm, if Quorate builds the cluster.
+    pub fn kubeadm(&self) -> Option<&Kubeadm> {
+        Some(&self.recipe()?.kubernetes.kubeadm)
+    }
+
     /// The port of the API servers.
     pub fn api_port(&self) -> u16 {
         self.attachment()
@@ -230,6 +235,15 @@ pub struct Kubernetes {
     pub pod_subnet: Ipv4Net,
     /// What connects the pods.
     pub network_plugin: NetworkPlugin,
+    /// The user's settings for kubeadm.
+    pub kubeadm: Box<Kubeadm>,
+}
+
+impl Kubernetes {
+    /// Whether the cluster has kube-proxy. Some network plugins do its job.
+    pub fn kube_proxy(&self) -> bool {
+        self.kubeadm.cluster["proxy"]["disabled"] != true
+    }
 }
 
 /// The settings of the balancer.
