@@ -255,9 +255,7 @@ impl Session {
         if kubernetes.kubeadm.settings.is_empty() {
             return Ok(());
         }
-        let span = self
-            .recorder
-            .span(Phase::Prepare, "check the settings for kubeadm");
+        let span = self.recorder.span(Phase::Prepare, event::CHECK_SETTINGS);
         let checked = provision::rehearse(&kubernetes.kubeadm, image);
         let checked = match self.cancel.run_until_cancelled(checked).await {
             Some(checked) => checked.map_err(broken),

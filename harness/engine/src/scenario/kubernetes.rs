@@ -80,10 +80,7 @@ pub(super) fn decode(
         network,
         nodes: nodes.map(|node| (node.memory, node.cpus)).collect(),
         has_pod_subnet: pod_subnet.is_some(),
-        needs_proxy: matches!(
-            network_plugin,
-            NetworkPlugin::Bridge | NetworkPlugin::Calico(_)
-        ),
+        needs_proxy: !network_plugin.is_workload(),
     };
     let own = fields
         .read("kubeadm", problems, |n, p| {

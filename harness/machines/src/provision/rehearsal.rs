@@ -37,7 +37,7 @@ const CALLS: [(Program, &str); 8] = [
         Program::ApiServer,
         "--advertise-address=192.0.2.1 --tls-cert-file=/dev/null --tls-private-key-file=/dev/null \
          --service-account-issuer=rehearsal --service-account-key-file=../sa.pub \
-         --service-account-signing-key-file=../sa.key --authorization-mode=Node",
+         --service-account-signing-key-file=../sa.key",
     ),
     (
         Program::ControllerManager,
@@ -199,7 +199,7 @@ impl<'a> Stage<'a> {
 
 /// The error in the output of a program, without the time and the other parts that change.
 fn last_words(lines: &[String]) -> Option<String> {
-    let starts = ["\"command failed\" err=", "Error: ", "error: "];
+    let starts = ["\"command failed\" err=", "Error: ", "error: ", "panic: "];
     let start = |line: &'_ str| {
         let fatal = line.split_once("] ").filter(|_| line.starts_with('F'));
         let marked = starts.iter().find_map(|start| {
@@ -277,6 +277,10 @@ mod tests {
             (
                 "unknown field \"a\"\nTo see the stack trace",
                 "unknown field \"a\"",
+            ),
+            (
+                "panic: no such gate\n\ngoroutine 1 [running]:",
+                "no such gate",
             ),
         ] {
             let lines: Vec<String> = output.lines().map(str::to_owned).collect();

@@ -28,6 +28,9 @@ pub const INTERRUPTED: &str = "the run was interrupted";
 /// Vagrant's output while it removed the machines, in the folder of the run that created them.
 pub const REMOVAL_LOG: &str = "logs/removal.log";
 
+/// The title of the span in which Kubernetes checks the user's settings.
+pub const CHECK_SETTINGS: &str = "check the settings for kubeadm";
+
 /// The title of the last span of the scenario.
 pub const CHECK_INVARIANTS: &str = "check the invariants";
 

@@ -11,7 +11,7 @@ use super::span::{Fault, Outcome, Span, Step};
 use super::summary::{Always, Failure, Run, Summary, Violation};
 use super::words::{command, first_line, label};
 use super::{clients, regression};
-use crate::event::{Event, FileRole, Phase, Verdict, What, rounded};
+use crate::event::{CHECK_SETTINGS, Event, FileRole, Phase, Verdict, What, rounded};
 use crate::model::Adaptation;
 use crate::paths;
 
@@ -151,6 +151,9 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
 
 fn meaning_of_broken(summary: &Summary) -> &'static str {
     match &summary.failure {
+        Some(failure) if failure.expected == CHECK_SETTINGS => {
+            "the cluster was not built, so the run says nothing about failover"
+        }
         Some(failure) if failure.is_explained_before_the_steps() => {
             "the cluster was not ready, so the run says nothing about failover"
         }
@@ -199,6 +202,7 @@ fn commands(
                 ]),
             ))
         }
+        (Verdict::Broken, _) if failure.expected == CHECK_SETTINGS => None,
         (Verdict::Broken, _) => Some(("check host", command(&["quorate", "doctor"]))),
         (Verdict::Interrupted, _) if !run.ended => {
             Some(("clean up", command(&["quorate", "clean"])))

@@ -58,6 +58,7 @@ fn common(name: &str, value: &str) -> Rule {
         "secure-port" | "cert-dir" => DEFAULT,
         "service-cluster-ip-range" | "cluster-cidr" => OWN_DNS,
         "master" => Rule::Replace("the API server of the new cluster"),
+        "help" | "version" | "write-config-to" => Rule::LeaveOut("the program would end at once"),
         "tls-sni-cert-key" => OWN_CERTIFICATES,
         _ if name.contains("cloud") => NO_CLOUD,
         _ if name.starts_with("requestheader-") => DEFAULT,
@@ -175,6 +176,7 @@ fn etcd(name: &str, value: &str) -> Rule {
     match name {
         _ if ETCD_TUNING.contains(&name) => Rule::Take,
         "listen-metrics-urls" if value == "http://0.0.0.0:2381" => Rule::Take,
+        "listen-metrics-urls" => DEFAULT,
         "name" => OWN_NAME,
         "data-dir" | "wal-dir" | "log-outputs" | "enable-grpc-gateway" => DEFAULT,
         "force-new-cluster" => OWN_ETCD,

@@ -8,7 +8,7 @@ fn scenario(kubernetes: &str, files: &[(&str, &str)]) -> Result<Scenario, Proble
     let folder = tempfile::tempdir().unwrap();
     std::fs::create_dir(folder.path().join("patches")).unwrap();
     let text = format!(
-        "name: a\ntopology: {{ extends: single, kubernetes: {{ {kubernetes} }} }}\nsteps: [kill: master1]\n"
+        "name: a\ntopology: {{ extends: single, workload: web, kubernetes: {{ {kubernetes} }} }}\nsteps: [kill: master1]\n"
     );
     for (name, text) in files.iter().chain([&("a.yaml", text.as_str())]) {
         std::fs::write(folder.path().join(name), text).unwrap();
@@ -44,7 +44,7 @@ fn settings_that_would_break_the_cluster_or_leave_it_do_not_reach_it() {
             "replaced",
         ),
         (
-            "apiServer: { extraArgs: { etcd-servers: 'https://192.0.2.1' } }",
+            "apiServer: { extraArgs: { etcd_servers: 'https://192.0.2.1' } }",
             "replaced",
         ),
         (
@@ -229,6 +229,23 @@ fn what_cannot_work_is_refused_at_its_line() {
         assert!(first.message().contains(message), "{config}: {first:?}");
         assert_eq!(first.position().unwrap().0, line, "{config}");
         assert!(first.help().is_some());
+    }
+}
+
+#[test]
+fn a_network_plugin_of_the_workload_can_do_without_kube_proxy() {
+    for (lines, has_proxy) in [
+        ("proxy: { disabled: false }", true),
+        ("proxy: { disabled: true }", false),
+        (
+            "kind: InitConfiguration, skipPhases: [addon/kube-proxy]",
+            false,
+        ),
+    ] {
+        let kubernetes = format!("network-plugin: workload, kubeadm: {{ {lines} }}");
+        let scenario = scenario(&kubernetes, &[]).unwrap();
+        let recipe = scenario.topology.recipe().unwrap();
+        assert_eq!(recipe.kubernetes.kube_proxy(), has_proxy, "{lines}");
     }
 }
 

@@ -143,6 +143,8 @@ impl Reader<'_> {
     fn flags(&mut self, program: Program, path: &str, node: &Node, parent: &Node) -> Option<Json> {
         let mut taken = Vec::new();
         for (name, place, value) in self.named_values(node) {
+            // The programs read it like that, so it must not get past the rules.
+            let name = &name.replace('_', "-");
             let Some(value) = value.map_or(Some(""), scalar_or_empty) else {
                 let fix = "write one value, with commas between its parts";
                 self.refuse(place, "the value of a flag must be text", fix);
