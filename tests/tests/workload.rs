@@ -91,9 +91,12 @@ mod full {
     }
 
     #[test]
-    fn a_scenario_never_takes_over_an_object() {
+    fn a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object() {
         let (bench, _registry) = bench();
-        run(&bench, "takes-over")
+        run(&bench, "scales").assert(Verdict::Passed);
+        let second = run(&bench, "takes-over");
+        assert_reused(&second, false);
+        second
             .assert(Verdict::Broken)
             .assert_reason(&["would take over the Deployment `staging/shop`"])
             .assert_clean(&bench);

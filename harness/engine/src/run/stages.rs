@@ -99,8 +99,7 @@ impl Session {
         self.rehearse(&recipe.kubernetes, &image).await?;
         self.render(Some(&image.software.kubernetes.programs))
             .await?;
-        let mut names = self.workloads.images();
-        names.retain(|name| !image.contains(name));
+        let names = self.workloads.images(&image).map_err(broken)?;
         let fetched = self.images.fetch(&names, &self.cancel).await;
         fetched.map_err(|error| stopped(&error, &self.cancel))?;
         let vm_box = VmBox::new(self.options.vm_box.as_deref(), &image);
@@ -142,7 +141,7 @@ impl Session {
                 {
                     (false, Err(Failure::Failed(reason) | Failure::Broken(reason))) => {
                         self.recorder.notice(format!(
-                            "building a new cluster, because the old one is unhealthy: {reason}"
+                            "building a new cluster, because the old one is unhealthy or changed: {reason}"
                         ));
                     }
                     (_, ended) => return ended,

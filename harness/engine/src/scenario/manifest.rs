@@ -4,13 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::model::{Manifest, Object};
-use crate::syntax::{Node, Problems, Source, Value, did_you_mean, quoted, yaml};
+use crate::syntax::{Node, Problems, Source, did_you_mean, quoted, yaml};
 
 /// The kinds that Kubernetes has without any extension. Each line begins with their API version.
 const KINDS: &str = include_str!("kinds.txt");
 
 /// The most claims that are listed for a template of a StatefulSet.
 const MOST_CLAIMS: u32 = 100;
+/// The most templates of a StatefulSet whose claims are listed.
+const MOST_TEMPLATES: usize = 10;
 
 /// Reads a manifest of the user's. `namespace` is the one that they have chosen for it.
 /// `definitions` has the API groups and kinds that earlier parts define, if all are known.
@@ -92,14 +94,25 @@ fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
             continue;
         };
         let hook = text_at(item, &["metadata", "annotations", "helm.sh/hook"]);
-        if hook.is_none_or(|hook| hook.contains("install")) && !object.is_custom() {
-            add_images(item, &mut manifest.images);
+        let system = [
+            "spec",
+            "template",
+            "spec",
+            "nodeSelector",
+            "kubernetes.io/os",
+        ];
+        let is_for_windows = text_at(item, &system) == Some("windows");
+        let runs = hook.is_none_or(|hook| hook.contains("install")) && !is_for_windows;
+        if runs && !object.is_custom() {
+            add_images(item, &mut manifest);
+            add_storage(item, &object, &mut manifest);
         }
         manifest.defines.extend(definition(item, &object));
         manifest.companions.extend(claims(item, &object));
-        match hook {
-            Some(_) => manifest.companions.push(object),
-            None => manifest.objects.push(object),
+        if hook.is_some() || is_for_windows {
+            manifest.companions.push(object);
+        } else {
+            manifest.objects.push(object);
         }
     }
     manifest
@@ -115,20 +128,41 @@ fn object(item: &Node, namespace: Option<&str>) -> Option<Object> {
     })
 }
 
-/// Adds the images that the containers in a node pull.
-fn add_images(node: &Node, images: &mut Vec<String>) {
-    let Value::Map(entries) = &node.value else {
-        return;
-    };
-    for entry in entries {
+/// Adds the images of all containers in a node.
+fn add_images(node: &Node, manifest: &mut Manifest) {
+    for entry in node.entries().unwrap_or_default() {
         if !matches!(entry.key.as_str(), "containers" | "initContainers") {
-            add_images(&entry.value, images);
+            add_images(&entry.value, manifest);
             continue;
         }
-        let containers = entry.value.items().unwrap_or_default().iter();
-        let pulled = containers.filter(|it| text_at(it, &["imagePullPolicy"]) != Some("Never"));
-        images.extend(pulled.filter_map(|it| Some(text_at(it, &["image"])?.to_owned())));
+        for container in entry.value.items().unwrap_or_default() {
+            let images = match text_at(container, &["imagePullPolicy"]) {
+                Some("Never") => &mut manifest.unpulled_images,
+                _ => &mut manifest.images,
+            };
+            images.extend(text_at(container, &["image"]).map(str::to_owned));
+        }
     }
+}
+
+/// Adds what a claim, or the claims of a StatefulSet, ask for.
+fn add_storage(item: &Node, object: &Object, manifest: &mut Manifest) {
+    let claims = match object.kind.as_str() {
+        "PersistentVolumeClaim" => std::slice::from_ref(item),
+        _ => claim_templates(item),
+    };
+    for claim in claims {
+        let class = text_at(claim, &["spec", "storageClassName"]);
+        manifest.claimed_classes.extend(class.map(str::to_owned));
+        let modes = node_at(claim, &["spec", "accessModes"]).and_then(Node::items);
+        let mut modes = modes.unwrap_or_default().iter().filter_map(Node::scalar);
+        manifest.shares_volume |= modes.any(|mode| mode.ends_with("Many"));
+    }
+}
+
+fn claim_templates(item: &Node) -> &[Node] {
+    let templates = node_at(item, &["spec", "volumeClaimTemplates"]);
+    templates.and_then(Node::items).unwrap_or_default()
 }
 
 /// The API group and the kind that a CustomResourceDefinition defines.
@@ -148,8 +182,7 @@ fn claims(item: &Node, object: &Object) -> Vec<Object> {
     }
     let replicas = text_at(item, &["spec", "replicas"]).and_then(|count| count.parse().ok());
     let replicas = replicas.unwrap_or(1).min(MOST_CLAIMS);
-    let templates = node_at(item, &["spec", "volumeClaimTemplates"]).and_then(Node::items);
-    let templates = templates.unwrap_or_default().iter().take(10);
+    let templates = claim_templates(item).iter().take(MOST_TEMPLATES);
     let names = templates.filter_map(|template| text_at(template, &["metadata", "name"]));
     let claim = |template: &str, pod: u32| {
         let name = format!("{template:.253}-{:.253}-{pod}", object.name);
@@ -168,7 +201,7 @@ fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -
     }
     let Some(object) = object(item, namespace) else {
         let fix = "give each object an `apiVersion`, a `kind` and a `metadata.name`; the values of \
-                   a chart belong into `{ chart: FOLDER, values: FILE }`";
+                   a chart belong in `{ chart: FOLDER, values: FILE }`";
         problems
             .error(&item.place, "this is not an object of Kubernetes")
             .fix(fix);

@@ -295,7 +295,7 @@ impl Reader {
         if all.objects.is_empty() && all.companions.is_empty() && !problems.has_errors() {
             problems
                 .error(by, "this has no objects of Kubernetes")
-                .fix("name a manifest, or a folder with manifests, a `kustomization.yaml` or a `Chart.yaml`");
+                .fix("name a manifest, or a folder with manifests, a `kustomization.yaml` or a `Chart.yaml`; list subfolders one by one");
         }
         Some(all)
     }

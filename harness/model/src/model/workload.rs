@@ -77,11 +77,17 @@ pub struct Manifest {
     pub text: String,
     /// The objects in them.
     pub objects: Vec<Object>,
-    /// The objects that come with them, but that nobody waits for: Helm's hooks, and the claims of
-    /// StatefulSets.
+    /// The objects that come with them, but that nobody waits for: Helm's hooks, the claims of
+    /// StatefulSets, and what runs only on Windows.
     pub companions: Vec<Object>,
-    /// The images of their containers.
+    /// The images that their containers pull.
     pub images: Vec<String>,
+    /// The images of containers with `imagePullPolicy: Never`.
+    pub unpulled_images: Vec<String>,
+    /// The storage classes that their claims name.
+    pub claimed_classes: Vec<String>,
+    /// Whether a claim must be writable from several nodes.
+    pub shares_volume: bool,
     /// The API groups and kinds that their CustomResourceDefinitions define.
     pub defines: Vec<(String, String)>,
 }
@@ -96,6 +102,9 @@ impl Manifest {
         self.objects.extend(other.objects);
         self.companions.extend(other.companions);
         self.images.extend(other.images);
+        self.unpulled_images.extend(other.unpulled_images);
+        self.claimed_classes.extend(other.claimed_classes);
+        self.shares_volume |= other.shares_volume;
         self.defines.extend(other.defines);
     }
 }

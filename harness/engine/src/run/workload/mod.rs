@@ -1,15 +1,18 @@
 //! Installs the workloads of the topology and of the scenario, and removes the scenario's again.
 //!
 //! This is set-up: nothing is measured, no request goes through the balancer, and the run is broken
-//! if it fails. `render` turns each part into objects before a machine starts, `install` brings
-//! them into the cluster, `ready` says what they still lack, and `owned` removes them.
+//! if it fails. `render` turns each part into objects before a machine starts, and `preflight`
+//! refuses those that cannot work. `install` brings them into the cluster, and `ready` says what they
+//! still lack. `owned` removes the scenario's, and `versions` notices changes to the topology's.
 
 mod install;
 mod objects;
 pub(super) mod owned;
+mod preflight;
 mod ready;
 mod render;
 mod storage;
+mod versions;
 
 use std::time::Duration;
 
@@ -52,15 +55,17 @@ pub(super) async fn install_shared(testbed: &Testbed, recipe: &Recipe) -> Result
     if has_own_plugin {
         finish_network(&installer).await?;
     }
-    Ok(())
+    versions::save(&installer).await
 }
 
-/// Replaces the volumes that earlier runs have used.
+/// Fails if an earlier run has changed the workload. Replaces the volumes that it has used.
 pub(super) async fn prepare_reuse(testbed: &Testbed) -> Result<()> {
-    if !storage::is_needed(&testbed.scenario) {
-        return Ok(());
+    let installer = Installer::new(testbed).await?;
+    versions::compare(&installer).await?;
+    if storage::is_needed(&testbed.scenario) {
+        storage::provide(&installer).await?;
     }
-    storage::provide(&Installer::new(testbed).await?).await
+    Ok(())
 }
 
 /// Installs the workload of the scenario on a healthy cluster. Then all objects that its checks
@@ -112,8 +117,9 @@ pub(super) async fn remove_own(testbed: &Testbed) -> bool {
 pub(super) async fn inspect(testbed: &Testbed, client: &Client) -> Result<()> {
     let has_begun = testbed.proven.get();
     let own = testbed.workloads.own.iter().filter(|_| has_begun);
-    // Commands and tests may delete objects, and start pods that never run.
-    let may_have_changed = has_begun && testbed.scenario.has_procedure();
+    // Commands, tests and other users of the cluster may start pods that never run.
+    let may_have_changed =
+        has_begun && (testbed.scenario.has_procedure() || !testbed.fleet.is_built());
     for rendered in testbed.workloads.shared.iter().chain(own) {
         let pods = if may_have_changed {
             Pods::OfObjects

@@ -40,12 +40,7 @@ pub(super) async fn claim(installer: &Installer<'_>, rendered: &Rendered) -> Res
         .chain(&manifest.companions)
         .chain(&manifest.objects)
     {
-        if !exists(object).await? {
-            new.push(object.clone());
-            continue;
-        }
-        // Helm leaves a definition alone that exists already.
-        if release.is_none() || object.kind != "CustomResourceDefinition" {
+        if exists(object).await? {
             return Err(broken(Problem::new(
                 format!(
                     "{} would take over {object}, which exists already",
@@ -54,27 +49,39 @@ pub(super) async fn claim(installer: &Installer<'_>, rendered: &Rendered) -> Res
                 "give it another name or namespace, or remove it from the scenario's workload",
             )));
         }
+        new.push(object.clone());
     }
     record(installer.testbed, new)
 }
 
-/// Records what Helm has installed. That can be more than it rendered without a cluster. Helm never
-/// takes over an object.
+/// Records what Helm has installed. That can be more than it rendered without a cluster.
 pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart) -> Result<()> {
     let (WorkloadSource::Chart(chart), Some(secret)) = (&part.source, release_secret(part)) else {
         return Ok(());
     };
     let release = objects::get(&installer.client, &secret).await;
-    if release.map_err(broken)?.is_none() {
+    let Some(release) = release.map_err(broken)? else {
         return Ok(());
-    }
+    };
     let get = installer
         .helm(part)
         .args(["get", "manifest", &chart.release]);
     let text = installer.run(get).await?;
     let installed = manifest::rendered(&text, part.namespace.as_deref()).map_err(broken)?;
-    let mut new = installed.objects;
-    new.retain(|object| !installer.testbed.owned.borrow().contains(object));
+    let mut new = Vec::new();
+    for object in installed.objects {
+        if installer.testbed.owned.borrow().contains(&object) {
+            continue;
+        }
+        // Helm adopts what an earlier release of the same name has left.
+        let found = objects::get(&installer.client, &object).await;
+        if found
+            .map_err(broken)?
+            .is_some_and(|it| it.creation_timestamp() >= release.creation_timestamp())
+        {
+            new.push(object);
+        }
+    }
     record(installer.testbed, new)
 }
 

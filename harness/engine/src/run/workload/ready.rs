@@ -58,7 +58,10 @@ impl Pods {
             Self::New(since) => {
                 let mut objects = rendered.manifest.objects.iter();
                 pod.creation_timestamp().is_some_and(|time| time.0 >= since)
-                    && objects.any(|it| pod.namespace().as_ref() == Some(&it.namespace))
+                    && objects.any(|it| {
+                        (it.has_pods() || it.is_custom())
+                            && pod.namespace().as_ref() == Some(&it.namespace)
+                    })
             }
         }
     }
@@ -94,13 +97,14 @@ pub(super) async fn lack(
             Some(found) if object.is_custom() => unmet_condition(&found.data),
             Some(found) => lacks(&object.kind, found.metadata.generation, &found.data),
             // Jobs can delete themselves.
-            None if may_be_gone || is_chart || object.kind == "Job" => None,
+            None if object.kind == "Job" && !may_be_gone => failure_of_job(client, object).await?,
+            None if may_be_gone || is_chart => None,
             None => Some("does not exist".to_owned()),
         };
         let Some(lacking) = lacking else { continue };
         let troubled = troubled_pods(client, |pod| belongs_to(pod, object)).await?;
         let troubles: String = troubled.iter().map(|(_, why)| format!("; {why}")).collect();
-        let has_failed = found.is_some_and(|it| has_condition(&it.data["status"], "Failed"));
+        let has_failed = found.is_none_or(|it| has_condition(&it.data["status"], "Failed"));
         return Ok(Some(Lack {
             reason: format!("{object} {lacking}{troubles}"),
             is_final: object.kind == "Job" && has_failed,
@@ -168,6 +172,18 @@ async fn warnings(client: &Client, pod: &Pod) -> kube::Result<Vec<String>> {
     Ok(latest.filter_map(|event| event.message).collect())
 }
 
+/// Why a Job that no longer exists has failed, if it has.
+async fn failure_of_job(client: &Client, job: &Object) -> kube::Result<Option<String>> {
+    let events: Api<Event> = Api::namespaced(client.clone(), &job.namespace);
+    let fields = format!("involvedObject.kind=Job,involvedObject.name={}", job.name);
+    let events = events.list(&ListParams::default().fields(&fields)).await?;
+    let last = events
+        .into_iter()
+        .max_by_key(|it| (it.creation_timestamp(), it.name_any()));
+    let failure = last.filter(|it| it.type_.as_deref() == Some("Warning"));
+    Ok(failure.map(|it| format!("has failed ({})", it.message.unwrap_or_default())))
+}
+
 /// The end of the log of the first container that is not ready.
 async fn last_words(client: &Client, pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
@@ -225,7 +241,24 @@ fn lacks(kind: &str, generation: Option<i64>, object: &Json) -> Option<String> {
             object["spec"]["replicas"].as_i64().unwrap_or(1),
         ),
     };
-    (ready < wanted).then(|| format!("has {ready} of {wanted} pods ready"))
+    if ready < wanted {
+        return Some(format!("has {ready} of {wanted} pods ready"));
+    }
+    has_old_pods(kind, object).then(|| "still has pods of its previous version".to_owned())
+}
+
+/// Whether a rollout is under way. Until it ends, the old pods count as ready.
+fn has_old_pods(kind: &str, object: &Json) -> bool {
+    let count = |key: &str| object["status"][key].as_i64().unwrap_or_default();
+    let strategy = &object["spec"]["updateStrategy"];
+    let partition = strategy["rollingUpdate"]["partition"].as_i64();
+    let keeps_old_pods = strategy["type"] == "OnDelete" || partition.is_some_and(|it| it > 0);
+    match kind {
+        _ if keeps_old_pods => false,
+        "Deployment" | "StatefulSet" => count("updatedReplicas") < count("replicas"),
+        "DaemonSet" => count("updatedNumberScheduled") < count("desiredNumberScheduled"),
+        _ => false,
+    }
 }
 
 fn is_ready(status: &Json) -> bool {
@@ -291,13 +324,18 @@ mod tests {
                 Some("has 0 of 2 pods ready"),
             ),
             (
+                "Deployment",
+                json!({ "observedGeneration": 2, "replicas": 3, "updatedReplicas": 1, "readyReplicas": 2 }),
+                Some("still has pods of its previous version"),
+            ),
+            (
                 "StatefulSet",
                 json!({ "observedGeneration": 1, "readyReplicas": 2 }),
                 Some("has not been seen by its controller"),
             ),
             (
                 "DaemonSet",
-                json!({ "observedGeneration": 2, "desiredNumberScheduled": 3, "numberReady": 3 }),
+                json!({ "observedGeneration": 2, "desiredNumberScheduled": 3, "numberReady": 3, "updatedNumberScheduled": 3 }),
                 None,
             ),
             (

@@ -9,7 +9,8 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use crate::artifact::Programs;
+use super::preflight;
+use crate::artifact::{NodeImage, Programs};
 use crate::model::{
     Chart, ImageName, Manifest, NetworkPlugin, Object, Workload, WorkloadPart, WorkloadSource,
 };
@@ -27,7 +28,7 @@ pub(in crate::run) struct Rendered {
     /// Empty for a command.
     pub(super) manifest: Manifest,
     /// The same for parts that install the same.
-    identity: String,
+    pub(super) identity: String,
 }
 
 /// The workloads of a run.
@@ -58,11 +59,15 @@ impl Workloads {
             own: renderer.all(&scenario.workload).await?,
             programs: kubernetes.and_then(|programs| programs.folder.clone()),
         };
-        // Calico brings kinds of its own.
-        if recipe
-            .is_some_and(|it| !matches!(it.kubernetes.network_plugin, NetworkPlugin::Calico(_)))
-        {
-            refuse_undefined_kinds(workloads.shared.iter().chain(&workloads.own))?;
+        let parts: Vec<&Rendered> = workloads.parts().collect();
+        preflight::refuse_conflicts(&parts)?;
+        if let Some((recipe, kubernetes)) = recipe.zip(kubernetes) {
+            preflight::refuse_unmet_claims(&parts)?;
+            // Calico brings kinds of its own, and Kubernetes 1.20 has older ones.
+            let has_calico = matches!(recipe.kubernetes.network_plugin, NetworkPlugin::Calico(_));
+            if !has_calico && kubernetes.version.minor > 20 {
+                preflight::refuse_undefined_kinds(&parts)?;
+            }
         }
         Ok(workloads)
     }
@@ -77,14 +82,40 @@ impl Workloads {
         format!("{} {call:?}", digest(&self.shared))
     }
 
-    /// The images that the objects name. Operators may use more.
-    pub(in crate::run) fn images(&self) -> Vec<ImageName> {
-        let parts = self.shared.iter().chain(&self.own);
-        let written: BTreeSet<&String> = parts.flat_map(|it| &it.manifest.images).collect();
-        written
-            .into_iter()
-            .filter_map(|it| ImageName::parse(it))
-            .collect()
+    /// The parts of the topology's workload, and then those of the scenario's.
+    pub(super) fn parts(&self) -> impl Iterator<Item = &Rendered> {
+        self.shared.iter().chain(&self.own)
+    }
+
+    /// The images that the objects name, except those that the machines have. Operators may use
+    /// more. Fails if a pod could not get its image.
+    pub(in crate::run) fn images(&self, machines: &NodeImage) -> Result<Vec<ImageName>, Problem> {
+        let mut names = Vec::new();
+        for Rendered { part, manifest, .. } in self.parts() {
+            for written in manifest.images.iter().chain(&manifest.unpulled_images) {
+                let refuse = |why: &str, fix: &str| {
+                    Problem::new(
+                        format!("{} has the image `{written}`, {why}", part.name),
+                        fix,
+                    )
+                };
+                let name = ImageName::parse(written).ok_or_else(|| {
+                    refuse(
+                        "which is not a valid name",
+                        "write the image's name and tag",
+                    )
+                })?;
+                if machines.contains(&name) || names.contains(&name) {
+                    continue;
+                }
+                if manifest.unpulled_images.contains(written) {
+                    let fix = "write `imagePullPolicy: IfNotPresent`: machines pull even those in `images`";
+                    return Err(refuse("which it must never pull", fix));
+                }
+                names.push(name);
+            }
+        }
+        Ok(names)
     }
 
     /// What the workloads add to the settings of a run.
@@ -101,7 +132,7 @@ impl Workloads {
 }
 
 impl Rendered {
-    fn is_command(&self) -> bool {
+    pub(super) fn is_command(&self) -> bool {
         matches!(self.part.source, WorkloadSource::Command { .. })
     }
 
@@ -114,48 +145,6 @@ impl Rendered {
 fn digest(parts: &[Rendered]) -> String {
     let identities: String = parts.iter().map(|it| it.identity.as_str()).collect();
     format!("{:x}", Sha256::digest(identities))
-}
-
-/// Fails if an object has a kind that nothing before it can have defined.
-fn refuse_undefined_kinds<'a>(parts: impl Iterator<Item = &'a Rendered>) -> Result<(), Problem> {
-    let mut defined: Vec<&(String, String)> = Vec::new();
-    // An operator can define kinds when it starts.
-    let mut has_operator = false;
-    for rendered in parts {
-        defined.extend(&rendered.manifest.defines);
-        let is_undefined = |object: &&Object| {
-            let (group, version) = object.group_and_version();
-            let may_exist = object.is_custom() && has_operator
-                || version.contains("alpha") && !object.is_custom();
-            !manifest::is_built_in(object)
-                && !may_exist
-                && !defined
-                    .iter()
-                    .any(|it| it.0 == group && it.1 == object.kind)
-        };
-        // Helm chooses versions by what the cluster has.
-        let is_chart = matches!(rendered.part.source, WorkloadSource::Chart(_));
-        let mut objects = rendered
-            .manifest
-            .objects
-            .iter()
-            .filter(|it| !is_chart || it.is_custom());
-        if let Some(object) = objects.find(is_undefined) {
-            let what = format!(
-                "{} has {object}, but the cluster will have no such kind in {}",
-                rendered.part.name, object.api_version
-            );
-            let fix = "list its CustomResourceDefinition or its operator before it in `workload`, \
-                       or correct its `apiVersion`";
-            return Err(Problem::new(what, fix));
-        }
-        if rendered.is_command() {
-            return Ok(());
-        }
-        has_operator |=
-            !rendered.part.is_shipped() && rendered.manifest.objects.iter().any(Object::has_pods);
-    }
-    Ok(())
 }
 
 struct Renderer<'a> {
@@ -183,10 +172,7 @@ impl Renderer<'_> {
             WorkloadSource::Command { .. } => Manifest::default(),
         };
         let content = match &part.source {
-            // Many charts make up passwords and keys.
-            WorkloadSource::Chart(chart) => {
-                common_lines(&manifest.text, &self.template(chart, part).await?)
-            }
+            WorkloadSource::Chart(chart) => self.identify(chart, part).await?,
             WorkloadSource::Command { command, .. } => command.clone(),
             _ => manifest.text.clone(),
         };
@@ -222,22 +208,45 @@ impl Renderer<'_> {
         self.print(template).await
     }
 
+    /// Identifies a chart by what it is rendered from. Its manifest cannot: many charts make up
+    /// passwords and keys.
+    async fn identify(&self, chart: &Chart, part: &WorkloadPart) -> Result<String, Error> {
+        let mut hash = Sha256::new_with_prefix(&chart.release);
+        for values in &chart.values {
+            add_files(values, &mut hash)?;
+        }
+        let folder = tempfile::tempdir()?;
+        let mut files = Path::new(&chart.reference);
+        if !files.is_absolute() {
+            let pull = helm(Path::new("/dev/null"), part).args(["pull", "--destination"]);
+            let pull = pull.arg(folder.path()).args(chart_options(chart));
+            self.print(pull.args(["--", &chart.reference])).await?;
+            files = folder.path();
+        }
+        add_files(files, &mut hash)?;
+        Ok(format!("{:x}", hash.finalize()))
+    }
+
     async fn print(&self, command: Command) -> Result<String, Error> {
         let output = command.deadline(LIMIT).run_async(self.cancel).await;
         Ok(output.map_err(explain)?.stdout)
     }
 }
 
-/// The lines that two texts have at the same place. The first text if their lengths differ.
-fn common_lines(one: &str, other: &str) -> String {
-    if one.lines().count() != other.lines().count() {
-        return one.to_owned();
+/// Adds the content of a file, or the names and the content of all files in a folder.
+fn add_files(path: &Path, hash: &mut Sha256) -> std::io::Result<()> {
+    if !path.is_dir() {
+        hash.update(std::fs::read(path)?);
+        return Ok(());
     }
-    let pairs = one.split_inclusive('\n').zip(other.split_inclusive('\n'));
-    pairs
-        .filter(|(one, other)| one == other)
-        .map(|(line, _)| line)
-        .collect()
+    let names = path.read_dir()?.map(|entry| Ok(entry?.file_name()));
+    for name in names.collect::<std::io::Result<BTreeSet<_>>>()? {
+        if name != ".git" {
+            hash.update(name.as_encoded_bytes());
+            add_files(&path.join(name), hash)?;
+        }
+    }
+    Ok(())
 }
 
 /// `kubectl` on this host: the one in a folder, or else the user's.
@@ -269,14 +278,19 @@ pub(super) fn chart_arguments(chart: &Chart) -> Vec<String> {
     let mut arguments: Vec<_> = values
         .map(|it| format!("--values={}", it.display()))
         .collect();
-    arguments.extend(chart.repo.iter().map(|repo| format!("--repo={repo}")));
-    arguments.extend(chart.version.iter().map(|it| format!("--version={it}")));
+    arguments.extend(chart_options(chart));
     arguments.extend([
         "--".to_owned(),
         chart.release.clone(),
         chart.reference.clone(),
     ]);
     arguments
+}
+
+/// The options that say where to find a chart.
+fn chart_options(chart: &Chart) -> impl Iterator<Item = String> {
+    let repo = chart.repo.iter().map(|repo| format!("--repo={repo}"));
+    repo.chain(chart.version.iter().map(|it| format!("--version={it}")))
 }
 
 /// Says what to do if a program is missing.
@@ -287,58 +301,5 @@ pub(super) fn explain(error: ProcessError) -> Error {
             Problem::new(error, fix).into()
         }
         _ => error.into(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn part(text: &str) -> Rendered {
-        let manifest = manifest::rendered(text, None).unwrap();
-        Rendered {
-            part: WorkloadPart {
-                name: "shop.yaml".to_owned(),
-                source: WorkloadSource::Manifest(manifest.clone()),
-                namespace: None,
-                within: LIMIT,
-            },
-            manifest,
-            identity: String::new(),
-        }
-    }
-
-    #[test]
-    fn a_kind_is_refused_only_if_nothing_can_define_it() {
-        let widget = part("{ apiVersion: example.com/v1, kind: Widget, metadata: { name: a } }");
-        let old = part(
-            "{ apiVersion: policy/v1beta1, kind: PodDisruptionBudget, metadata: { name: a } }",
-        );
-        let operator = part("{ apiVersion: apps/v1, kind: Deployment, metadata: { name: a } }");
-        let definition = part(
-            "{ apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: { name: a }, \
-               spec: { group: example.com, names: { kind: Widget } } }",
-        );
-        for (parts, is_refused) in [
-            (vec![&widget], true),
-            (vec![&widget, &definition], true),
-            (vec![&definition, &widget], false),
-            (vec![&operator, &widget], false),
-            (vec![&operator, &old], true),
-        ] {
-            let result = refuse_undefined_kinds(parts.into_iter());
-            assert_eq!(result.is_err(), is_refused, "{result:?}");
-        }
-    }
-
-    #[test]
-    fn what_a_chart_makes_up_does_not_identify_it() {
-        let identity = |replicas: u32, passwords: [&str; 2]| {
-            let [one, other] = passwords.map(|it| format!("replicas: {replicas}\nkey: {it}\n"));
-            common_lines(&one, &other)
-        };
-        assert_eq!(identity(1, ["a", "b"]), identity(1, ["c", "d"]));
-        assert_ne!(identity(1, ["a", "b"]), identity(2, ["a", "b"]));
-        assert_ne!(identity(1, ["a", "a"]), identity(1, ["b", "b"]));
     }
 }

@@ -18,6 +18,8 @@ use crate::template::render;
 
 /// The folder with the volumes on each node.
 const FOLDER: &str = "/var/lib/quorate/volumes";
+/// The name of the storage class.
+pub(super) const CLASS: &str = "standard";
 /// How many unused volumes each node has when a run begins.
 const SPARE: usize = 20;
 
@@ -27,11 +29,18 @@ pub(super) fn is_needed(scenario: &Scenario) -> bool {
     scenario.has_procedure() || !parts.all(WorkloadPart::is_shipped)
 }
 
-/// Gives each node unused volumes.
+/// Gives each node unused volumes, unless the workload has a class of the same name.
 pub(super) async fn provide(installer: &Installer<'_>) -> Result<()> {
     let Testbed {
-        scenario, fleet, ..
+        scenario,
+        fleet,
+        workloads,
+        ..
     } = installer.testbed;
+    let mut objects = workloads.parts().flat_map(|it| &it.manifest.objects);
+    if objects.any(|it| it.kind == "StorageClass" && it.name == CLASS) {
+        return Ok(());
+    }
     let work = async {
         let existing = volumes(installer).await;
         let each = scenario.topology.nodes().map(async |node| {
