@@ -3,8 +3,12 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
-use kube::{Api, Client};
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, Client, ResourceExt};
+use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::testbed::Testbed;
@@ -100,6 +104,12 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client, world: &dyn World) -> R
         .and_then(|status| status.ready_replicas)
         .unwrap_or_default();
     if ready != wanted {
+        if testbed.fleet.is_built()
+            && !testbed.proven.get()
+            && let Err(error) = hurry_dns(api).await
+        {
+            tracing::debug!(%error, "the DNS will take longer to become ready");
+        }
         return Err(Failure::Failed(format!(
             "{ready} of {wanted} pods of coredns are ready"
         )));
@@ -119,6 +129,22 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client, world: &dyn World) -> R
         Judgement::False(reason) => Err(Failure::Failed(reason)),
         Judgement::Unknown(doubt) => Err(unseen("cannot test the DNS", doubt)),
     }
+}
+
+/// Makes kubelet probe the pods of CoreDNS now, which it does whenever a pod changes. Its first
+/// probe usually comes too early, and the next one ten seconds later.
+async fn hurry_dns(api: &Client) -> kube::Result<()> {
+    let pods: Api<Pod> = Api::namespaced(api.clone(), "kube-system");
+    let running = ListParams::default()
+        .labels("k8s-app=kube-dns")
+        .fields("status.phase=Running");
+    let annotations = json!({ "quorate/probe": Timestamp::now() });
+    let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
+    for pod in pods.list(&running).await? {
+        pods.patch(&pod.name_any(), &PatchParams::default(), &patch)
+            .await?;
+    }
+    Ok(())
 }
 
 /// Runs a script on a machine. Exit code 1 means that the cluster is not healthy.

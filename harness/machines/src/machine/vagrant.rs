@@ -17,7 +17,7 @@ use crate::process::{Command, ProcessError, slowness};
 
 const TEMPLATE: &str = include_str!("../../Vagrantfile.tmpl");
 
-/// How long `vagrant up` may take. Containers take ten seconds.
+/// How long `vagrant up` may take. Containers take a few seconds.
 const UP: Duration = Duration::from_secs(600);
 /// How long a machine may take to shut down.
 pub(super) const HALT: Duration = Duration::from_secs(150);
@@ -99,8 +99,11 @@ impl Vagrant {
         let up = self
             .command("up")
             .args(["--provider", self.provider, "--no-provision"]);
-        up.args(machine.map(MachineName::as_str))
-            .deadline(UP * slowness())
+        let up = match machine {
+            Some(machine) => up.arg(machine.as_str()),
+            None => up.env("QUORATE_CREATES", "1"),
+        };
+        up.deadline(UP * slowness())
             .run_async(cancel)
             .await
             .map(drop)

@@ -15,6 +15,7 @@ mod labels;
 mod network;
 mod node;
 mod rehearsal;
+mod shortcuts;
 mod software;
 #[cfg(test)]
 mod testing;
@@ -38,6 +39,7 @@ impl Provisioner {
         .await?;
         etcd::start(self, &driver).await?;
         let ca_hash = init::init(self, &driver).await?;
+        shortcuts::take(self).await;
         try_join(network::connect(self), join::join(self, &ca_hash)).await?;
         try_join3(
             balancer::extend(self),

@@ -55,12 +55,9 @@ if [ "$slowness" -gt 1 ]; then
   systemctl set-property system.slice CPUWeight=5
 fi
 
-systemctl daemon-reload
-systemctl enable --quiet pod-traffic
-systemctl restart pod-traffic
-systemctl enable --quiet kubelet
-systemctl enable --quiet --now containerd
-systemctl restart containerd
+# This also makes systemd read the new units.
+systemctl enable --quiet pod-traffic kubelet containerd
+systemctl restart pod-traffic containerd
 ctr version >/dev/null
 
 # No registry has these images, so kubelet must not delete them when the disk is full. In a container, it deletes none.
