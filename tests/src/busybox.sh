@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds an image from Debian's busybox-static, in the format of `docker save`: busybox.sh ARCHIVE NAME PAGE
+# Builds an image from Debian's busybox, in the format of `docker save`: busybox.sh ARCHIVE NAME PAGE
 # It answers HTTP on port 8080 with the text PAGE.
 set -euo pipefail
 archive=$(realpath "$1") name=$2 page=$3
@@ -11,6 +11,8 @@ umask 022
 mkdir -p root/{bin,www}
 install -d -m 1777 root/tmp
 cp "$(command -v busybox)" root/bin/
+# Debian's package busybox needs libraries, and busybox-static does not.
+ldd root/bin/busybox 2> /dev/null | grep -o '/[^ ]*' | xargs --no-run-if-empty cp --parents --target-directory root || true
 for program in $(busybox --list | grep -vx busybox); do ln -s busybox "root/bin/$program"; done
 echo "$page" > root/www/index.html
 tar -c --numeric-owner --owner=0 --group=0 --sort=name --mtime=@0 -C root -f layer.tar .

@@ -1,5 +1,5 @@
 //! A registry on this host that stands in for all others, and images made from Debian's packages.
-//! Needs `docker-registry`, `skopeo` and `busybox-static`.
+//! Needs `docker-registry`, `skopeo` and `busybox`.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

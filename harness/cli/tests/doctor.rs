@@ -40,6 +40,7 @@ impl Fake {
             "flock",
             "gcc",
             "jq",
+            "skopeo",
             "mke2fs",
             "mmdebstrap",
             "qemu-img",

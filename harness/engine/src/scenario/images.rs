@@ -1,11 +1,14 @@
 //! `images` in a topology: images that no registry has.
 
+use std::path::Path;
+
 use serde_json::{Value as Json, json};
 
 use super::LoadOptions;
 use crate::artifact::images::archive;
 use crate::model::{ImageName, LocalImage};
 use crate::problem::Problem;
+use crate::syntax::source::may_read;
 use crate::syntax::{Node, Problems, list, quoted, text, text_schema};
 
 /// How the names of archives end. Compressed ones are refused with a fix.
@@ -34,8 +37,7 @@ pub(super) fn decode(
 fn decode_one(node: &Node, problems: &mut Problems) -> Option<LocalImage> {
     let written = text(node, problems)?;
     let image = if ARCHIVES.iter().any(|end| written.ends_with(end)) {
-        let path = node.place.source.folder().join(written);
-        archive::images(&path).map(|_| LocalImage::Archive(path))
+        in_archive(written, node.place.source.folder())
     } else {
         in_docker(written)
     };
@@ -43,6 +45,18 @@ fn decode_one(node: &Node, problems: &mut Problems) -> Option<LocalImage> {
         problems.error(&node.place, what).fix(fix);
     };
     image.map_err(report).ok()
+}
+
+fn in_archive(written: &str, folder: &Path) -> Result<LocalImage, Problem> {
+    let path = folder.join(written);
+    if !may_read(&path, folder) {
+        return Err(Problem::new(
+            "this is outside the repository or folder",
+            "copy it into the folder of this file",
+        ));
+    }
+    archive::images(&path)?;
+    Ok(LocalImage::Archive(path))
 }
 
 fn in_docker(written: &str) -> Result<LocalImage, Problem> {

@@ -7,13 +7,13 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
 use super::cache;
 use super::context::Context;
 use super::download::{self, checksums};
 use super::error::{ArtifactError, Result};
+use super::images::archive;
 use super::kubernetes::Kubernetes;
 use super::parse_version;
 use super::release::{Programs, Remote};
@@ -53,13 +53,6 @@ pub struct CalicoImage {
     pub imported: String,
     /// The archive, in the format of `docker save`.
     pub archive: PathBuf,
-}
-
-/// An image in a `docker save` archive.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Saved {
-    repo_tags: Option<Vec<String>>,
 }
 
 /// Fails if this version of Kubernetes is too old for Calico, whose manifest needs server-side
@@ -246,7 +239,7 @@ fn contents(folder: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage>)>
         };
         images.push(CalicoImage {
             named: name,
-            imported: full(tag),
+            imported: tag.clone(),
             archive: archive.clone(),
         });
     }
@@ -281,16 +274,6 @@ fn short(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
 }
 
-/// The name of an image with its registry.
-/// <https://github.com/distribution/reference/blob/v0.6.0/normalize.go>
-fn full(name: &str) -> String {
-    match name.split_once('/') {
-        None => format!("docker.io/library/{name}"),
-        Some((first, _)) if first == "localhost" || first.contains(['.', ':']) => name.to_owned(),
-        Some(_) => format!("docker.io/{name}"),
-    }
-}
-
 /// The names of all images in a folder, each with its archive.
 fn saved_images(folder: &Path) -> Vec<(String, PathBuf)> {
     let entries = std::fs::read_dir(folder)
@@ -301,24 +284,10 @@ fn saved_images(folder: &Path) -> Vec<(String, PathBuf)> {
     let archives =
         entries.filter(|path| path.extension().is_some_and(|extension| extension == "tar"));
     let named = |archive: PathBuf| {
-        let names = names_in(&archive).unwrap_or_default();
-        names.into_iter().map(move |name| (name, archive.clone()))
+        let images = archive::images(&archive).unwrap_or_default().into_iter();
+        images.map(move |(name, _)| (name.to_string(), archive.clone()))
     };
     archives.flat_map(named).collect()
-}
-
-fn names_in(archive: &Path) -> std::io::Result<Vec<String>> {
-    for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
-        let entry = entry?;
-        if entry.path()?.as_os_str() == "manifest.json" {
-            let saved: Vec<Saved> = serde_json::from_reader(entry)?;
-            return Ok(saved
-                .into_iter()
-                .flat_map(|image| image.repo_tags.unwrap_or_default())
-                .collect());
-        }
-    }
-    Ok(Vec::new())
 }
 
 #[cfg(test)]

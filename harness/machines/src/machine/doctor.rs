@@ -79,6 +79,7 @@ pub async fn examine(
             "install Vagrant again",
         ));
     }
+    findings.push(tools::images(host));
     let mut topology = topology.clone();
     if host.has("ip") {
         let provider = chosen.unwrap_or(&providers[0]).as_ref();

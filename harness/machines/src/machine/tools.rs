@@ -41,6 +41,15 @@ pub(super) fn findings(host: &Host) -> Vec<Finding> {
     TOOLS.iter().map(check).collect()
 }
 
+/// Checks the tool that gets the images of pods.
+pub(super) fn images(host: &Host) -> Finding {
+    if host.has("skopeo") {
+        return Finding::ok("skopeo", "installed");
+    }
+    let found = "skopeo is not on the PATH, so pods can only use the images that come with Quorate";
+    Finding::new("skopeo", Status::Limited, found, install("skopeo"))
+}
+
 /// Checks the tools that build the node image. `more` are those for the provider's form of it.
 pub(super) fn build(host: &Host, more: &[Tool]) -> Finding {
     let part = "build tools";

@@ -7,6 +7,7 @@ use crate::artifact::cache::{Cache, create_folder};
 use crate::artifact::download::testing::Site;
 use crate::artifact::kubernetes::tests::kubernetes;
 use crate::artifact::source::tests::{obtain_from, refusal};
+use crate::model::ImageName;
 
 const VERSION: &str = "3.32.1";
 const MANIFEST_TEXT: &str = "kind: DaemonSet\nspec:\n  - image: quay.io/calico/cni:v3.32.1\n    image: \"quay.io/calico/node:v3.32.1\"\n  - image: quay.io/calico/cni:v3.32.1\n";
@@ -270,6 +271,6 @@ fn images_without_a_registry_are_from_docker_hub() {
         ("localhost/node:v1", "localhost/node:v1"),
         ("host:5000/node:v1", "host:5000/node:v1"),
     ] {
-        assert_eq!(full(name), expected);
+        assert_eq!(ImageName::parse(name).unwrap().to_string(), expected);
     }
 }

@@ -1,8 +1,9 @@
 //! Finds the images in an archive, in the format of `docker save` or of OCI.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs::File;
-use std::io;
+use std::io::{self, BufReader, Read, Seek};
 use std::path::Path;
 
 use serde::Deserialize;
@@ -16,6 +17,8 @@ const SAVE: &str = "write it with `docker save --output FILE NAME:TAG`, and do n
 const OCI_NAME: &str = "org.opencontainers.image.ref.name";
 /// Where those programs write the full name.
 const FULL_NAME: &str = "io.containerd.image.name";
+/// The size limit for the list of images in an archive.
+const LIST: u64 = 1 << 20;
 
 /// Where an image is in its archive.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,10 +49,14 @@ struct Listed {
 /// The images in an archive, once for each name. Fails unless there is one.
 pub fn images(archive: &Path) -> Result<Vec<(ImageName, Position)>, Problem> {
     let path = archive.display();
-    let file = File::open(archive).map_err(|error| {
+    let unreadable = |reason: &dyn Display| {
         let fix = "check the path, which is relative to the file that names it";
-        Problem::new(format!("cannot read the archive {path}: {error}"), fix)
-    })?;
+        Problem::new(format!("cannot read the archive {path}: {reason}"), fix)
+    };
+    if !archive.is_file() {
+        return Err(unreadable(&"there is no file with this path"));
+    }
+    let file = File::open(archive).map_err(|error| unreadable(&error))?;
     let Ok(Some(images)) = list(&file) else {
         let problem = format!("{path} is not an archive of container images");
         return Err(Problem::new(problem, SAVE));
@@ -86,12 +93,13 @@ fn list(archive: &File) -> io::Result<Option<Vec<(ImageName, Position)>>> {
 
 /// Reads a JSON file at the top of an archive.
 fn read<T: DeserializeOwned>(mut archive: &File, name: &str) -> io::Result<Option<T>> {
-    io::Seek::rewind(&mut archive)?;
+    archive.rewind()?;
     for entry in tar::Archive::new(archive).entries_with_seek()? {
         let entry = entry?;
         let path = entry.path()?;
         if path.strip_prefix(".").unwrap_or(&path) == Path::new(name) {
-            return Ok(Some(serde_json::from_reader(entry)?));
+            let json = BufReader::new(entry.take(LIST));
+            return Ok(Some(serde_json::from_reader(json)?));
         }
     }
     Ok(None)

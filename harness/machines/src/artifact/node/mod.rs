@@ -277,7 +277,9 @@ pub(crate) async fn image_id(
             "docker is not on the PATH",
             "install it, for example with `apt-get install --no-install-recommends docker.io`",
         )),
-        Err(error) => Err(ArtifactError::command("find the node image")(error)),
+        Err(error) => Err(ArtifactError::command(&format!(
+            "find the image {reference}"
+        ))(error)),
     }
 }
 
