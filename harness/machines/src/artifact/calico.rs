@@ -4,7 +4,6 @@
 //! format of `docker save`): <https://github.com/projectcalico/calico/releases>. The cache keeps only `calico.yaml` and the images that it uses.
 
 use std::ffi::OsStr;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use tokio_util::sync::CancellationToken;
