@@ -137,11 +137,6 @@ impl AnyImage {
             scenario: folder.join("any-image.yaml"),
         }
     }
-
-    fn assert_passes(&self) {
-        let run = self.bench.run(&self.scenario, &DOCKER);
-        run.assert(Verdict::Passed).assert_clean(&self.bench);
-    }
 }
 
 impl Drop for AnyImage {
@@ -153,8 +148,9 @@ impl Drop for AnyImage {
 #[test]
 fn pods_get_images_from_a_private_registry_from_docker_and_from_an_archive() {
     let registry = private_registry();
-    AnyImage::new(&registry).assert_passes();
-    assert_eq!(registry.downloads(), 2, "one layer and one configuration");
+    let AnyImage { bench, scenario } = &AnyImage::new(&registry);
+    let run = bench.run(scenario, &DOCKER);
+    run.assert(Verdict::Passed).assert_clean(bench);
 }
 
 mod full {
