@@ -290,7 +290,8 @@ fn host_path(path: &Path, component: &Node) -> Option<PathBuf> {
 
 /// Where a file of a master may be on this host: for `/etc/a/b`, at `etc/a/b`, `a/b` and `b`.
 fn beside(place: &Place, path: &Path) -> impl Iterator<Item = PathBuf> {
-    let parts: Vec<_> = path.strip_prefix("/").unwrap_or(path).iter().collect();
+    // Without `..`, so that a stranger's file cannot list other folders of this host.
+    let parts: Vec<_> = path.iter().filter(|it| *it != "/" && *it != "..").collect();
     let folder = place.source.folder();
     (0..parts.len()).map(move |from| folder.join(parts[from..].iter().collect::<PathBuf>()))
 }
