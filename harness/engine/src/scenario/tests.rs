@@ -112,6 +112,8 @@ fn value(key: &str, schema: &Json) -> String {
         .find(|(part, kind, _)| schema[part] == kind[part])
     {
         (*name).to_owned()
+    } else if key == "labels" {
+        "mapping".to_owned()
     } else if schema["type"] == "object" {
         format!("[mapping](#{key})")
     } else if let Some(all) = schema["enum"].as_array() {
@@ -135,6 +137,8 @@ fn value(key: &str, schema: &Json) -> String {
         .any(|it| it["pattern"] == schema["pattern"]);
         let other = match key {
             "hold" => "duration, or [check](#checks) with `for`",
+            "kubeadm" => "path, mapping or list",
+            "taints" => "list",
             "not" => "[check](#checks)",
             "steps" => "list of [steps](#steps)",
             "always" => "list of [invariants](#invariants)",
