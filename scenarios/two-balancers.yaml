@@ -12,6 +12,7 @@ steps:
   - expect: { virtual-address: held, within: 10s }
   - hold: { api: reachable, for: 10s }
   - start: dead
+  - hold: 20s                       # it may take the address back
   - stop-service: { service: haproxy, on: vip-holder }
   - hold: { api: reachable, for: 10s }
   - start-service: { service: haproxy, on: chosen }

@@ -74,3 +74,75 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
         .assert_cause("stop-service kube-apiserver");
     assert!(bench.quorate(&["clean", "--kept"]).status.success());
 }
+
+mod full {
+    use quorate_scenarios::Finished;
+
+    use super::*;
+
+    fn run(bench: &Bench, name: &str) -> Finished {
+        bench.run(
+            &fixture(&format!("balancers/{name}")),
+            &["--provider", "docker"],
+        )
+    }
+
+    /// Runs the shipped scenario `two-balancers` with a configuration of keepalived.
+    fn two_balancers(bench: &Bench, name: &str) -> Finished {
+        let file = bench.folder().join("keepalived.conf");
+        std::fs::copy(fixture(&format!("balancers/{name}")), file).unwrap();
+        let shipped = std::fs::read_to_string(workspace().join("scenarios/two-balancers.yaml"));
+        let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
+        let scenario = bench.folder().join("scenario.yaml");
+        std::fs::write(
+            &scenario,
+            shipped.unwrap().replace("stacked-3-vip", topology),
+        )
+        .unwrap();
+        bench.run(&scenario, &["--provider", "docker"])
+    }
+
+    #[test]
+    fn nginx_and_keepalived_of_another_cluster_work_unchanged() {
+        let bench = Bench::new(QUORATE);
+        run(&bench, "own-files.yaml")
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn keepalived_checks_its_file_and_the_error_names_the_users_line() {
+        let bench = Bench::new(QUORATE);
+        two_balancers(&bench, "mistaken.conf")
+            .assert(Verdict::Broken)
+            .assert_reason(&["keepalived.conf:5)", "invalid number 'soon'"])
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn a_keepalived_that_watches_haproxy_passes() {
+        let bench = Bench::new(QUORATE);
+        two_balancers(&bench, "watching.conf")
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason() {
+        let bench = Bench::new(QUORATE);
+        let run = two_balancers(&bench, "unwatched.conf");
+        run.assert(Verdict::Failed).assert_clean(&bench);
+        run.assert_cause("stop-service haproxy");
+        let reason = "kept the virtual address, because keepalived does not watch the balancer";
+        assert!(run.output.contains(reason), "{}", run.details());
+    }
+
+    #[test]
+    fn a_worker_whose_balancer_knows_one_master_loses_the_api_with_it() {
+        let bench = Bench::new(QUORATE);
+        run(&bench, "worker-knows-one-master.yaml")
+            .assert(Verdict::Failed)
+            .assert_reason(&["the API through the balancer on worker"])
+            .assert_clean(&bench);
+    }
+}

@@ -50,7 +50,7 @@ fn haproxy_errors_in_a_template_are_shown() {
     let run = bench.run(&fixture("haproxy-refuses.yaml"), &["--provider", "docker"]);
     let reason = [
         "start the balancer on balancer",
-        "haproxy.cfg:6",
+        "haproxy-refuses.cfg:6",
         "unknown keyword 'balanced'",
     ];
     run.assert(Verdict::Broken)

@@ -51,7 +51,7 @@ fn assert_refused(scenario: &str, problem: &str) {
     assert_reports(&[("x.yaml", scenario)], problem);
 }
 
-const WITH_HAPROXY: &str = "name: x\ntopology: { extends: stacked-3, load-balancer: { template: x.cfg } }\nsteps: [{ hold: 1s }]\n";
+const WITH_HAPROXY: &str = "name: x\ntopology: { extends: stacked-3, load-balancer: { haproxy: x.cfg } }\nsteps: [{ hold: 1s }]\n";
 const WITH_WORKLOAD: &str =
     "name: x\ntopology: { extends: stacked-3, workload: ./web.yaml }\nsteps:\n";
 const LISTEN: &str = "listen api\n  bind *:6443\n  server a 10.0.0.1:6443 check\n";
@@ -226,6 +226,17 @@ fn haproxy_sections_share_their_defaults() {
         "global\n".repeat(50_000)
     );
     assert_haproxy_accepted(&text);
+}
+
+#[test]
+fn files_of_nginx_and_keepalived_have_a_largest_size_and_depth() {
+    for key in ["nginx", "keepalived"] {
+        let scenario = WITH_HAPROXY.replace("haproxy", key).replace("-3", "-3-vip");
+        for (count, problem) in [(30_000, "nested too deeply"), (100_000, "larger than")] {
+            let text = "a {\n".repeat(count);
+            assert_reports(&[("x.yaml", &scenario), ("x.cfg", &text)], problem);
+        }
+    }
 }
 
 #[test]

@@ -13,12 +13,13 @@ use quorate_engine::scenario::Shipped;
 use tempfile::TempDir;
 
 /// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.
-const NOT_PORTABLE: [&str; 15] = [
+const NOT_PORTABLE: [&str; 16] = [
     "balancers-on-masters",
     "external-etcd",
     "failed-upgrade",
     "kill-master2",
     "kill-positions",
+    "local-balancers",
     "pods-without-api",
     "readyz",
     "reboot-positions",

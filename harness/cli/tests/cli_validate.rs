@@ -114,7 +114,7 @@ fn files_outside_of_the_repository_are_refused_and_never_quoted() {
             "../deploy/web.yaml",
         ),
         (
-            "topology: { extends: stacked-3, load-balancer: { template: FILE } }",
+            "topology: { extends: stacked-3, load-balancer: { haproxy: FILE } }",
             "../deploy/haproxy.cfg",
         ),
     ] {

@@ -23,6 +23,6 @@ pub mod syntax;
 pub mod written;
 
 use quorate_machines::{
-    access, artifact, haproxy, machine, paths, process, provision, registry, template,
+    access, artifact, balancer, machine, paths, process, provision, registry, template,
 };
 use quorate_model::{event, history, model, output, problem, record, text};

@@ -134,7 +134,7 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
         ("", &http("master1"), true),
         ("", &http("172.27.11.10"), false),
         ("", &http("172.27.11.11"), true),
-        ("load-balancer: { template: fixed.cfg }", "", false),
+        ("load-balancer: { haproxy: fixed.cfg }", "", false),
         ("workload: fixed.yaml", "", false),
         ("", "  - run: { command: ./by-name.sh 1, within: 1m }", true),
         ("", "  - run: { command: ./repair.sh 1, within: 1m }", false),
@@ -342,4 +342,28 @@ proptest! {
         }
         check(text.into_iter().collect::<String>().as_bytes());
     }
+}
+
+#[test]
+fn a_cluster_is_reused_only_with_the_same_files_of_its_balancer() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+    let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
+    write(
+        "x.yaml",
+        &format!("name: x\ntopology: {topology}\nsteps: [{{ hold: 1s }}]"),
+    );
+    write(
+        "keepalived.conf",
+        include_str!("bad/templates/keepalived.conf"),
+    );
+    let with_script = |text| {
+        write("check.sh", text);
+        load(&folder.path().join("x.yaml"), &LoadOptions::default())
+            .unwrap()
+            .scenario
+    };
+    let [one, same, other] = ["pidof haproxy", "pidof haproxy", "true"].map(with_script);
+    assert!(quorate_engine::run::can_share_cluster(&one, &same));
+    assert!(!quorate_engine::run::can_share_cluster(&one, &other));
 }

@@ -1,7 +1,7 @@
 //! Access to a cluster: its credentials, and clients that use them.
 
 use std::fs::File;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -172,6 +172,15 @@ impl Access {
         set_server(&mut kubeconfig, server);
         let text = serde_json::to_string(&kubeconfig).map_err(std::io::Error::from)?;
         Ok(std::fs::write(self.kubeconfig(), text)?)
+    }
+
+    /// Gives the kubeconfig of a cluster that Quorate built another address of the API.
+    pub fn use_server(&self, address: SocketAddr) -> Result<(), AccessError> {
+        let path = self.kubeconfig();
+        let old = format!("server: {}\n", Self::server(&path)?);
+        let new = format!("server: https://{address}\n");
+        let text = std::fs::read_to_string(&path)?.replace(&old, &new);
+        Ok(std::fs::write(path, text)?)
     }
 
     /// A file of etcd's client credentials: `ca.crt`, `client.crt` or `client.key`.

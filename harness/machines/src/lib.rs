@@ -13,7 +13,7 @@
 
 pub mod access;
 pub mod artifact;
-pub mod haproxy;
+pub mod balancer;
 pub mod machine;
 pub mod paths;
 pub mod process;

@@ -15,7 +15,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Forwards connections to the first server that accepts them, until the process ends. Returns the
 /// address for clients.
-pub(super) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAddr> {
+pub(crate) async fn start(servers: Vec<SocketAddr>) -> std::io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
     tokio::spawn(async move {

@@ -2,7 +2,7 @@
 //! nothing.
 
 mod access;
-mod balancer;
+pub(crate) mod balancer;
 mod facts;
 mod file;
 mod lacks;

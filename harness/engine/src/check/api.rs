@@ -9,7 +9,7 @@ use super::key::Key;
 use super::statement::Check;
 use super::{evidence, key};
 use crate::history::{History, Request, between};
-use crate::model::{Doubt, Judgement, Obstacle, Role, Service, Target, Topology};
+use crate::model::{App, Doubt, Judgement, Obstacle, Role, Service, Target, Topology};
 use crate::syntax::table::{Field, Words};
 use crate::syntax::target::{self, Scope};
 use crate::written;
@@ -26,6 +26,7 @@ const TURNS: usize = 10;
 /// Quorate asks it every half second, and also waits for 2 s.
 const REPEATED: f64 = 5.5;
 
+const BALANCER: &str = "the balancer";
 const REQUEST: &str = "request to the API";
 
 /// The states, given the masters to ask.
@@ -126,8 +127,24 @@ impl Definition for ApiIs {
         since: f64,
     ) -> Result<Judgement, Doubt> {
         match self {
-            Self::Reachable => reachable(history, since),
-            Self::Unreachable => unreachable(history, since),
+            Self::Reachable if topology.has_local_balancers() => {
+                let workers = from_workers(topology, history, since, reachable);
+                Ok(Judgement::all(workers.chain([reachable(
+                    BALANCER,
+                    &history.requests,
+                    history,
+                    since,
+                )?])))
+            }
+            Self::Unreachable if topology.has_local_balancers() => {
+                let workers: Vec<_> = from_workers(topology, history, since, unreachable).collect();
+                if workers.is_empty() {
+                    return unreachable(BALANCER, &history.requests, history, since);
+                }
+                Ok(Judgement::all(workers))
+            }
+            Self::Reachable => reachable(BALANCER, &history.requests, history, since),
+            Self::Unreachable => unreachable(BALANCER, &history.requests, history, since),
             Self::Balanced { on } => balanced(
                 &targeted(Some(on), topology, history),
                 topology,
@@ -145,27 +162,53 @@ impl Definition for ApiIs {
         }
     }
 
-    fn details(&self, _: &Topology, history: &History, since: f64) -> Option<String> {
-        matches!(self, Self::Reachable | Self::Unreachable)
+    fn details(&self, topology: &Topology, history: &History, since: f64) -> Option<String> {
+        (matches!(self, Self::Reachable | Self::Unreachable) && !topology.has_local_balancers())
             .then(|| requests(history, since))
             .flatten()
     }
 }
 
+/// Judges the requests of a client. Its first argument is the balancer that they go through.
+type Judge = fn(&str, &[Request], &History, f64) -> Result<Judgement, Doubt>;
+
+/// Judges the requests through the balancer of each worker that runs.
+fn from_workers(
+    topology: &Topology,
+    history: &History,
+    since: f64,
+    judge: Judge,
+) -> impl Iterator<Item = Judgement> {
+    let workers = topology.balancers().map(|worker| &worker.name);
+    let running = workers.filter(|name| history.halted(name.as_str()).is_none());
+    running.map(move |name| {
+        let requests = history.app(&App::ApiFromWorker(name.clone()));
+        judge(&format!("{BALANCER} on {name}"), requests, history, since)
+            .unwrap_or_else(Judgement::Unknown)
+    })
+}
+
 /// Whether the API answers.
-fn reachable(history: &History, since: f64) -> Result<Judgement, Doubt> {
-    let (last, _) = evidence::requests(REQUEST, &history.requests, history, since)?;
+fn reachable(
+    balancer: &str,
+    requests: &[Request],
+    history: &History,
+    since: f64,
+) -> Result<Judgement, Doubt> {
+    let (last, _) = evidence::requests(REQUEST, requests, history, since)?;
     Ok(Judgement::unless((!last.ok).then(|| {
-        format!(
-            "the API does not answer through the balancer: {}",
-            last.why()
-        )
+        format!("the API does not answer through {balancer}: {}", last.why())
     })))
 }
 
 /// Whether the API does not answer.
-fn unreachable(history: &History, since: f64) -> Result<Judgement, Doubt> {
-    let (_, sent) = evidence::requests(REQUEST, &history.requests, history, since)?;
+fn unreachable(
+    balancer: &str,
+    requests: &[Request],
+    history: &History,
+    since: f64,
+) -> Result<Judgement, Doubt> {
+    let (_, sent) = evidence::requests(REQUEST, requests, history, since)?;
     let latest: Vec<_> = sent.rev().take(UNREACHABLE).collect();
     let failed = latest.iter().take_while(|request| !request.ok).count();
     let too_few = format!(
@@ -173,9 +216,9 @@ fn unreachable(history: &History, since: f64) -> Result<Judgement, Doubt> {
     );
     Ok(match failed {
         UNREACHABLE => Judgement::True,
-        0 => Judgement::False(
-            "the API answers through the balancer: the last request succeeded".into(),
-        ),
+        0 => Judgement::False(format!(
+            "the API answers through {balancer}: the last request succeeded"
+        )),
         _ if failed == latest.len() => Judgement::unknown(Obstacle::TooEarly, too_few),
         _ => Judgement::False(too_few),
     })

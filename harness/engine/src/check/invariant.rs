@@ -10,7 +10,7 @@ use super::statement::Check;
 use super::{api, app, registry, writes};
 use crate::event::names;
 use crate::history::SHORTEST_OUTAGE;
-use crate::model::App;
+use crate::model::{App, Role};
 use crate::probe::ANSWER_TIMEOUT;
 use crate::syntax::diagnostic::{Problems, listed};
 use crate::syntax::duration::{self, format_duration};
@@ -317,12 +317,23 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
             .fix(format!("add one of {examples}"));
     }
     let decode = |(name, node)| {
-        Some(always(
-            decode_limit(on.clone(), name, node, problems)?,
-            node,
-        ))
+        let mut each = Vec::new();
+        for on in clients(&on, scope) {
+            each.push(always(decode_limit(on, name, node, problems)?, node));
+        }
+        Some(each)
     };
-    Some(given.filter_map(decode).collect())
+    Some(given.filter_map(decode).flatten().collect())
+}
+
+/// The clients that a limit applies to. If each worker has its own balancer, there is no one
+/// address of the API, so its limits apply to each worker.
+fn clients(on: &Traffic, scope: &Scope) -> Vec<Traffic> {
+    if *on != Traffic::Api || !scope.balancers_on_workers {
+        return vec![on.clone()];
+    }
+    let workers = scope.of(&[Role::Worker]).into_iter();
+    workers.map(App::ApiFromWorker).map(Traffic::App).collect()
 }
 
 /// Reads which client of the API the limits are about, unless it is the usual one.

@@ -142,8 +142,7 @@ fn obstacle(machine: &str, alive: f64, topology: &Topology, history: &History) -
     let mut disabled = path(machine, topology)
         .flat_map(|it| history.active_faults(it))
         .flat_map(|it| it.verb.spec().disables);
-    let is_disabled =
-        disabled.any(|service| matches!(service, Service::Kubelet | Service::Haproxy));
+    let is_disabled = disabled.any(|service| service == Service::Kubelet || service.is_balancer());
     // Only a watch that works can show that a renewal is missing. One that fails shows that the API
     // does not answer.
     let leases = history.listed.get(LEASES);

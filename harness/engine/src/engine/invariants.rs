@@ -73,9 +73,12 @@ impl Engine<'_> {
                 .spec()
                 .workload
                 .is_some_and(|(kind, name)| !self.scenario.has_object(kind, name)),
-            (None, app) => {
-                app.is_some_and(|app| !matches!(app, App::ReusedConnection | App::ApiFromPod(_)))
-            }
+            (None, app) => app.is_some_and(|app| {
+                !matches!(
+                    app,
+                    App::ReusedConnection | App::ApiFromPod(_) | App::ApiFromWorker(_)
+                )
+            }),
         };
         let is_command =
             |step: &Step| matches!(step.action, Action::Run(_)) && step.upgrade().is_none();

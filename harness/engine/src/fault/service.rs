@@ -103,7 +103,8 @@ const fn on_service(example: &'static str, doc: &'static str, decode: Decode) ->
         Field::required(
             "service: etcd",
             "The service. Masters run kube-apiserver, kube-controller-manager, kube-scheduler, and etcd unless it has its own \
-                  machines; nodes and etcd machines run kubelet and containerd; the balancer runs haproxy",
+                  machines; nodes and etcd machines run kubelet and containerd; the balancer runs haproxy or nginx. \
+                  If Quorate builds a cluster with nginx, `haproxy` means nginx",
             || SERVICE.schema(),
         ),
         ON,
@@ -138,9 +139,15 @@ const fn on_unit(example: &'static str, doc: &'static str, decode: Decode) -> Ke
 }
 
 fn service(given: &Given<'_>, problems: &mut Problems) -> Option<Service> {
-    given
+    let service = given
         .fields
-        .read("service", problems, |n, p| SERVICE.decode(n, p))
+        .read("service", problems, |n, p| SERVICE.decode(n, p))?;
+    // So that scenarios for HAProxy work with nginx too.
+    let balancer = given.scope.balancer.filter(|_| service.is_balancer());
+    let problem = "this cluster has HAProxy, not nginx".to_owned();
+    let is_known = service != Service::Nginx || balancer != Some(Service::Haproxy);
+    given.check("service", is_known, problem, "write `haproxy`", problems)?;
+    balancer.or(Some(service))
 }
 
 fn unit(given: &Given<'_>, problems: &mut Problems) -> Option<String> {

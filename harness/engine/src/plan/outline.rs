@@ -6,9 +6,9 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::balancer::Balancer;
 use crate::fault::VerbExt;
 use crate::fault::{self, Changes};
-use crate::haproxy::Haproxy;
 use crate::model::{Adaptation, LoadBalancer, Topology};
 use crate::scenario::{Action, Scenario, Step, format_duration, format_size};
 
@@ -178,12 +178,15 @@ fn load_balancer(topology: &Topology, settings: &LoadBalancer) -> String {
     if settings.kube_vip.is_some() {
         return "kube-vip: all requests go to the master that has the virtual address".to_owned();
     }
-    let file = settings
-        .template
-        .as_ref()
-        .map(|template| format!("{}: ", template.path.display()));
-    let behavior = Haproxy::of(topology, settings).map(|haproxy| haproxy.behavior.to_string());
-    file.unwrap_or_default() + &behavior.unwrap_or_else(|error| error.to_string())
+    let place = if settings.on_workers {
+        "on each worker, "
+    } else {
+        ""
+    };
+    match Balancer::of(topology, settings) {
+        Ok(balancer) => format!("{place}{}", balancer.behavior.join(". ")),
+        Err(error) => error.to_string(),
+    }
 }
 
 impl fmt::Display for Outline {

@@ -53,7 +53,8 @@ pub async fn unsupported(
         };
         let spec = verb.spec();
         let mut needed = spec.programs.to_vec();
-        needed.extend((spec.acts_on == Some(Service::Haproxy)).then_some("haproxy"));
+        let balancer = spec.acts_on.filter(|service| service.is_balancer());
+        needed.extend(balancer.map(Service::as_str));
         let (who, lacks) = match (&attached, provider, spec.requires) {
             (_, _, None) | (None, None, _) => ("", None),
             (None, Some(provider), Some(capability)) => {

@@ -4,13 +4,13 @@
 use std::cell::OnceCell;
 use std::fmt;
 
+use crate::balancer::Balancer;
 use crate::check::{Always, Check, PodsConnected, VirtualAddressHeld};
 use crate::check::{ApiIs, CheckSpec, LeaseMoved, NodesAre};
 use crate::fault;
 use crate::fault::VerbExt;
 use crate::fault::active::ActiveFaults;
 use crate::fault::{Fault, Peers, Verb};
-use crate::haproxy::Haproxy;
 use crate::model::{Machine, MachineName, Part, Role, Service, Target, Topology};
 use crate::problem::Problem;
 use crate::scenario::{Action, Problems, Procedure, Snapshot, Step};
@@ -61,7 +61,7 @@ pub(super) struct Walk<'a> {
     /// The lines of the invariants that a step breaks.
     broken: Vec<u32>,
     /// The balancing algorithm. It is found only once, because that reads the whole configuration
-    /// of HAProxy.
+    /// of the balancer.
     balance: OnceCell<Option<String>>,
     /// The checks that will fail.
     pub(super) warnings: Problems,
@@ -203,6 +203,10 @@ impl<'a> Walk<'a> {
         else {
             return Ok(());
         };
+        let service = match topology.recipe() {
+            Some(recipe) if service.is_balancer() => recipe.load_balancer.program,
+            _ => service,
+        };
         let roles = if roles.is_empty() {
             service.roles(topology.roles())
         } else {
@@ -224,7 +228,7 @@ impl<'a> Walk<'a> {
                     .collect()
             }
         };
-        if service == Service::Haproxy && on.len() > 1 {
+        if service.is_balancer() && on.len() > 1 {
             // Another balancer may take over.
             on.clear();
         }
@@ -263,7 +267,9 @@ impl<'a> Walk<'a> {
             on: Target::Machines(on),
         }) = check.downcast()
             && on.len() > 1
-            && let Some(balance @ ("source" | "stick on src" | "kube-vip")) = self.balance()
+            && let Some(balance) = self.balance()
+            && (["source", "stick on src", "kube-vip"].contains(&balance)
+                || balance.starts_with("hash $remote_addr"))
         {
             let problem = format!(
                 "this check will fail: with `{balance}`, all requests from this host go to one master"
@@ -273,7 +279,7 @@ impl<'a> Walk<'a> {
         let down: Vec<_> = disabling(Service::Etcd).collect();
         let lost = self.at_least(topology.roles().etcd, &down);
         let members = topology.members().count();
-        if service == Service::Haproxy && 2 * lost >= members {
+        if service.is_balancer() && 2 * lost >= members {
             let problem = format!(
                 "this check will fail: {lost} of {members} etcd members are down, so the API does not work"
             );
@@ -324,6 +330,14 @@ impl<'a> Walk<'a> {
                 "add a worker to the topology",
             );
         }
+        if self.topology.has_local_balancers()
+            && let Some(ApiIs::Balanced { .. }) = check.downcast()
+        {
+            return invalid(
+                "Quorate cannot see which masters the balancers on the workers use",
+                "check the masters with `api: reachable` and `on`",
+            );
+        }
         if check.is::<VirtualAddressHeld>() {
             return self.has_virtual_address();
         }
@@ -336,12 +350,8 @@ impl<'a> Walk<'a> {
             return Some("kube-vip");
         }
         let read = || {
-            Some(
-                Haproxy::of(self.topology, &self.topology.recipe()?.load_balancer)
-                    .ok()?
-                    .behavior
-                    .balance,
-            )
+            let balancer = Balancer::of(self.topology, &self.topology.recipe()?.load_balancer);
+            Some(balancer.ok()?.balance)
         };
         self.balance.get_or_init(read).as_deref()
     }

@@ -19,6 +19,8 @@ while IFS=/ read -r _ _ pid _; do
     fi
   fi
 done < <(grep -ls kubepods /proc/[0-9]*/cgroup | sort --version-sort)
+# The machine itself is the client of its own balancer.
+if [[ $1 == kubernetes:127.0.0.1:* ]]; then pod=1; fi
 if [ -z "${pod:-}" ]; then
   echo "no pod here has a network of its own" >&2
   exit 1

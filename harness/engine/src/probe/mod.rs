@@ -179,7 +179,13 @@ impl Observers {
             certificates: certificates.clone(),
         };
         tasks.spawn(requests::sample(None, api, context.clone()));
-        let mut apps = subjects.apps;
+        let workers = topology
+            .balancers()
+            .filter(|_| topology.has_local_balancers());
+        let workers: Vec<App> = workers
+            .map(|it| App::ApiFromWorker(it.name.clone()))
+            .collect();
+        let mut apps: BTreeSet<&App> = subjects.apps.into_iter().chain(&workers).collect();
         apps.insert(&App::ReusedConnection);
         for app in apps {
             let name = app.to_string();
@@ -199,6 +205,11 @@ impl Observers {
                         fleet,
                         context,
                     ));
+                    continue;
+                }
+                App::ApiFromWorker(machine) => {
+                    let address = format!("kubernetes:127.0.0.1:{}", topology.api_port());
+                    tasks.spawn(pod::sample(name, address, machine.clone(), fleet, context));
                     continue;
                 }
                 App::ReusedConnection => Endpoint::Reused(ReusedConnection::new(connector.clone())),

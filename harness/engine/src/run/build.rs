@@ -8,9 +8,9 @@ use super::store::Entry;
 use super::testbed::Testbed;
 use super::workload;
 use crate::artifact::NodeImage;
+use crate::balancer::Balancer;
 use crate::engine::failure::{Result, broken, end, stopped};
 use crate::event::Phase;
-use crate::haproxy::Haproxy;
 use crate::machine::{Built, vagrant};
 use crate::model::Recipe;
 use crate::provision::{Provisioner, Secrets};
@@ -20,15 +20,15 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
     prepare(testbed)?;
     start(testbed).await?;
     let topology = testbed.scenario.topology.clone();
-    let haproxy = Haproxy::of(&topology, &recipe.load_balancer).map_err(broken)?;
-    if let Some(template) = &recipe.load_balancer.template {
-        testbed
-            .recorder
-            .notice(format!("{}: {}", template.path.display(), haproxy.behavior));
+    let balancer = Balancer::of(&topology, &recipe.load_balancer).map_err(broken)?;
+    if recipe.load_balancer.files().next().is_some() {
+        for behavior in &balancer.behavior {
+            testbed.recorder.notice(behavior);
+        }
     }
     let provisioner = Provisioner {
         topology,
-        haproxy,
+        balancer,
         recipe: recipe.clone(),
         fleet: Arc::clone(&testbed.fleet),
         image,

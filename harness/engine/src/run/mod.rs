@@ -4,6 +4,7 @@
 //! in between. [`crate::engine`] runs the steps, on the real cluster of `world`.
 
 mod attach;
+mod balancer;
 mod build;
 mod cluster;
 mod code;

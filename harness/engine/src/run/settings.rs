@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
-use crate::haproxy::{Behavior, Haproxy};
+use crate::balancer::Balancer;
 use crate::model::{Kubeadm, Kubernetes, Machine, Origin, Recipe, Topology};
-use crate::scenario::{Scenario, format_duration, format_size};
+use crate::scenario::{Scenario, format_size};
 
 /// The settings of a scenario on this host. Addresses are left out: they do not influence
 /// measurements.
@@ -84,40 +84,17 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     set("kubernetes.network-plugin", network_plugin.to_string());
     if let Some(program) = &load_balancer.kube_vip {
         set("load-balancer.kube-vip", program.display().to_string());
-    } else if let Ok(Haproxy { behavior, .. }) = Haproxy::of(&scenario.topology, load_balancer) {
-        let Behavior {
-            check,
-            balance,
-            retries,
-            redispatches,
-            pauses: [pause, _],
-            fall,
-            rise,
-            timeouts,
-            ..
-        } = behavior;
-        set(
-            "load-balancer.check",
-            check.unwrap_or_else(|| "none".to_owned()),
-        );
-        set("load-balancer.check-interval", format_duration(pause));
-        set("load-balancer.fall", fall.to_string());
-        set("load-balancer.rise", rise.to_string());
-        set("load-balancer.balance", balance);
-        set("load-balancer.retries", retries.to_string());
-        set("load-balancer.redispatch", redispatches.to_string());
-        for (name, timeout) in timeouts {
-            set(
-                &format!("load-balancer.{name}-timeout"),
-                format_duration(timeout),
-            );
+    } else if let Ok(balancer) = Balancer::of(&scenario.topology, load_balancer) {
+        for (name, value) in balancer.settings {
+            set(&format!("load-balancer.{name}"), value);
         }
     }
-    if let Some(template) = &load_balancer.template {
-        set(
-            "load-balancer.template",
-            format!("sha256 {}", digest(&template.text)),
-        );
+    let files: String = load_balancer.files().map(|it| it.text.as_str()).collect();
+    if !files.is_empty() {
+        set("load-balancer.files", format!("sha256 {}", digest(&files)));
+    }
+    if load_balancer.on_workers {
+        set("load-balancer.on", "workers".to_owned());
     }
     settings
 }

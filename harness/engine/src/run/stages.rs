@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
+use super::balancer;
 use super::cluster::{Cluster, fingerprint};
 use super::lock::Lock;
 use super::session::Session;
@@ -335,7 +336,9 @@ impl Session {
         let finished = finally::run(&testbed).await;
         let finished = finished.and(code::clean_up(&testbed).await);
         registry.stop().await;
-        let cleaned_up = reverted.and(finished);
+        let cleaned_up = reverted
+            .and(finished)
+            .and(balancer::use_first_master(&testbed));
         let is_intact = self.options.ending == Ending::Leave
             && cleaned_up.is_ok()
             && is_as_built(&testbed, &ended)
@@ -366,6 +369,8 @@ async fn on_cluster(
     get: impl AsyncFnOnce(&Testbed) -> Result<()>,
 ) -> Result<()> {
     get(testbed).await?;
+    balancer::revive(testbed).await?;
+    balancer::use_all_masters(testbed).await?;
     testbed.fill_database().await?;
     let observers = Observers::start(
         &testbed.access,

@@ -10,7 +10,7 @@ use super::{
     step, topology, upgrade, workload,
 };
 use crate::check::invariant;
-use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Topology, relocate};
+use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, relocate};
 use crate::syntax::{
     Field, Node, Place, Problems, Scope, Source, Table, at_most, finish, name, target, text,
     text_schema, yaml,
@@ -258,8 +258,10 @@ fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
             addresses.extend(addresses_in(&script.text));
         }
     }
-    if let Some(template) = &recipe.load_balancer.template {
-        addresses.extend(addresses_in(&template.text));
+    if let Some(file) = &recipe.load_balancer.file
+        && recipe.load_balancer.program == Service::Haproxy
+    {
+        addresses.extend(addresses_in(&file.text));
     }
     for part in scenario.workloads().flat_map(|workload| &workload.parts) {
         addresses.extend(

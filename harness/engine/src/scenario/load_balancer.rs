@@ -1,17 +1,24 @@
-//! The balancer of a topology: the settings of HAProxy, or kube-vip instead.
+//! The balancer of a topology: the settings of HAProxy, the user's own files, or kube-vip.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use minijinja::context;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
-use crate::haproxy::{self, BadHaproxy, Haproxy};
-use crate::model::{LoadBalancer, Role, Topology};
-use crate::problem::Problem;
+use crate::balancer::{Balancer, Refusal, script_names};
+use crate::model::{KeepalivedFile, LoadBalancer, Origin, Role, Service, Topology};
 use crate::syntax::{
-    Field, Node, Place, Problems, Scope, Source, Table, Words, duration, listed, number,
+    Field, Node, Problems, Scope, Source, Table, Value, Words, at_most, duration, file, number,
     number_schema, quoted, text, text_schema,
+};
+
+/// The most files of keepalived.
+const MOST_FILES: usize = 16;
+
+static ON: Words<()> = Words {
+    what: "`workers`",
+    words: &[("workers", ())],
 };
 
 static CHECK: Words<&str> = Words {
@@ -76,9 +83,25 @@ pub(super) static LOAD_BALANCER: Table = Table {
             duration::schema,
         ),
         Field::optional(
-            "template: haproxy.cfg",
-            "A whole HAProxy configuration, which may have [tags](#template): a path relative to this file. Default: built in",
+            "haproxy: haproxy.cfg",
+            "Your configuration of HAProxy, which may have [tags](#tags): a path relative to this file. Default: built in",
             text_schema,
+        ),
+        Field::optional(
+            "nginx: nginx.conf",
+            "Your configuration of nginx, which then runs instead of HAProxy",
+            text_schema,
+        ),
+        Field::optional(
+            "keepalived: keepalived.conf",
+            "Your configuration of keepalived, with its scripts beside it: one file, or one for each balancer. Needs a \
+             `virtual-address`. Default: built in",
+            || json!({ "oneOf": [text_schema(), { "type": "array", "items": text_schema(), "minItems": 1 }] }),
+        ),
+        Field::optional(
+            "on: workers",
+            "Each worker runs its own balancer on localhost, by default nginx, and each master uses its own API server",
+            || ON.schema(),
         ),
         Field::optional(
             "kube-vip: bin/kube-vip",
@@ -89,7 +112,12 @@ pub(super) static LOAD_BALANCER: Table = Table {
     ],
 };
 
-pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<LoadBalancer> {
+pub(super) fn decode(
+    node: &Node,
+    scope: &mut Scope,
+    problems: &mut Problems,
+) -> Option<LoadBalancer> {
+    check_keys(node, problems)?;
     let fields = LOAD_BALANCER.open(node, problems)?;
     let count = |name, least, default: u32, problems: &mut Problems| {
         fields
@@ -111,13 +139,52 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
         client_timeout_ms => milliseconds("client-timeout", 5000, problems),
         server_timeout_ms => milliseconds("server-timeout", 5000, problems),
     };
-    let template = fields.read("template", problems, decode_template);
-    let kube_vip = fields.read("kube-vip", problems, |n, p| decode_kube_vip(n, scope, p));
+    let on_workers = fields
+        .read("on", problems, |n, p| ON.decode(n, p))
+        .is_some();
+    let is_nginx = fields.get("nginx").is_some() || on_workers && fields.get("haproxy").is_none();
+    let program = if is_nginx {
+        Service::Nginx
+    } else {
+        Service::Haproxy
+    };
+    scope.balancer = Some(program);
     Some(LoadBalancer {
         settings,
-        template: template.filter(|_| kube_vip.is_none()),
-        kube_vip,
+        program,
+        file: fields.read(program.as_str(), problems, decode_file),
+        keepalived: fields
+            .read("keepalived", problems, decode_keepalived)
+            .unwrap_or_default(),
+        on_workers,
+        kube_vip: fields.read("kube-vip", problems, |n, p| decode_kube_vip(n, scope, p)),
     })
+}
+
+/// Reports the old name of `haproxy`, and keys that exclude each other.
+fn check_keys(node: &Node, problems: &mut Problems) -> Option<()> {
+    let entries = node.entries().unwrap_or_default();
+    let find = |key: &str| entries.iter().find(|entry| entry.key == key);
+    if let Some(old) = find("template") {
+        problems
+            .error(&old.place, "the key `template` is now called `haproxy`")
+            .fix("write `haproxy` instead of `template`");
+        return None;
+    }
+    for (one, other) in [
+        ("haproxy", "nginx"),
+        ("kube-vip", "haproxy"),
+        ("kube-vip", "nginx"),
+        ("kube-vip", "keepalived"),
+    ] {
+        if let Some((_, entry)) = find(one).zip(find(other)) {
+            let problem = format!("a cluster cannot have both `{one}` and `{other}`");
+            problems
+                .error(&entry.place, problem)
+                .fix("remove one of them");
+        }
+    }
+    Some(())
 }
 
 fn decode_kube_vip(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<PathBuf> {
@@ -137,53 +204,77 @@ fn decode_kube_vip(node: &Node, scope: &Scope, problems: &mut Problems) -> Optio
     Some(path)
 }
 
-fn decode_template(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> {
+fn decode_file(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> {
     let path = node.place.source.folder().join(text(node, problems)?);
-    crate::syntax::file::read_named(&path, &node.place, "template", problems)
+    file::read_named(&path, &node.place, "configuration", problems)
 }
 
-/// Reports mistakes in the user's file.
-pub(super) fn check_template(
-    topology: &Topology,
-    settings: &LoadBalancer,
-    problems: &mut Problems,
-) {
-    let Some(template) = &settings.template else {
+fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<KeepalivedFile>> {
+    at_most(node, MOST_FILES, "files", problems)?;
+    let nodes = match &node.value {
+        Value::List(nodes) => &nodes[..],
+        _ => std::slice::from_ref(node),
+    };
+    let decode = |node: &Node| {
+        let file = decode_file(node, problems)?;
+        let names = script_names(&file);
+        // A missing script is an error only if it is used, which `adapt` finds out.
+        let paths = names.iter().map(|name| file.folder().join(name));
+        let scripts = paths
+            .filter(|path| path.is_file())
+            .map(|path| file::read_named(&path, &node.place, "script", problems))
+            .collect::<Option<_>>()?;
+        Some(KeepalivedFile { file, scripts })
+    };
+    nodes.iter().map(decode).collect()
+}
+
+/// Adapts the user's files to the topology, or reports why they cannot work there.
+pub(super) fn adapt(node: &Node, topology: &mut Topology, problems: &mut Problems) {
+    let Some(settings) = topology.recipe().map(|recipe| &recipe.load_balancer) else {
         return;
     };
-    match Haproxy::of(topology, settings) {
-        Ok(_) => {}
-        Err(BadHaproxy::Config {
-            line,
-            problem: Problem { what: problem, fix },
-        }) => {
-            problems.error(&template.line(line), problem).fix(fix);
+    if let Some((key, problem, fix)) = misfit(topology, settings) {
+        let place = &node.get(key).unwrap_or(node).place;
+        problems.error(place, problem).fix(fix);
+    } else if settings.files().next().is_some() {
+        match (Balancer::of(topology, settings), &mut topology.origin) {
+            (Ok(balancer), Origin::Built(recipe)) => {
+                recipe.adaptations.extend(balancer.adaptations)
+            }
+            (Ok(_), Origin::Attached(_)) => {}
+            (Err(Refusal { place, problem }), _) => {
+                problems.error(&place, problem.what).fix(problem.fix);
+            }
         }
-        Err(BadHaproxy::Tag {
-            range,
-            problem: Problem { what: problem, fix },
-        }) => {
-            problems
-                .error(&Place::new(template, range.start, range.end), problem)
-                .fix(fix);
-        }
-        Err(BadHaproxy::Template(error)) => {
-            let range = error.range().unwrap_or_default();
-            let detail = error
-                .detail()
-                .map(|detail| format!(": {detail}"))
-                .unwrap_or_default();
-            let variables = haproxy::variables(topology, settings);
-            let known: Vec<String> = variables
-                .try_iter()
-                .into_iter()
-                .flatten()
-                .map(|name| name.to_string())
-                .collect();
-            let known = listed(known.iter().map(String::as_str));
-            problems
-                .error(&Place::new(template, range.start, range.end), format!("{}{detail}", error.kind()))
-                .fix(format!("correct this line; the variables are {known}, and each master has `name` and `ip`"));
-        }
+    }
+}
+
+/// The key that does not suit the machines of the topology, with the problem and the fix.
+fn misfit(
+    topology: &Topology,
+    settings: &LoadBalancer,
+) -> Option<(&'static str, String, &'static str)> {
+    const LOCAL: &str = "extend `stacked-3-local-balancers`, or remove `on`";
+    let has = |role| topology.of_role(role).next().is_some();
+    let has_address = topology.virtual_address().is_some();
+    let files = settings.keepalived.len();
+    let balancers = topology.balancers().count();
+    if settings.on_workers && (has_address || has(Role::Balancer)) {
+        let problem =
+            "with a balancer on each worker, there is no other balancer and no virtual address";
+        Some(("on", problem.to_owned(), LOCAL))
+    } else if settings.on_workers && !has(Role::Worker) {
+        Some(("on", "the topology has no worker".to_owned(), LOCAL))
+    } else if files > 0 && !has_address {
+        let problem = "the topology has no virtual address that keepalived could move";
+        let fix = "extend `stacked-3-vip` or `stacked-3-vip-on-masters`";
+        Some(("keepalived", problem.to_owned(), fix))
+    } else if files > 1 && files != balancers {
+        let problem = format!("there are {files} files for {balancers} balancers");
+        let fix = "name one file for all balancers, or one for each, in the order of the machines";
+        Some(("keepalived", problem, fix))
+    } else {
+        None
     }
 }

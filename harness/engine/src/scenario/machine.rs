@@ -281,8 +281,9 @@ pub(super) fn check_roles(
         (Role::Balancer, 200, "memory: 256MiB, cpus: 1"),
         (Role::Master, 10, "memory: 2GiB, cpus: 2"),
     ] {
-        // With a virtual address, the masters can be their own balancers.
-        let is_needed = role == Role::Master || virtual_address.is_none();
+        // With a virtual address, the masters can be their own balancers. So can the workers.
+        let is_needed =
+            role == Role::Master || virtual_address.is_none() && !scope.balancers_on_workers;
         if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
             let ip = network::address(net, number);
             let problem = format!("the topology has no {role}");

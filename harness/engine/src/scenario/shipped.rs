@@ -109,6 +109,11 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
             ),
             scenario!(
                 4,
+                "local-balancers",
+                "Do workers with their own balancers survive a dead master?"
+            ),
+            scenario!(
+                4,
                 "dns-lost",
                 "Does the cluster's DNS survive when a master dies?"
             ),
@@ -285,6 +290,10 @@ pub(super) static TOPOLOGIES: FileKind = FileKind {
         (
             "stacked-3-readyz",
             text_of!("topologies/", "stacked-3-readyz"),
+        ),
+        (
+            "stacked-3-local-balancers",
+            text_of!("topologies/", "stacked-3-local-balancers"),
         ),
         ("stacked-3-vip", text_of!("topologies/", "stacked-3-vip")),
         (

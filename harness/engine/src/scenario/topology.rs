@@ -49,7 +49,7 @@ static TOPOLOGY: Table = Table {
         ),
         Field::optional(
             "load-balancer: { check: tcp }",
-            "Configures HAProxy, or replaces it with kube-vip",
+            "Configures HAProxy, or names your own files for HAProxy, nginx and keepalived",
             || load_balancer::LOAD_BALANCER.schema(),
         ),
         Field::optional(
@@ -91,6 +91,8 @@ pub(super) fn decode(
     let virtual_address = fields.read("virtual-address", problems, |n, p| {
         Some((network::decode_address(n, p)?, n))
     });
+    let on = fields.get("load-balancer").and_then(|node| node.get("on"));
+    scope.balancers_on_workers = on.is_some();
     let machines = fields.read("machines", problems, |node, problems| {
         let machines = machine::decode(node, network, *complete, scope, problems);
         machine::check_roles(
@@ -179,7 +181,8 @@ pub(super) fn decode(
             .error(&fields.get("workload").unwrap_or(node).place, "the workload has no network plugin")
             .fix("list its manifest or chart first in `workload`, or remove `network-plugin: workload`");
     }
-    load_balancer::check_template(&topology, &recipe.load_balancer, problems);
+    let balancer = fields.get("load-balancer").unwrap_or(defaults);
+    load_balancer::adapt(balancer, &mut topology, problems);
     Some(topology)
 }
 

@@ -19,6 +19,10 @@ pub(crate) struct Scope {
     pub complete: bool,
     /// Whether somebody else built the cluster.
     pub attached: bool,
+    /// Whether each worker has its own balancer.
+    pub balancers_on_workers: bool,
+    /// HAProxy or nginx, if Quorate builds the cluster.
+    pub balancer: Option<Service>,
     /// The workloads of the topology and the scenario together.
     pub workload: Option<Workload>,
     /// Whether the scenario runs commands, which can create more than the workload.
@@ -44,7 +48,8 @@ impl Scope {
 
     /// Which machines run etcd and the balancers.
     pub(crate) fn roles(&self) -> Roles {
-        Roles::new(|role| self.machines.values().any(|known| *known == Some(role)))
+        let exists = |role| self.machines.values().any(|known| *known == Some(role));
+        Roles::new(exists, self.balancers_on_workers)
     }
 
     pub(crate) fn role(&self, machine: &MachineName) -> Option<Role> {
@@ -154,7 +159,7 @@ fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
 /// its name.
 pub(crate) fn is_reserved(word: &str) -> bool {
     matches!(word, CHOSEN | "others" | "other-masters")
-        || group(word, Roles::new(|_| true)).is_some()
+        || group(word, Roles::new(|_| true, false)).is_some()
         || Part::of(word).is_some()
 }
 

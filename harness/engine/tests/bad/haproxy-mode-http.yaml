@@ -1,6 +1,6 @@
 name: haproxy-mode-http
 topology:
   extends: stacked-3
-  load-balancer: { template: templates/mode-http.cfg }
+  load-balancer: { haproxy: templates/mode-http.cfg }
 steps:
   - kill: master1

@@ -1,5 +1,5 @@
 name: x
 topology:
   extends: stacked-3
-  load-balancer: { template: templates/nowhere.cfg }
+  load-balancer: { haproxy: templates/nowhere.cfg }
 steps: [{ hold: 1s }]

@@ -1,5 +1,5 @@
 name: x
 topology:
   extends: stacked-3
-  load-balancer: { template: templates/syntax.cfg }
+  load-balancer: { haproxy: templates/syntax.cfg }
 steps: [{ hold: 1s }]

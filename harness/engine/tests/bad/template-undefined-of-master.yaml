@@ -1,5 +1,5 @@
 name: x
 topology:
   extends: stacked-3
-  load-balancer: { template: templates/undefined-of-master.cfg }
+  load-balancer: { haproxy: templates/undefined-of-master.cfg }
 steps: [{ hold: 1s }]

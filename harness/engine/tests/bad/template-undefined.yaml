@@ -1,5 +1,5 @@
 name: x
 topology:
   extends: stacked-3
-  load-balancer: { template: templates/undefined.cfg }
+  load-balancer: { haproxy: templates/undefined.cfg }
 steps: [{ hold: 1s }]

@@ -1,14 +1,16 @@
-//! Starts HAProxy in front of the API servers, and keepalived if there are several balancers. Or
+//! Starts HAProxy or nginx in front of the API servers, and keepalived if they share an address. Or
 //! kube-vip instead of both.
 
 use std::path::Path;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use minijinja::context;
 
 use super::context::{Provisioner, Result};
-use crate::haproxy::Haproxy;
+use crate::balancer::{ConfigFile, INTERFACE};
 use crate::model::Machine;
+use crate::template::render;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -17,45 +19,90 @@ pub(super) async fn start(provisioner: &Provisioner) -> Result {
     if let Some(program) = &provisioner.recipe.load_balancer.kube_vip {
         return kube_vip(provisioner, provisioner.first_master(), program).await;
     }
-    let balancers = || provisioner.topology.balancers();
-    let start_one = async |balancer: &Machine| {
+    let start_one = async |machine: &Machine| {
+        let files = &provisioner.balancer.files[&machine.name];
+        let explain = |message: String, file: &ConfigFile| file.explain(&message);
         let work = |_| async {
-            let Haproxy { text, port, .. } = &provisioner.haproxy;
-            provisioner
-                .upload(balancer, "/etc/haproxy/haproxy.cfg", "644", text)
-                .await?;
-            let script = include_str!("balancer.sh");
-            provisioner
-                .script(balancer, "balancer", script, &[&port.to_string()])
-                .await?;
-            if let Some(address) = provisioner.topology.virtual_address() {
-                let address = format!("{address}/{}", provisioner.topology.network.prefix_len());
-                let others = balancers()
-                    .filter(|other| other.name != balancer.name)
-                    .map(|other| other.ip.to_string());
-                let args: Vec<String> = [address, balancer.ip.to_string()]
-                    .into_iter()
-                    .chain(others)
-                    .collect();
-                let args: Vec<&str> = args.iter().map(String::as_str).collect();
-                provisioner
-                    .script(balancer, "keepalived", include_str!("keepalived.sh"), &args)
-                    .await?;
-            }
-            Ok(())
+            let started = start_on(provisioner, machine, files).await;
+            started.map_err(|error| files.iter().fold(error.to_string(), explain).into())
         };
         provisioner
-            .step("start the balancer", Some(balancer), DEADLINE, work)
+            .step("start the balancer", Some(machine), DEADLINE, work)
             .await
     };
-    try_join_all(balancers().map(start_one)).await.map(drop)
+    try_join_all(provisioner.topology.balancers().map(start_one)).await?;
+    detour(provisioner, "begin", "reach the API at the first master").await
 }
 
-/// Starts kube-vip on the masters that have joined. Before, they had no API server that could
-/// answer at the virtual address.
+async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigFile]) -> Result {
+    let program = provisioner.balancer.program.as_str();
+    for ConfigFile { path, text, .. } in files {
+        let text = match text.contains(INTERFACE) {
+            true => text.replace(INTERFACE, &interface(provisioner, machine).await?),
+            false => text.clone(),
+        };
+        let mode = if text.starts_with("#!") { "755" } else { "644" };
+        provisioner.upload(machine, path, mode, &text).await?;
+    }
+    confine(provisioner, machine, program).await?;
+    let args = [program, &provisioner.balancer.port.to_string()];
+    provisioner
+        .script(machine, "balancer", include_str!("balancer.sh"), &args)
+        .await?;
+    if provisioner.topology.virtual_address().is_some() {
+        confine(provisioner, machine, "keepalived").await?;
+        provisioner
+            .script(machine, "keepalived", include_str!("keepalived.sh"), &[])
+            .await?;
+    }
+    Ok(())
+}
+
+/// The name of a machine's interface on the private network.
+async fn interface(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
+    let address = machine.ip.to_string();
+    let ssh = provisioner.fleet.ssh(&machine.name)?;
+    let show = ssh.command(["ip", "-o", "-4", "address", "show", "to", &address]);
+    let shown = show.output().await?.stdout;
+    let name = shown.split_whitespace().nth(1);
+    Ok(name
+        .ok_or(format!("no interface has the address {address}"))?
+        .to_owned())
+}
+
+/// Keeps a unit inside of the cluster.
+async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Result {
+    let values = context! {
+        unit,
+        program => provisioner.balancer.program.as_str(),
+        network => provisioner.topology.network.to_string(),
+        pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
+    };
+    let text = render(include_str!("balancer-unit.conf"), values)?;
+    let path = format!("/etc/systemd/system/{unit}.service.d/quorate-{unit}.conf");
+    provisioner.upload(machine, &path, "644", &text).await
+}
+
+/// Begins or ends the detour of the masters that join, if all nodes reach the API at localhost.
+async fn detour(provisioner: &Provisioner, verb: &str, title: &str) -> Result {
+    if !provisioner.topology.has_local_balancers() {
+        return Ok(());
+    }
+    let first = provisioner.first_master().ip.to_string();
+    let on = async |master: &Machine| {
+        let args = [verb, &master.ip.to_string(), &first];
+        let work = |_| provisioner.script(master, "detour", include_str!("detour.sh"), &args);
+        provisioner.step(title, Some(master), DEADLINE, work).await
+    };
+    let others = provisioner.topology.masters().skip(1);
+    try_join_all(others.map(on)).await.map(drop)
+}
+
+/// Does what needs an API server on the masters that have joined: starts kube-vip there, or ends
+/// their detour.
 pub(super) async fn extend(provisioner: &Provisioner) -> Result {
     let Some(program) = &provisioner.recipe.load_balancer.kube_vip else {
-        return Ok(());
+        return detour(provisioner, "end", "reach the API at localhost").await;
     };
     let others = provisioner.topology.masters().skip(1);
     try_join_all(others.map(|master| kube_vip(provisioner, master, program)))

@@ -1,15 +1,21 @@
 #!/usr/bin/env bash
-# Starts HAProxy and waits until it listens: balancer.sh PORT
+# Checks the configuration of a balancer, starts it, and waits until it listens: balancer.sh haproxy|nginx PORT
 set -euo pipefail
-haproxy -c -f /etc/haproxy/haproxy.cfg
-# Folders that exist on the user's balancer. The check does not miss them, but HAProxy would not start.
-awk '$1 == "chroot" { print $2 } $1 " " $2 == "stats socket" && $3 ~ /^\// { sub("/[^/]*$", "", $3); print $3 }' /etc/haproxy/haproxy.cfg |
-  while read -r folder; do mkdir -p "$folder"; done
-systemctl enable --quiet haproxy
-systemctl restart haproxy
+program=$1 port=$2
+case $program in
+haproxy)
+  haproxy -c -f /etc/haproxy/haproxy.cfg
+  # Folders that exist on the user's balancer. The check does not miss them, but HAProxy would not start.
+  awk '$1 == "chroot" { print $2 } $1 " " $2 == "stats socket" && $3 ~ /^\// { sub("/[^/]*$", "", $3); print $3 }' /etc/haproxy/haproxy.cfg |
+    while read -r folder; do mkdir -p "$folder"; done
+  ;;
+nginx) nginx -t ;;
+esac
+systemctl enable --quiet "$program"
+systemctl restart "$program"
 for _ in $(seq 50); do
-  if ss -Hltn "sport = :$1" | grep -q .; then exit 0; fi
+  if ss -Hltn "sport = :$port" | grep -q .; then exit 0; fi
   sleep 0.1
 done
-echo "HAProxy does not listen on port $1" >&2
+echo "$program does not listen on port $port" >&2
 exit 1

@@ -3,7 +3,7 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::Access;
 use crate::artifact::NodeImage;
+use crate::balancer::Balancer;
 use crate::event::{FileRole, Phase, Verdict};
-use crate::haproxy::Haproxy;
 use crate::machine::Fleet;
 use crate::model::Release;
 use crate::model::{API_PORT, Machine, Recipe, Topology};
@@ -31,7 +31,7 @@ pub struct Provisioner {
     /// What is installed on them.
     pub recipe: Recipe,
     /// The configuration of the balancer.
-    pub haproxy: Haproxy,
+    pub balancer: Balancer,
     /// Its machines.
     pub fleet: Arc<Fleet>,
     /// The software for the machines.
@@ -85,6 +85,9 @@ impl Provisioner {
 
     /// The address of the API for clients.
     pub(super) fn api_address(&self) -> SocketAddrV4 {
+        if self.topology.has_local_balancers() {
+            return SocketAddrV4::new(Ipv4Addr::LOCALHOST, API_PORT);
+        }
         let balancer = self
             .topology
             .balancers()
@@ -93,7 +96,7 @@ impl Provisioner {
         let port = if self.recipe.load_balancer.kube_vip.is_some() {
             API_PORT
         } else {
-            self.haproxy.port
+            self.balancer.port
         };
         SocketAddrV4::new(self.topology.virtual_address().unwrap_or(balancer.ip), port)
     }

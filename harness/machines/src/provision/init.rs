@@ -38,6 +38,10 @@ pub(super) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
             &provisioner.access.kubeconfig(),
             &only_certificates(&kubeconfig)?,
         )?;
+        if provisioner.topology.has_local_balancers() {
+            let server = (machine.ip, provisioner.topology.api_port());
+            provisioner.access.use_server(server.into())?;
+        }
         if !provisioner.topology.external_etcd() {
             fetch_etcd_credentials(provisioner, machine).await?;
         }

@@ -28,7 +28,8 @@ enter)
   join=$!
   # Since 1.33, kubelet uses the API server of its own master, and kubeadm waits for kubelet. After its failed attempts, kubelet would try
   # again only up to 40 s later.
-  api=https://127.0.0.1:6443/readyz
+  # Connections to 127.0.0.1 may take a detour to the first master.
+  api=https://127.0.0.2:6443/readyz
   until curl --insecure --silent --fail --max-time 5 --output /dev/null "$api" || ! kill -0 "$join" 2> /dev/null; do sleep 0.2; done
   systemctl restart kubelet
   wait "$join"

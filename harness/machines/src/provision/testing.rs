@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::context::{Provisioner, Secrets};
 use crate::access::Access;
 use crate::artifact::{Kubernetes, NodeImage, Programs, Software};
-use crate::haproxy::Haproxy;
+use crate::balancer::Balancer;
 use crate::machine::Fleet;
 use crate::machine::providers;
 use crate::machine::site::{Site, VmBox};
@@ -72,7 +72,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     };
     let recipe = topology.recipe().expect("Quorate builds it").clone();
     Provisioner {
-        haproxy: Haproxy::of(&topology, &recipe.load_balancer)
+        balancer: Balancer::of(&topology, &recipe.load_balancer)
             .expect("the built-in configuration is valid"),
         recipe,
         topology,

@@ -1,4 +1,4 @@
-//! The names of watches and clients in events.
+//! The names of watches, clients and settings in events.
 
 /// The watch of nodes.
 pub const NODES: &str = "nodes";
@@ -14,3 +14,7 @@ pub const PODS: &str = "pods";
 pub const API: &str = "the API";
 /// The client that writes to the API.
 pub const WRITES: &str = "writes to the API";
+/// The setting of the load balancer with the scripts that the user's keepalived tracks.
+pub const KEEPALIVED_TRACKS: &str = "keepalived.tracks";
+/// Its value if there are none.
+pub const NOTHING: &str = "nothing";

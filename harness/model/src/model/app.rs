@@ -19,6 +19,8 @@ pub enum App {
     ReusedConnection,
     /// Asks the API through the Service `kubernetes`, from a pod on this machine.
     ApiFromPod(MachineName),
+    /// Asks the API from this machine, through its own balancer.
+    ApiFromWorker(MachineName),
     /// Uses an application from a pod on this machine.
     FromPod(Box<App>, MachineName),
 }
@@ -33,10 +35,11 @@ impl App {
             .unwrap_or_default()
     }
 
-    /// The machine whose pod sends the requests, from the text that identifies an application in
+    /// The machine that sends the requests, or whose pod does, from the text that identifies an application in
     /// events.
     pub(crate) fn sender(text: &str) -> Option<&str> {
         text.rsplit_once(" from a pod on ")
+            .or_else(|| text.rsplit_once(" through the balancer on "))
             .map(|(_, machine)| machine)
     }
 
@@ -44,7 +47,7 @@ impl App {
     pub fn address(&self) -> &str {
         match self {
             Self::Http(address) | Self::Tcp(address) | Self::Lookup(address) => address,
-            Self::ReusedConnection | Self::ApiFromPod(_) => "",
+            Self::ReusedConnection | Self::ApiFromPod(_) | Self::ApiFromWorker(_) => "",
             Self::FromPod(app, _) => app.address(),
         }
     }
@@ -57,6 +60,7 @@ impl fmt::Display for App {
             Self::Lookup(name) => write!(f, "the lookup of {name}"),
             Self::ReusedConnection => f.write_str("the API over a reused connection"),
             Self::ApiFromPod(machine) => write!(f, "the API from a pod on {machine}"),
+            Self::ApiFromWorker(machine) => write!(f, "the API through the balancer on {machine}"),
             Self::FromPod(app, machine) => write!(f, "{app} from a pod on {machine}"),
         }
     }

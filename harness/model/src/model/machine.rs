@@ -57,7 +57,7 @@ named! {
     /// The role of a machine.
     #[derive(Hash)]
     pub enum Role {
-        /// HAProxy in front of the API servers.
+        /// HAProxy or nginx in front of the API servers.
         Balancer = "balancer",
         /// A control plane node, with an etcd member unless etcd has its own machines.
         Master = "master",
@@ -95,11 +95,14 @@ pub struct Roles {
 
 impl Roles {
     /// `exists` says whether the cluster has a machine with a role.
-    pub fn new(exists: impl Fn(Role) -> bool) -> Self {
+    pub fn new(exists: impl Fn(Role) -> bool, balancers_on_workers: bool) -> Self {
         let or_master = |role| if exists(role) { role } else { Role::Master };
         Self {
             etcd: or_master(Role::Etcd),
-            balancer: or_master(Role::Balancer),
+            balancer: match balancers_on_workers {
+                true => Role::Worker,
+                false => or_master(Role::Balancer),
+            },
         }
     }
 }

@@ -19,8 +19,11 @@ named! {
         Kubelet = "kubelet",
         /// The container runtime, a systemd unit on nodes and etcd machines.
         Containerd = "containerd",
-        /// A systemd unit on the balancers, or on the masters if there are none.
+        /// A systemd unit on the machines with a balancer. In a cluster that Quorate builds with
+        /// nginx, it stands for nginx.
         Haproxy = "haproxy",
+        /// The same, if the cluster has nginx instead of HAProxy.
+        Nginx = "nginx",
     }
 }
 
@@ -41,6 +44,11 @@ impl Service {
         Self::WORDS.iter().map(|(_, service)| *service).collect()
     }
 
+    /// Whether it passes connections on to the API servers.
+    pub fn is_balancer(self) -> bool {
+        matches!(self, Self::Haproxy | Self::Nginx)
+    }
+
     /// What runs it in a cluster of kubeadm.
     pub fn keeper(self) -> Keeper {
         match self {
@@ -48,7 +56,7 @@ impl Service {
             | Self::KubeApiserver
             | Self::KubeControllerManager
             | Self::KubeScheduler => Keeper::StaticPod,
-            Self::Kubelet | Self::Containerd | Self::Haproxy => Keeper::Unit,
+            Self::Kubelet | Self::Containerd | Self::Haproxy | Self::Nginx => Keeper::Unit,
         }
     }
 
@@ -61,7 +69,8 @@ impl Service {
                 &[Role::Master, Role::Worker, Role::Etcd]
             }
             Self::Kubelet | Self::Containerd => &[Role::Master, Role::Worker],
-            Self::Haproxy if roles.balancer == Role::Balancer => &[Role::Balancer],
+            _ if self.is_balancer() && roles.balancer == Role::Balancer => &[Role::Balancer],
+            _ if self.is_balancer() && roles.balancer == Role::Worker => &[Role::Worker],
             _ => &[Role::Master],
         }
     }

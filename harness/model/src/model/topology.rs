@@ -10,7 +10,7 @@ use ipnet::Ipv4Net;
 use super::named::named;
 use super::{
     Adaptation, Attachment, Kubeadm, KubernetesVersion, Layout, LocalImage, Machine, MachineName,
-    NetworkPlugin, Role, Roles, Workload,
+    NetworkPlugin, Role, Roles, Service, Workload,
 };
 use crate::source::Source;
 
@@ -109,7 +109,13 @@ impl Topology {
 
     /// Which machines run etcd and the balancers.
     pub fn roles(&self) -> Roles {
-        Roles::new(|role| self.of_role(role).next().is_some())
+        let exists = |role| self.of_role(role).next().is_some();
+        Roles::new(exists, self.has_local_balancers())
+    }
+
+    /// Whether every node reaches the API at localhost: workers through their own balancers.
+    pub fn has_local_balancers(&self) -> bool {
+        self.recipe().is_some_and(|it| it.load_balancer.on_workers)
     }
 
     /// Whether etcd has its own machines.
@@ -179,7 +185,7 @@ impl Topology {
     }
 
     /// The machines in front of the API servers, which share the virtual address if there is one.
-    /// They may be the masters.
+    /// They may be the masters or the workers.
     pub fn balancers(&self) -> impl Iterator<Item = &Machine> {
         self.of_role(self.roles().balancer)
     }
@@ -251,10 +257,34 @@ impl Kubernetes {
 pub struct LoadBalancer {
     /// HAProxy's settings, by the names of the template's variables.
     pub settings: minijinja::Value,
-    /// A custom template for HAProxy's configuration.
-    pub template: Option<Arc<Source>>,
+    /// HAProxy or nginx.
+    pub program: Service,
+    /// The user's configuration of that program.
+    pub file: Option<Arc<Source>>,
+    /// The user's configuration of keepalived: one file for all balancers, or one for each.
+    pub keepalived: Vec<KeepalivedFile>,
+    /// Whether each worker has its own balancer, and each master uses its own API server.
+    pub on_workers: bool,
     /// The program of kube-vip on this host, if that takes the place of HAProxy and keepalived.
     pub kube_vip: Option<PathBuf>,
+}
+
+impl LoadBalancer {
+    /// All files of the user.
+    pub fn files(&self) -> impl Iterator<Item = &Arc<Source>> {
+        let keepalived = self.keepalived.iter();
+        let keepalived = keepalived.flat_map(|it| [&it.file].into_iter().chain(&it.scripts));
+        self.file.iter().chain(keepalived)
+    }
+}
+
+/// A configuration of keepalived.
+#[derive(Debug, Clone)]
+pub struct KeepalivedFile {
+    /// The file.
+    pub file: Arc<Source>,
+    /// The scripts beside it that it names.
+    pub scripts: Vec<Arc<Source>>,
 }
 
 #[cfg(test)]

@@ -7,8 +7,9 @@ use jiff::Timestamp;
 
 use super::span::Fault;
 use super::summary::Summary;
-use crate::event::{Crash, Event, Verdict, What};
+use crate::event::{Crash, Event, Verdict, What, names};
 use crate::history::History;
+use crate::model::Service;
 
 /// How many crashes are shown besides the cause.
 const CRASHES: usize = 2;
@@ -217,7 +218,34 @@ impl<'a> Symptom<'a> {
         let active = self.active();
         let steps = active.chunk_by(|one, other| one.step == other.step);
         let steps: Vec<String> = steps.map(|faults| self.describe(faults)).collect();
-        (!steps.is_empty()).then(|| steps.join("; ") + &self.quorum())
+        (!steps.is_empty()).then(|| steps.join("; ") + &self.quorum() + &self.kept_address())
+    }
+
+    /// Says if the virtual address stayed on a machine whose balancer was stopped.
+    fn kept_address(&self) -> String {
+        let history = History::of(self.events.iter().filter(|event| event.at <= self.at));
+        let kept = history.addressed.iter().find(|(machine, held)| {
+            let mut faults = history.active_faults(machine);
+            ***held && faults.any(|it| it.verb.service().is_some_and(Service::is_balancer))
+        });
+        let Some((machine, _)) = kept else {
+            return String::new();
+        };
+        let tracks = self.events.iter().find_map(|event| match &event.what {
+            What::Settings { settings } => {
+                settings.get(&format!("load-balancer.{}", names::KEEPALIVED_TRACKS))
+            }
+            _ => None,
+        });
+        let why = match tracks.map(String::as_str) {
+            Some(names::NOTHING) => {
+                ", because keepalived does not watch the balancer: it has no `track_script`"
+                    .to_owned()
+            }
+            Some(scripts) => format!(", although keepalived tracks {scripts}"),
+            None => String::new(),
+        };
+        format!(": {machine} kept the virtual address{why}")
     }
 
     /// The latest fault that has ended, if the trouble began with it, or else if the failure is

@@ -1,4 +1,4 @@
 name: fuzz
-topology: { extends: stacked-3, load-balancer: { template: haproxy.cfg } }
+topology: { extends: stacked-3, load-balancer: { haproxy: haproxy.cfg } }
 steps:
   - hold: 1s

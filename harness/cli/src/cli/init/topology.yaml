@@ -6,7 +6,7 @@ machines:
   master2:  { role: master, ip: 172.27.11.20, memory: 2GiB, cpus: 2 }
   master3:  { role: master, ip: 172.27.11.30, memory: 2GiB, cpus: 2 }
 # kubernetes: { version: "1.34" }   # default: 1.37, or 1.34 or 1.20.2 if it cannot be downloaded
-load-balancer:                      # how the balancer checks the API servers; or `template: FILE` with your own configuration
+load-balancer:                      # how the balancer checks the API servers; or `haproxy: FILE` with your own configuration
   check: tcp
   fall: 3
   rise: 2

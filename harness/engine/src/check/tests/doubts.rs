@@ -249,3 +249,29 @@ fn most_checks_have_no_details() {
         None
     );
 }
+
+#[test]
+fn with_local_balancers_the_api_is_reachable_only_if_every_worker_reaches_it() {
+    let file = Path::new("../../scenarios/topologies/stacked-3-local-balancers.yaml");
+    let local = load_topology(Some(file), &LoadOptions::default()).unwrap();
+    let answer = |worker: &str, ok: bool| crate::event::What::AppSample {
+        app: format!("the API through the balancer on {worker}"),
+        ok,
+        latency_ms: 0.0,
+        error: (!ok).then(|| "refused".to_owned()),
+    };
+    let story = Story::default()
+        .samples(10..12, true)
+        .add(12.0, answer("worker1", true));
+    let judged = |story: Story| judge(&Check::new(ApiIs::Reachable), &local, &story.0, 10.0);
+    assert!(matches!(judged(story.clone()), Judgement::Unknown(_)));
+    assert_eq!(
+        judged(story.clone().add(12.0, answer("worker2", true))),
+        Judgement::True
+    );
+    let reason = "the API does not answer through the balancer on worker2: refused";
+    assert_eq!(
+        judged(story.add(12.0, answer("worker2", false))),
+        Judgement::False(reason.to_owned())
+    );
+}

@@ -302,3 +302,36 @@ fn a_crash_in_an_old_log_can_be_read() {
         What::Crash(Crash { restarts: None, .. })
     ));
 }
+
+#[test]
+fn the_cause_says_why_the_virtual_address_stayed_with_a_stopped_balancer() {
+    let stop = Verb::StopService {
+        service: Service::Haproxy,
+    };
+    for (holder, tracks, end) in [
+        ("master1", "nothing", "it has no `track_script`"),
+        ("master1", "check", "although keepalived tracks check"),
+        ("master2", "nothing", "s)"),
+    ] {
+        let mut log = log(&[(50.0, stop.clone(), "master1")]);
+        let setting = (
+            "load-balancer.keepalived.tracks".to_owned(),
+            tracks.to_owned(),
+        );
+        log.add(
+            1.0,
+            What::Settings {
+                settings: [setting].into(),
+            },
+        );
+        log.add(
+            55.0,
+            What::VirtualAddress {
+                machine: holder.to_owned(),
+                held: true,
+            },
+        );
+        let cause = failed(log, API).cause.unwrap();
+        assert!(cause.ends_with(end), "{cause}");
+    }
+}

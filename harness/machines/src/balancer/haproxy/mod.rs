@@ -1,15 +1,13 @@
-//! The configuration of HAProxy: Quorate's own, or a file of the user that was written for another
-//! cluster.
-//!
-//! Such a file keeps its behavior, but the masters of this cluster take the place of its API
-//! servers. It reaches no other machine: what else it names outside the cluster becomes this
-//! machine itself.
+//! Adapts a configuration of HAProxy. It keeps all lines, but the masters of this cluster take the
+//! place of its API servers, and what else it names outside the cluster becomes this machine itself.
+
+mod addresses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::Ipv4Net;
@@ -17,69 +15,43 @@ use jiff::SpanRelativeTo;
 use jiff::fmt::friendly::SpanParser;
 use minijinja::context;
 
+use super::draft::{Draft, Refusal};
+use super::{Proxy, default_port, listens_on, port, tags};
 use crate::model::{API_PORT, LoadBalancer, Machine, Role, Topology};
 use crate::problem::Problem;
-use crate::source::MAX_BYTES;
+use crate::source::{MAX_BYTES, Source};
 use crate::text::{format_duration, format_size};
 
-mod tags;
+pub(super) const DEFAULT: &str = include_str!("default.cfg");
 
-/// A configuration that works in a cluster.
-#[derive(Debug, Clone)]
-pub struct Haproxy {
-    /// The text of the file.
-    pub text: String,
-    /// The port on which clients reach the API.
-    pub port: u16,
-    /// What it does with API servers.
-    pub behavior: Behavior,
-}
-
-/// Why a configuration cannot work.
-#[derive(Debug, thiserror::Error)]
-pub enum BadHaproxy {
-    /// The template cannot be rendered.
-    #[error(transparent)]
-    Template(#[from] minijinja::Error),
-    /// A tag of the template is not supported.
-    #[error("{problem}")]
-    Tag {
-        /// The bytes of the template.
-        range: Range<usize>,
-        /// What is wrong, and the fix.
-        problem: Problem,
-    },
-    /// The rendered configuration cannot be used.
-    #[error("{problem}")]
-    Config {
-        /// The line of the rendered file, from 0.
-        line: usize,
-        /// What is wrong, and the fix.
-        problem: Problem,
-    },
+/// Why a line cannot work.
+struct BadLine {
+    /// The line of the rendered file, from 0.
+    at: usize,
+    problem: Problem,
 }
 
 /// The settings with which HAProxy uses API servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Behavior {
+struct Behavior {
     /// How it checks a server. Without a check, it never notices a dead one.
-    pub check: Option<String>,
+    check: Option<String>,
     /// The algorithm that chooses an API server, such as `roundrobin`.
-    pub balance: String,
+    balance: String,
     /// How often it tries to connect again.
-    pub retries: u32,
+    retries: u32,
     /// Whether the last of these tries goes to another server.
-    pub redispatches: bool,
+    redispatches: bool,
     /// The pause between two checks, and between two checks of a server that has begun to fail.
-    pub pauses: [Duration; 2],
+    pauses: [Duration; 2],
     /// The checks in a row that must fail before it stops using a server.
-    pub fall: u32,
+    fall: u32,
     /// The checks in a row that must succeed before it uses the server again.
-    pub rise: u32,
+    rise: u32,
     /// How long a check waits for a server that does not answer.
-    pub(crate) patience: Duration,
+    patience: Duration,
     /// The timeouts by name. Without one, HAProxy waits for ever.
-    pub timeouts: BTreeMap<&'static str, Duration>,
+    timeouts: BTreeMap<&'static str, Duration>,
 }
 
 const TIMEOUTS: [&str; 3] = ["client", "connect", "server"];
@@ -87,179 +59,85 @@ const TIMEOUTS: [&str; 3] = ["client", "connect", "server"];
 /// The longest line in bytes. The line of a server is copied for each master.
 const LONGEST_LINE: usize = 16 << 10;
 
-impl Haproxy {
-    /// The configuration for the balancer of a cluster.
-    pub fn of(topology: &Topology, settings: &LoadBalancer) -> Result<Self, BadHaproxy> {
-        let own = settings
-            .template
-            .as_ref()
-            .map(|template| template.text.as_str());
-        let text = tags::render(
-            own.unwrap_or(include_str!("default.cfg")),
-            variables(topology, settings),
-        )?;
-        check_size(&text)?;
-        // Only OpenSSL of Fedora and its relatives has this profile.
-        let text = &text.replace("PROFILE=SYSTEM", "DEFAULT");
-        let sections = sections(text);
-        check_keywords(&sections)?;
-        check_names(&sections)?;
-        let api = api_servers(&sections)?;
-        let frontend = frontend(&sections, api)?;
-        let port = check_frontend(frontend, api, topology)?;
-        check_values(&sections)?;
-        check_servers(&sections, api)?;
-        let mut changed = moved_lines(&sections, frontend, topology);
-        changed.extend(master_lines(api, topology));
-        let lines = text
-            .lines()
-            .enumerate()
-            .map(|(at, line)| changed.get(&at).map_or(line, String::as_str));
-        let text = lines.map(|line| format!("{line}\n")).collect();
-        Ok(Self {
-            text,
-            port,
-            behavior: Behavior::of(frontend, api),
-        })
-    }
+pub(super) fn adapt(
+    source: &Arc<Source>,
+    topology: &Topology,
+    settings: &LoadBalancer,
+) -> Result<Proxy, Refusal> {
+    let text = tags::render(source, &variables(topology, settings))?;
+    // Only OpenSSL of Fedora and its relatives has this profile.
+    let text = &text.replace("PROFILE=SYSTEM", "DEFAULT");
+    let mut draft = Draft::rendered(source, text);
+    let refuse = |BadLine { at, problem }| {
+        let range = lines(text).nth(at).map(|(range, _)| range);
+        draft.refuse(&range.unwrap_or_default(), problem.what, problem.fix)
+    };
+    check_size(text).map_err(refuse)?;
+    let sections = sections(text);
+    let (frontend, api, port) = check(&sections, topology).map_err(refuse)?;
+    addresses::adapt(&sections, frontend, api, topology, &mut draft);
+    let binds = sections.iter().flat_map(|section| section.all(&["bind"]));
+    let behavior = Behavior::of(frontend, api);
+    Ok(Proxy {
+        file: draft.finish("/etc/haproxy/haproxy.cfg"),
+        port,
+        ports: binds.flat_map(ports).collect(),
+        behavior: behavior.to_string(),
+        settings: behavior.settings(),
+        balance: behavior.balance,
+    })
+}
+
+/// Fails if the file cannot work. Returns the sections with the clients and with the servers of
+/// the API, and the port for the clients.
+fn check<'a, 'b>(
+    sections: &'a [Section<'b>],
+    topology: &Topology,
+) -> Result<(&'a Section<'b>, &'a Section<'b>, u16), BadLine> {
+    check_keywords(sections)?;
+    check_names(sections)?;
+    let api = api_servers(sections)?;
+    let frontend = frontend(sections, api)?;
+    let port = check_frontend(frontend, api, topology)?;
+    check_values(sections)?;
+    check_servers(sections, api)?;
+    addresses::check(sections, api)?;
+    Ok((frontend, api, port))
 }
 
 /// The variables of the template.
-pub fn variables(topology: &Topology, settings: &LoadBalancer) -> minijinja::Value {
+fn variables(topology: &Topology, settings: &LoadBalancer) -> minijinja::Value {
     let master =
         |master: &Machine| context! { name => master.name.as_str(), ip => master.ip.to_string() };
     context! {
-        address => listens_on(topology).to_string(),
+        address => listens_on(topology).0.to_string(),
         port => default_port(topology),
         masters => topology.masters().map(master).collect::<Vec<_>>(),
         ..settings.settings.clone()
     }
 }
 
-/// The address for the clients of the API. A balancer without the virtual address could not listen
-/// on it.
-fn listens_on(topology: &Topology) -> Ipv4Addr {
-    let balancer = topology
-        .of_role(Role::Balancer)
-        .next()
-        .filter(|_| topology.virtual_address().is_none());
-    balancer.map_or(Ipv4Addr::UNSPECIFIED, |balancer| balancer.ip)
+/// Each line without the space around it, and its bytes.
+fn lines(text: &str) -> impl Iterator<Item = (Range<usize>, &str)> {
+    let mut end = 0;
+    text.split_inclusive('\n').map(move |line| {
+        end += line.len();
+        let start = end - line.trim_start().len();
+        (start..start + line.trim().len(), line.trim())
+    })
 }
 
-/// The port for the clients of the API. On a master, the API server has the usual one.
-fn default_port(topology: &Topology) -> u16 {
-    if topology.roles().balancer == Role::Master {
-        8443
-    } else {
-        API_PORT
-    }
-}
-
-/// The lines that name an address outside of the cluster, with one inside. By their numbers.
-fn moved_lines(
-    sections: &[Section<'_>],
-    frontend: &Section<'_>,
-    topology: &Topology,
-) -> BTreeMap<usize, String> {
-    let balancer = listens_on(topology);
-    let mut changed = BTreeMap::new();
-    for section in sections {
-        for ConfigLine { at, words } in &section.lines {
-            // The place of the address, and what takes the place of one outside.
-            let (place, own) = match words[0] {
-                "bind" if section.at == frontend.at => (1, balancer),
-                "bind" | "log" => (1, Ipv4Addr::LOCALHOST),
-                "server" | "peer" | "mailer" | "nameserver" => (2, Ipv4Addr::LOCALHOST),
-                _ => continue,
-            };
-            let Some(addresses) = words.get(place) else {
-                continue;
-            };
-            let mut moved: Vec<String> = addresses
-                .split(',')
-                .map(|address| moved(address, own, topology.network))
-                .collect();
-            moved.dedup();
-            let moved = moved.join(",");
-            if moved != *addresses {
-                // HAProxy may listen on the same port itself. Nothing listens on port 1.
-                let moved = if words[0] == "server" {
-                    "127.0.0.1:1"
-                } else {
-                    &moved
-                };
-                let mut words = words.clone();
-                words[place] = moved;
-                changed.insert(*at, format!("    {}", words.join(" ")));
-            }
-        }
-    }
-    changed
-}
-
-/// The lines of the API servers, with the masters of the cluster. None if one of the servers is a
-/// master already.
-fn master_lines(api: &Section<'_>, topology: &Topology) -> BTreeMap<usize, String> {
-    let masters: Vec<(&str, String)> = topology
-        .masters()
-        .map(|it| (it.name.as_str(), it.ip.to_string()))
-        .collect();
-    let mut servers: Vec<&ConfigLine<'_>> = api.servers().collect();
-    // An address can have a prefix such as `ipv4@`, and a port.
-    let is_master = |address: &str| {
-        address
-            .split(['@', ':'])
-            .any(|part| masters.iter().any(|(_, ip)| ip == part))
-    };
-    if servers.iter().any(|line| is_master(line.words[2])) {
-        return BTreeMap::new();
-    }
-    // Backup servers get the masters that are left.
-    servers.sort_by_key(|server| server.words.contains(&"backup"));
-    let last = servers.len() - 1;
-    let check_port = API_PORT.to_string();
-    let lines = servers
-        .iter()
-        .enumerate()
-        .map(|(index, ConfigLine { at, words })| {
-            // More masters than servers: the others get the settings of the last one.
-            let count = if index == last { masters.len() } else { 1 };
-            let line = |(nth, (name, ip)): (usize, &(&str, String))| {
-                let is_taken = servers.iter().any(|other| other.words[1] == *name);
-                let name = match nth {
-                    0 => words[1].to_owned(),
-                    _ => format!("{name}{}", if is_taken { "-again" } else { "" }),
-                };
-                let server = format!("{ip}:{API_PORT}");
-                let mut words = words.clone();
-                (words[1], words[2]) = (&name, &server);
-                // The address and the port for checks.
-                for (option, value) in [("addr", ip), ("port", &check_port)] {
-                    words
-                        .iter_mut()
-                        .skip_while(|word| **word != option)
-                        .nth(1)
-                        .into_iter()
-                        .for_each(|word| *word = value);
-                }
-                format!("    {}", words.join(" "))
-            };
-            let lines: Vec<String> = masters
-                .iter()
-                .skip(index)
-                .take(count)
-                .enumerate()
-                .map(line)
-                .collect();
-            (*at, lines.join("\n"))
-        });
-    lines.collect()
+/// The ports of a line `bind`.
+fn ports<'a>(bind: &ConfigLine<'a>) -> impl Iterator<Item = u16> + use<'a> {
+    let addresses = bind.words.get(1).copied().unwrap_or_default();
+    addresses.split(',').filter_map(port)
 }
 
 /// A line without its comment, as words.
 #[derive(Debug, Clone)]
 struct ConfigLine<'a> {
     at: usize,
+    range: Range<usize>,
     words: Vec<&'a str>,
 }
 
@@ -267,6 +145,8 @@ struct ConfigLine<'a> {
 #[derive(Debug)]
 struct Section<'a> {
     at: usize,
+    /// The bytes of its first line.
+    range: Range<usize>,
     kind: &'a str,
     name: &'a str,
     lines: Vec<ConfigLine<'a>>,
@@ -283,7 +163,7 @@ fn begins_section(word: &str) -> bool {
 fn sections(text: &str) -> Vec<Section<'_>> {
     let mut sections: Vec<Section<'_>> = Vec::new();
     let mut defaults: Rc<[ConfigLine<'_>]> = Rc::default();
-    for (at, line) in text.lines().enumerate() {
+    for (at, (range, line)) in lines(text).enumerate() {
         let words = line
             .split_whitespace()
             .take_while(|word| !word.starts_with('#'));
@@ -296,6 +176,7 @@ fn sections(text: &str) -> Vec<Section<'_>> {
             }
             sections.push(Section {
                 at,
+                range,
                 kind,
                 name,
                 lines: Vec::new(),
@@ -303,7 +184,7 @@ fn sections(text: &str) -> Vec<Section<'_>> {
             });
         } else if let Some(section) = sections.last_mut() {
             // HAProxy itself refuses a line outside of a section.
-            section.lines.push(ConfigLine { at, words });
+            section.lines.push(ConfigLine { at, range, words });
         }
     }
     sections
@@ -353,20 +234,20 @@ impl<'a> Section<'a> {
     }
 }
 
-fn bad(line: usize, problem: impl Into<String>, fix: impl Into<String>) -> BadHaproxy {
-    BadHaproxy::Config {
-        line,
+fn bad(at: usize, problem: impl Into<String>, fix: impl Into<String>) -> BadLine {
+    BadLine {
+        at,
         problem: Problem::new(problem.into(), fix.into()),
     }
 }
 
 /// Fails if there is such a line.
-fn refuse(line: Option<&ConfigLine<'_>>, problem: &str, fix: &str) -> Result<(), BadHaproxy> {
+fn refuse(line: Option<&ConfigLine<'_>>, problem: &str, fix: &str) -> Result<(), BadLine> {
     line.map_or(Ok(()), |line| Err(bad(line.at, problem, fix)))
 }
 
 /// The section with the API servers: those with their usual port, or the only servers.
-fn api_servers<'a, 'b>(sections: &'a [Section<'b>]) -> Result<&'a Section<'b>, BadHaproxy> {
+fn api_servers<'a, 'b>(sections: &'a [Section<'b>]) -> Result<&'a Section<'b>, BadLine> {
     let mut balanced = sections
         .iter()
         .filter(|section| section.servers().next().is_some());
@@ -393,7 +274,7 @@ fn api_servers<'a, 'b>(sections: &'a [Section<'b>]) -> Result<&'a Section<'b>, B
 fn frontend<'a, 'b>(
     sections: &'a [Section<'b>],
     api: &'a Section<'b>,
-) -> Result<&'a Section<'b>, BadHaproxy> {
+) -> Result<&'a Section<'b>, BadLine> {
     if api.kind == "listen" {
         return Ok(api);
     }
@@ -431,7 +312,7 @@ fn check_frontend(
     frontend: &Section<'_>,
     api: &Section<'_>,
     topology: &Topology,
-) -> Result<u16, BadHaproxy> {
+) -> Result<u16, BadLine> {
     let network = topology.network;
     let fix = format!("write `bind *:{}`", default_port(topology));
     for section @ Section { kind, name, .. } in [frontend, api] {
@@ -454,10 +335,8 @@ fn check_frontend(
         problem,
         "remove this line",
     )?;
-    let ports = frontend.all(&["bind"]).flat_map(|line| {
-        let addresses = line.words.get(1).copied().unwrap_or_default().split(',');
-        addresses.filter_map(port).map(move |port| (line, port))
-    });
+    let binds = frontend.all(&["bind"]);
+    let ports = binds.flat_map(|line| ports(line).map(move |port| (line, port)));
     // The others may belong to something else.
     let Some((line, port)) = ports.min_by_key(|(_, port)| *port != API_PORT) else {
         let problem = format!("`{}` listens on no port", frontend.name);
@@ -469,6 +348,10 @@ fn check_frontend(
             format!("HAProxy runs on the masters, whose API servers use port {port}"),
             fix,
         ));
+    }
+    if port != API_PORT && topology.roles().balancer == Role::Worker {
+        let problem = format!("all nodes reach the API at port {API_PORT} of localhost");
+        return Err(bad(line.at, problem, fix));
     }
     let problem = "HAProxy terminates TLS here, so the API server does not see the certificates of its clients";
     refuse(
@@ -514,7 +397,7 @@ fn allow_list<'a, 'b>(section: &'a Section<'b>, network: Ipv4Net) -> Option<&'a 
 }
 
 /// Fails if the rendered file or one of its lines is too long.
-fn check_size(text: &str) -> Result<(), BadHaproxy> {
+fn check_size(text: &str) -> Result<(), BadLine> {
     // Rendering adds a newline.
     if text.len() as u64 > MAX_BYTES + 1 {
         let problem = format!(
@@ -538,8 +421,8 @@ fn check_size(text: &str) -> Result<(), BadHaproxy> {
 }
 
 /// Fails at a line that Quorate or HAProxy 2.6 does not support.
-fn check_keywords(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
-    for ConfigLine { at, words } in sections.iter().flat_map(|section| &section.lines) {
+fn check_keywords(sections: &[Section<'_>]) -> Result<(), BadLine> {
+    for ConfigLine { at, words, .. } in sections.iter().flat_map(|section| &section.lines) {
         if let Some((_, name)) = words.iter().find_map(|word| word.split_once("${")) {
             let name = name.split('}').next().unwrap_or_default();
             let problem =
@@ -569,7 +452,7 @@ fn check_keywords(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
 }
 
 /// Fails if two servers of a section, or two sections, have the same name.
-fn check_names(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
+fn check_names(sections: &[Section<'_>]) -> Result<(), BadLine> {
     let mut known = BTreeSet::new();
     for section in sections {
         // A frontend and a backend can share a name, and so can servers of different sections.
@@ -594,7 +477,7 @@ fn check_names(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
 }
 
 /// Fails if the masters would never count as alive, or nobody could use them.
-fn check_servers(sections: &[Section<'_>], api: &Section<'_>) -> Result<(), BadHaproxy> {
+fn check_servers(sections: &[Section<'_>], api: &Section<'_>) -> Result<(), BadLine> {
     refuse(
         api.server_with("ssl"),
         "HAProxy would wrap the TLS of its clients in its own, which API servers do not understand",
@@ -662,7 +545,7 @@ fn checks_without_tls(api: &Section<'_>) -> bool {
 }
 
 /// Fails if a duration cannot be read, or a file is not on the balancer of the test cluster.
-fn check_values(sections: &[Section<'_>]) -> Result<(), BadHaproxy> {
+fn check_values(sections: &[Section<'_>]) -> Result<(), BadLine> {
     const FILES: [&str; 5] = ["crt", "crt-list", "ca-file", "ca-verify-file", "crl-file"];
     for line in sections.iter().flat_map(|section| &section.lines) {
         let timeout = line
@@ -707,46 +590,6 @@ fn option<'a>(line: &ConfigLine<'a>, name: &str) -> Option<&'a str> {
         .skip_while(|word| **word != name)
         .nth(1)
         .copied()
-}
-
-fn port(address: &str) -> Option<u16> {
-    address.rsplit_once(':')?.1.parse().ok()
-}
-
-/// An address inside of the cluster: another one becomes `own`, with the same port. Files, sockets
-/// and wildcards stay.
-fn moved(address: &str, own: Ipv4Addr, network: Ipv4Net) -> String {
-    let (host, port) = match address.rsplit_once(':') {
-        Some((host, port))
-            if !port.is_empty()
-                && port
-                    .bytes()
-                    .all(|byte| byte.is_ascii_digit() || byte == b'-') =>
-        {
-            (host, format!(":{port}"))
-        }
-        _ => (address, String::new()),
-    };
-    let ip = host
-        .rsplit('@')
-        .next()
-        .unwrap_or(host)
-        .trim_matches(['[', ']']);
-    let stays = match ip.parse::<std::net::IpAddr>() {
-        Ok(std::net::IpAddr::V4(ip)) => ip.is_unspecified() || network.contains(&ip),
-        Ok(std::net::IpAddr::V6(ip)) => ip.is_unspecified(),
-        // A host name has a dot or a port.
-        Err(_) => {
-            matches!(host, "" | "*" | "::" | "localhost" | "global")
-                || host.contains(['/', '@'])
-                || port.is_empty() && !host.contains('.')
-        }
-    };
-    if stays {
-        address.to_owned()
-    } else {
-        format!("{own}{port}")
-    }
 }
 
 /// What health checks try. `check_ssl`: whether the servers have this option.
@@ -823,6 +666,23 @@ impl Behavior {
             rise: count(option("rise"), 2),
             timeouts: TIMEOUTS.into_iter().filter_map(timeout).collect(),
         }
+    }
+
+    fn settings(&self) -> BTreeMap<String, String> {
+        let settings = [
+            ("check", self.check.as_deref().unwrap_or("none").to_owned()),
+            ("check-interval", format_duration(self.pauses[0])),
+            ("fall", self.fall.to_string()),
+            ("rise", self.rise.to_string()),
+            ("balance", self.balance.clone()),
+            ("retries", self.retries.to_string()),
+            ("redispatch", self.redispatches.to_string()),
+        ];
+        let timeouts = self.timeouts.iter();
+        timeouts
+            .map(|(name, timeout)| (format!("{name}-timeout"), format_duration(*timeout)))
+            .chain(settings.map(|(name, value)| (name.to_owned(), value)))
+            .collect()
     }
 
     /// How long HAProxy goes on using a master that has lost its power: at least, and at most.

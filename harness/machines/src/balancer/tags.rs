@@ -5,12 +5,15 @@
 //! costs almost no fuel, but printing it never ends. So a file has only short tags, and no way to
 //! put a variable into a list or to make a list longer.
 
+use std::sync::Arc;
+
 use minijinja::machinery::{Span, Token, tokenize};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{Environment, ErrorKind, Value, filters, tests};
 
-use super::BadHaproxy;
+use super::draft::Refusal;
 use crate::problem::Problem;
+use crate::source::{Place, Source};
 use crate::template::render_in;
 use crate::text::quoted;
 
@@ -25,18 +28,34 @@ const UNSUPPORTED: [&str; 11] = [
     "set", "with", "do", "macro", "call", "filter", "block", "extends", "include", "import", "from",
 ];
 
-pub(super) fn render(template: &str, values: Value) -> Result<String, BadHaproxy> {
+pub(super) fn render(template: &Arc<Source>, values: &Value) -> Result<String, Refusal> {
     check(template)?;
-    render_in(environment(), template, values).map_err(|error| match error.kind() {
-        ErrorKind::OutOfFuel => BadHaproxy::Tag {
-            range: error.range().unwrap_or_default(),
-            problem: Problem::new(
-                "the tags need too much time or memory",
-                "use shorter loops, and repeat less text",
-            ),
-        },
-        _ => error.into(),
+    render_in(environment(), &template.text, values.clone()).map_err(|error| {
+        let range = error.range().unwrap_or_default();
+        Refusal {
+            place: Place::new(template, range.start, range.end),
+            problem: explain(&error, values),
+        }
     })
+}
+
+fn explain(error: &minijinja::Error, values: &Value) -> Problem {
+    if error.kind() == ErrorKind::OutOfFuel {
+        return Problem::new(
+            "the tags need too much time or memory",
+            "use shorter loops, and repeat less text",
+        );
+    }
+    let detail = error.detail().map(|detail| format!(": {detail}"));
+    let names = values.try_iter().into_iter().flatten();
+    let names: Vec<String> = names.map(|name| format!("`{name}`")).collect();
+    let names = names.join(", ");
+    Problem::new(
+        format!("{}{}", error.kind(), detail.unwrap_or_default()),
+        format!(
+            "correct this line; the variables are {names}, and each master has `name` and `ip`"
+        ),
+    )
 }
 
 /// Only filters that build no nested values. There are no functions: `range` makes long lists that
@@ -60,14 +79,18 @@ fn environment() -> Environment<'static> {
 }
 
 /// Fails at the first word or symbol that is not supported. Rendering reports errors in the syntax.
-fn check(template: &str) -> Result<(), BadHaproxy> {
-    let tokens = tokenize(template, false, SyntaxConfig::default()).map_while(Result::ok);
+fn check(template: &Arc<Source>) -> Result<(), Refusal> {
+    let tokens = tokenize(&template.text, false, SyntaxConfig::default()).map_while(Result::ok);
     let in_tags = tokens.filter(|(token, _)| !matches!(token, Token::TemplateData(_)));
     let (tokens, spans): (Vec<Token<'_>>, Vec<Span>) = in_tags.take(MOST_TOKENS + 1).unzip();
     for (at, span) in spans.iter().enumerate() {
         if let Some(problem) = unsupported(&tokens[..at], &tokens[at], &tokens[at + 1..]) {
-            return Err(BadHaproxy::Tag {
-                range: span.start_offset as usize..span.end_offset as usize,
+            return Err(Refusal {
+                place: Place::new(
+                    template,
+                    span.start_offset as usize,
+                    span.end_offset as usize,
+                ),
                 problem,
             });
         }

@@ -1,7 +1,6 @@
 use std::path::Path;
 
 use super::*;
-use crate::source::Source;
 use quorate_engine::scenario::{LoadOptions, load_topology};
 
 fn cluster(name: &str) -> (Topology, LoadBalancer) {
@@ -12,30 +11,29 @@ fn cluster(name: &str) -> (Topology, LoadBalancer) {
     (topology, settings)
 }
 
-fn with_file(topology: &str, text: &str) -> Result<Haproxy, BadHaproxy> {
-    let (topology, mut settings) = cluster(topology);
-    settings.template = Some(Source::new(Path::new("my.cfg"), text));
-    Haproxy::of(&topology, &settings)
+fn with_file(topology: &str, text: &str) -> Result<Proxy, Refusal> {
+    let (topology, settings) = cluster(topology);
+    adapt(
+        &Source::new(Path::new("my.cfg"), text),
+        &topology,
+        &settings,
+    )
 }
 
 #[test]
 fn the_default_configuration_stays_the_same() {
     let (topology, mut settings) = cluster("stacked-3");
-    insta::assert_snapshot!(
-        "haproxy-tcp",
-        Haproxy::of(&topology, &settings).unwrap().text
-    );
+    let source = Source::new(Path::new("default.cfg"), DEFAULT);
+    let text = |settings: &LoadBalancer| adapt(&source, &topology, settings).unwrap().file.text;
+    insta::assert_snapshot!("haproxy-tcp", text(&settings));
     settings.settings = minijinja::context! { check => "readyz", ..settings.settings };
-    insta::assert_snapshot!(
-        "haproxy-readyz",
-        Haproxy::of(&topology, &settings).unwrap().text
-    );
+    insta::assert_snapshot!("haproxy-readyz", text(&settings));
 }
 
 #[test]
 fn a_template_can_have_tags_and_choose_its_masters() {
     let text = "listen api\n    bind {{ address }}:6443\n{% for master in masters[:2] %}    server {{ master.name }} {{ master.ip }}:6443 check\n{% endfor %}";
-    let rendered = with_file("stacked-3", text).unwrap().text;
+    let rendered = with_file("stacked-3", text).unwrap().file.text;
     let expected = "listen api\n    bind 172.27.11.200:6443\n    server master1 172.27.11.10:6443 check\n    server master2 172.27.11.20:6443 check\n";
     assert_eq!(rendered.trim_end(), expected.trim_end());
 }
@@ -84,7 +82,7 @@ fn the_masters_take_the_place_of_the_users_servers() {
     assert_eq!([ipv6.port, shared.port], [6443, 8443]);
     insta::assert_snapshot!(format!(
         "{}# {}\n\n{}# {}",
-        ipv6.text, ipv6.behavior, shared.text, shared.behavior
+        ipv6.file.text, ipv6.behavior, shared.file.text, shared.behavior
     ));
 }
 
@@ -95,6 +93,7 @@ fn a_server_is_replaced_even_if_a_masters_address_is_a_prefix_of_its_own() {
         "listen k\n bind *:6443\n server a 172.27.11.100:6443\n",
     )
     .unwrap()
+    .file
     .text;
     assert!(
         text.contains("server a 172.27.11.10:6443") && text.contains("172.27.11.30:6443"),
@@ -112,13 +111,14 @@ fn the_last_check_counts_and_a_silent_master_takes_as_long_as_a_pause() {
         assert_eq!(
             (
                 haproxy.port,
-                haproxy.text.matches("server master3 ").count()
+                haproxy.file.text.matches("server master3 ").count()
             ),
             (6443, 1),
             "{}",
-            haproxy.text
+            haproxy.file.text
         );
-        haproxy.behavior
+        let sections = sections(&text);
+        Behavior::of(&sections[0], &sections[0])
     };
     let seconds = |behavior: &Behavior| {
         behavior
@@ -308,16 +308,52 @@ fn what_cannot_work_is_refused_with_its_line() {
         ),
     ];
     for (text, expected, reason) in cases {
-        let Err(BadHaproxy::Config {
-            line,
-            problem: Problem { what: problem, .. },
-        }) = with_file("stacked-3", text)
-        else {
+        let Err(Refusal { place, problem }) = with_file("stacked-3", text) else {
             panic!("{text}")
         };
         assert!(
-            line == expected && problem.contains(reason),
-            "{text}: line {line}, {problem}"
+            place.line() - 1 == expected && problem.what.contains(reason),
+            "{text}: {place}, {problem}"
+        );
+    }
+}
+
+#[test]
+fn no_line_reaches_a_machine_of_the_user() {
+    for line in [
+        "global\n log theirs local0",
+        "global\n log tcp@theirs.example.com:514 local0",
+        "global\n stats socket ipv4@10.9.9.9:9999",
+        "global\n lua-load /etc/theirs.lua",
+        "resolvers dns\n nameserver a 10.9.9.9:53",
+        "mailers m\n mailer a theirs:25",
+        "program p\n command curl theirs",
+        "log-forward f\n dgram-bind 10.9.9.9:514",
+        "backend b\n server a theirs check",
+        "backend b\n server a 127.0.0.1:80 check addr 10.9.9.9",
+        "backend b\n server a 127.0.0.1:80 check agent-check agent-addr theirs agent-port 1",
+        "backend b\n default-server socks4 10.9.9.9:1080",
+        "backend b\n dispatch 10.9.9.9:80",
+        "backend b\n source 10.9.9.9",
+        "backend b\n tcp-check connect addr 10.9.9.9 port 80",
+        "backend b\n http-check connect addr theirs",
+        "backend b\n tcp-request content set-dst ipv4(10.9.9.9)",
+        "backend b\n external-check command /bin/theirs",
+        " default-server agent-addr 10.9.9.9",
+        " server b 10.0.0.2:6443 source 10.9.9.9",
+    ] {
+        let text = format!("listen k\n bind *:6443\n server a 10.0.0.1:6443\n{line}\n");
+        let file = match with_file("stacked-3", &text) {
+            Ok(proxy) => proxy.file,
+            Err(refusal) => {
+                assert!(refusal.place.line() > 3, "{line}: {refusal}");
+                continue;
+            }
+        };
+        let text = file.text;
+        assert!(
+            !text.contains("theirs") && !text.contains("10.9.9.9"),
+            "{text}"
         );
     }
 }
