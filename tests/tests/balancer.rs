@@ -115,7 +115,7 @@ mod full {
         let bench = Bench::new(QUORATE);
         two_balancers(&bench, "mistaken.conf")
             .assert(Verdict::Broken)
-            .assert_reason(&["keepalived.conf:5)", "invalid number 'soon'"])
+            .assert_reason(&["keepalived.conf:5)", "VRID '300' not valid"])
             .assert_clean(&bench);
     }
 

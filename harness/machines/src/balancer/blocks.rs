@@ -8,6 +8,9 @@ use super::draft::{Draft, Refusal, Setting};
 const DEEPEST: usize = 20;
 /// The most characters of a directive that reports show.
 const SHOWN: usize = 80;
+/// The directives whose value begins with a number. Anything else there is often a placeholder.
+const NUMERIC: &str = "virtual_router_id priority advert_int preempt_delay interval timeout weight \
+                       rise fall worker_connections proxy_timeout proxy_connect_timeout";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
@@ -66,6 +69,13 @@ impl<'a> Directive<'a> {
         let is_open = |word: &&&str| word.contains("{{") || word.contains("${");
         if let Some(word) = self.words.iter().find(is_open) {
             let problem = format!("Quorate does not know the value of `{word}`");
+            return Err(draft.refuse(&self.range, problem, "write its value"));
+        }
+        let is_number = self
+            .value()
+            .starts_with(|c: char| c.is_ascii_digit() || "-.".contains(c));
+        if is_among(self.name(), NUMERIC) && !is_number {
+            let problem = format!("`{}` needs a number", self.name());
             return Err(draft.refuse(&self.range, problem, "write its value"));
         }
         draft.take(&self.setting());

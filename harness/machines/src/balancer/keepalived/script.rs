@@ -236,15 +236,15 @@ impl<'a> Scripts<'a> {
         let port = word
             .port()
             .filter(|port| !self.listens(*port) && !self.is_replaced_port(word))?;
-        Some((
-            format!(
-                "nothing listens on port {port} of the balancers, so this check would always fail"
-            ),
-            format!(
-                "check port {}, or name the file of the balancer that listens there under `haproxy` or `nginx`",
-                self.cluster.proxy.port
-            ),
-        ))
+        let problem = format!(
+            "nothing listens on port {port} of the balancers, so this check would always fail"
+        );
+        let instead = match port {
+            API_PORT => "extend `stacked-3-vip-on-masters` if your balancers run on the masters",
+            _ => "name the file of the balancer that listens there under `haproxy` or `nginx`",
+        };
+        let fix = format!("check port {}, or {instead}", self.cluster.proxy.port);
+        Some((problem, fix))
     }
 
     /// Why a check of this process would always fail, and the fix.
