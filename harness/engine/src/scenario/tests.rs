@@ -148,6 +148,7 @@ fn value(key: &str, schema: &Json) -> String {
             "topology" => "name, path or [mapping](#topology)",
             "extends" => "name or path",
             "workload" => "one [part](#workload), or a list",
+            "images" => "[list](#images)",
             "values" => "path, or a list",
             "apply" | "chart" => "path or address",
             "haproxy" | "nginx" | "kube-vip" => "path",
