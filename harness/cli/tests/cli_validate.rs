@@ -86,7 +86,7 @@ fn files_outside_of_the_repository_are_refused_and_never_quoted() {
     write("repository/.git/config", SECRET);
     write(
         "repository/deploy/web.yaml",
-        "kind: DaemonSet\nmetadata: { name: web }\n",
+        "apiVersion: apps/v1\nkind: DaemonSet\nmetadata: { name: web }\n",
     );
     write(
         "repository/deploy/haproxy.cfg",

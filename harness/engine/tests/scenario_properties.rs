@@ -118,7 +118,7 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
     );
     write(
         "fixed.yaml",
-        "kind: Endpoints\nsubsets: [{ addresses: [{ ip: 172.27.11.30 }] }]\n",
+        "apiVersion: v1\nkind: Endpoints\nmetadata: { name: a }\nsubsets: [{ addresses: [{ ip: 172.27.11.30 }] }]\n",
     );
     let http = |host: &str| {
         format!("always: [{{ http: {{ url: \"http://{host}:30080/\", outage-below: 1m }} }}]")

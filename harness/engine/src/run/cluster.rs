@@ -11,8 +11,8 @@ use ipnet::Ipv4Net;
 use sha2::{Digest, Sha256};
 
 use super::Options;
+use super::render::Workloads;
 use super::store::{Alive, Entry, Folder, StoreError};
-use super::workload::Workloads;
 
 use crate::machine::provider::Provider;
 use crate::scenario::Scenario;

@@ -18,6 +18,7 @@ mod lock;
 mod pod_network;
 mod procedure;
 mod removal;
+mod render;
 pub mod retention;
 mod reuse;
 mod session;

@@ -9,8 +9,8 @@ use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
+use super::render::Workloads;
 use super::store::{EVENTS, Folder, StoreError};
-use super::workload::Workloads;
 use super::{Ending, Link, Options, images};
 use crate::artifact::images::Images;
 use crate::engine::failure::{Result, broken, bug, end, last_event};

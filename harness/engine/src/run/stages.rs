@@ -6,10 +6,11 @@ use std::sync::Arc;
 use super::balancer;
 use super::cluster::{Cluster, fingerprint};
 use super::lock::Lock;
+use super::render::Workloads;
 use super::session::Session;
 use super::store::Folder;
 use super::testbed::Testbed;
-use super::workload::{self, Workloads};
+use super::workload;
 use super::world::RealWorld;
 use super::{
     Ending, Link, attach, build, code, diagnosis, evidence, finally, images, reuse, settings,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
+use super::render::Workloads;
 use super::store::Folder;
-use super::workload::Workloads;
 use crate::access::Access;
 use crate::engine::Monitor;
 use crate::engine::failure::{Failure, Result, end, stopped};

@@ -13,6 +13,9 @@ pub const DEFAULT_WORKLOAD: &str = "sh-cgi";
 /// The namespace of objects that name none.
 pub const DEFAULT_NAMESPACE: &str = "default";
 
+/// The default storage class of the clusters that Quorate builds.
+pub const STORAGE_CLASS: &str = "standard";
+
 /// What a topology or a scenario installs.
 #[derive(Debug, Clone, Default)]
 pub struct Workload {

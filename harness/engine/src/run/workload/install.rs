@@ -11,7 +11,6 @@ use kube::{Api, Client};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ready::{self, Pods};
-use super::render::{self, Rendered, chart_arguments, explain};
 use super::{PAUSE, SHORT};
 use crate::engine::failure::{Failure, Result, broken, end, stopped, within};
 use crate::event::{FileRole, Phase};
@@ -19,6 +18,7 @@ use crate::model::{Chart, Machine, WorkloadPart, WorkloadSource};
 use crate::process::{Command, ProcessError};
 use crate::record::Span;
 use crate::run::procedure;
+use crate::run::render::{self, Rendered, chart_arguments, explain};
 use crate::run::testbed::Testbed;
 
 /// How long all pods must stay ready if an operator or a command may start more of them.

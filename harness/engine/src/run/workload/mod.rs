@@ -1,16 +1,13 @@
 //! Installs the workloads of the topology and of the scenario, and removes the scenario's again.
 //!
 //! This is set-up: nothing is measured, no request goes through the balancer, and the run is broken
-//! if it fails. `render` turns each part into objects before a machine starts, and `preflight`
-//! refuses those that cannot work. `install` brings them into the cluster, and `ready` says what they
+//! if it fails. `install` brings the rendered parts into the cluster, and `ready` says what they
 //! still lack. `owned` removes the scenario's, and `versions` notices changes to the topology's.
 
 mod install;
 mod objects;
 pub(super) mod owned;
-mod preflight;
 mod ready;
-mod render;
 mod storage;
 mod versions;
 
@@ -27,7 +24,6 @@ use crate::model::{DEFAULT_NAMESPACE, Object, Recipe};
 use crate::problem::Problem;
 use install::Installer;
 use ready::Pods;
-pub(super) use render::Workloads;
 
 /// The pause before the cluster is asked again.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -8,11 +8,11 @@ use kube::api::DeleteParams;
 use kube::{Client, ResourceExt};
 
 use super::install::{Installer, missing_namespaces};
-use super::render::Rendered;
 use super::{PAUSE, objects};
 use crate::engine::failure::{Result, broken};
 use crate::model::{DEFAULT_NAMESPACE, Object, WorkloadPart, WorkloadSource};
 use crate::problem::Problem;
+use crate::run::render::Rendered;
 use crate::run::store::Entry;
 use crate::run::testbed::Testbed;
 use crate::scenario::manifest;

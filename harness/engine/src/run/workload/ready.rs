@@ -9,8 +9,8 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::Value as Json;
 
 use super::objects;
-use super::render::Rendered;
 use crate::model::{Object, WorkloadSource};
+use crate::run::render::Rendered;
 use crate::run::testbed::Testbed;
 
 /// How many pods a message names.

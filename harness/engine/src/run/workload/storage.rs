@@ -11,15 +11,14 @@ use minijinja::context;
 use super::SHORT;
 use super::install::Installer;
 use crate::engine::failure::{Result, broken};
-use crate::model::WorkloadPart;
+use crate::model::{STORAGE_CLASS, WorkloadPart};
 use crate::run::testbed::Testbed;
 use crate::scenario::Scenario;
 use crate::template::render;
 
 /// The folder with the volumes on each node.
 const FOLDER: &str = "/var/lib/quorate/volumes";
-/// The name of the storage class.
-pub(super) const CLASS: &str = "standard";
+
 /// How many unused volumes each node has when a run begins.
 const SPARE: usize = 20;
 
@@ -38,7 +37,7 @@ pub(super) async fn provide(installer: &Installer<'_>) -> Result<()> {
         ..
     } = installer.testbed;
     let mut objects = workloads.parts().flat_map(|it| &it.manifest.objects);
-    if objects.any(|it| it.kind == "StorageClass" && it.name == CLASS) {
+    if objects.any(|it| it.kind == "StorageClass" && it.name == STORAGE_CLASS) {
         return Ok(());
     }
     let work = async {

@@ -1,6 +1,8 @@
 //! Turns the parts of workloads into objects. This needs no cluster, so a mistake in a chart is
 //! found before a machine starts.
 
+mod preflight;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,7 +11,6 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use super::preflight;
 use crate::artifact::{NodeImage, Programs};
 use crate::model::{
     Chart, ImageName, Manifest, NetworkPlugin, Object, Workload, WorkloadPart, WorkloadSource,
@@ -23,17 +24,17 @@ const LIMIT: Duration = Duration::from_secs(180);
 
 /// A part of a workload with its objects.
 #[derive(Debug, Clone)]
-pub(in crate::run) struct Rendered {
+pub(super) struct Rendered {
     pub(super) part: WorkloadPart,
     /// Empty for a command.
     pub(super) manifest: Manifest,
     /// The same for parts that install the same.
-    pub(super) identity: String,
+    identity: String,
 }
 
 /// The workloads of a run.
 #[derive(Debug, Clone, Default)]
-pub(in crate::run) struct Workloads {
+pub(super) struct Workloads {
     /// The parts of the topology's, which stay on the cluster.
     pub(super) shared: Vec<Rendered>,
     /// The parts of the scenario's, which are removed at its end.
@@ -44,7 +45,7 @@ pub(in crate::run) struct Workloads {
 
 impl Workloads {
     /// Renders the workloads of a scenario. `kubernetes` is that of a cluster that Quorate builds.
-    pub(in crate::run) async fn render(
+    pub(super) async fn render(
         scenario: &Scenario,
         kubernetes: Option<&Programs>,
         cancel: &CancellationToken,
@@ -73,7 +74,7 @@ impl Workloads {
     }
 
     /// Identifies what the topology installs. A cluster can be reused only with the same.
-    pub(in crate::run) fn fingerprint(&self) -> String {
+    pub(super) fn fingerprint(&self) -> String {
         let has_command = self.shared.iter().any(Rendered::is_command);
         // A command can read any file, and files may change between two calls of Quorate.
         let call = has_command.then(|| {
@@ -89,7 +90,7 @@ impl Workloads {
 
     /// The images that the objects name, except those that the machines have. Operators may use
     /// more. Fails if a pod could not get its image.
-    pub(in crate::run) fn images(&self, machines: &NodeImage) -> Result<Vec<ImageName>, Problem> {
+    pub(super) fn images(&self, machines: &NodeImage) -> Result<Vec<ImageName>, Problem> {
         let mut names = Vec::new();
         for Rendered { part, manifest, .. } in self.parts() {
             for written in manifest.images.iter().chain(&manifest.unpulled_images) {
@@ -119,7 +120,7 @@ impl Workloads {
     }
 
     /// What the workloads add to the settings of a run.
-    pub(in crate::run) fn settings(&self) -> impl Iterator<Item = (String, String)> {
+    pub(super) fn settings(&self) -> impl Iterator<Item = (String, String)> {
         let describe = |parts: &[Rendered]| match parts {
             [only] if only.part.is_shipped() => only.part.name.clone(),
             parts => format!("sha256 {:.16}", digest(parts)),
@@ -132,7 +133,7 @@ impl Workloads {
 }
 
 impl Rendered {
-    pub(super) fn is_command(&self) -> bool {
+    fn is_command(&self) -> bool {
         matches!(self.part.source, WorkloadSource::Command { .. })
     }
 

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::render::Rendered;
-use super::storage;
-use crate::model::{Object, WorkloadSource};
+use super::Rendered;
+use crate::model::{Object, STORAGE_CLASS, WorkloadSource};
 use crate::problem::Problem;
 use crate::scenario::manifest;
 
@@ -49,7 +48,7 @@ pub(super) fn refuse_unmet_claims(parts: &[&Rendered]) -> Result<(), Problem> {
         if let Some(class) = manifest
             .claimed_classes
             .iter()
-            .find(|it| *it != storage::CLASS)
+            .find(|it| *it != STORAGE_CLASS)
         {
             return Err(Problem::new(
                 format!(
