@@ -8,7 +8,7 @@ fn scenario(kubernetes: &str, files: &[(&str, &str)]) -> Result<Scenario, Proble
     let folder = tempfile::tempdir().unwrap();
     std::fs::create_dir(folder.path().join("patches")).unwrap();
     let text = format!(
-        "name: a\ntopology: {{ extends: single, workload: { command: install }, kubernetes: {{ {kubernetes} }} }}\nsteps: [kill: master1]\n"
+        "name: a\ntopology: {{ extends: single, workload: {{ command: install }}, kubernetes: {{ {kubernetes} }} }}\nsteps: [kill: master1]\n"
     );
     for (name, text) in files.iter().chain([&("a.yaml", text.as_str())]) {
         std::fs::write(folder.path().join(name), text).unwrap();
