@@ -9,8 +9,6 @@ machines:
   master1:  { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 }
   master2:  { role: master, ip: 172.27.11.20, memory: 2GiB, cpus: 2 }
   master3:  { role: master, ip: 172.27.11.30, memory: 2GiB, cpus: 2 }
-kubernetes:
-  pod-subnet: 10.244.0.0/16
 load-balancer:
   check: tcp
   fall: 3

@@ -6,7 +6,7 @@
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
 use quorate_model::event::Verdict;
-use quorate_scenarios::{Bench, fixture, workspace};
+use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 #[test]
 fn a_configuration_for_another_cluster_works_unchanged() {
@@ -75,17 +75,24 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
     assert!(bench.quorate(&["clean", "--kept"]).status.success());
 }
 
+fn run(bench: &Bench, name: &str) -> Finished {
+    bench.run(
+        &fixture(&format!("balancers/{name}")),
+        &["--provider", "docker"],
+    )
+}
+
+#[test]
+fn nginx_and_keepalived_of_another_cluster_work_unchanged() {
+    let bench = Bench::new(QUORATE);
+    run(&bench, "own-files.yaml")
+        .assert(Verdict::Passed)
+        .assert_clean(&bench);
+}
+
+/// Only `--profile full` runs these tests.
 mod full {
-    use quorate_scenarios::Finished;
-
     use super::*;
-
-    fn run(bench: &Bench, name: &str) -> Finished {
-        bench.run(
-            &fixture(&format!("balancers/{name}")),
-            &["--provider", "docker"],
-        )
-    }
 
     /// Runs the shipped scenario `two-balancers` with a configuration of keepalived.
     fn two_balancers(bench: &Bench, name: &str) -> Finished {
@@ -100,14 +107,6 @@ mod full {
         )
         .unwrap();
         bench.run(&scenario, &["--provider", "docker"])
-    }
-
-    #[test]
-    fn nginx_and_keepalived_of_another_cluster_work_unchanged() {
-        let bench = Bench::new(QUORATE);
-        run(&bench, "own-files.yaml")
-            .assert(Verdict::Passed)
-            .assert_clean(&bench);
     }
 
     #[test]

@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used)]
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
-
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture};
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
 #[test]
 fn a_flag_that_kubernetes_lacks_is_refused_before_machines_start() {
@@ -27,18 +27,14 @@ fn a_flag_that_kubernetes_lacks_is_refused_before_machines_start() {
     );
 }
 
-mod full {
-    use super::*;
-
-    #[test]
-    fn a_cluster_has_the_settings_of_a_kubeadm_file() {
-        let bench = Bench::new(QUORATE);
-        let run = bench.run(&fixture("kubeadm/settings.yaml"), &["--provider", "docker"]);
-        run.assert(Verdict::Passed).assert_clean(&bench);
-        let report = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
-        assert!(report.contains("node-monitor-grace-period: 20s"));
-        for secret in ["secret.0000000000000000", "MDEyMzQ1Njc4OWFiY2RlZg"] {
-            assert!(!report.contains(secret), "{secret}");
-        }
+#[test]
+fn a_cluster_has_the_settings_of_a_kubeadm_file() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(&fixture("kubeadm/settings.yaml"), &["--provider", "docker"]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
+    let report = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
+    assert!(report.contains("node-monitor-grace-period: 20s"));
+    for secret in ["secret.0000000000000000", "MDEyMzQ1Njc4OWFiY2RlZg"] {
+        assert!(!report.contains(secret), "{secret}");
     }
 }

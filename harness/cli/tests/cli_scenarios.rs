@@ -218,7 +218,7 @@ fn problems_in_shipped_files_have_positions() {
         &["plan", "kill-one-master", "--network", "10.244.1.0/24"],
     );
     assert!(
-        printed.contains("[<shipped>/topologies/stacked-3.yaml:13:15]"),
+        printed.contains("[<shipped>/topologies/stacked-3.yaml:5:1]"),
         "{printed}"
     );
 }

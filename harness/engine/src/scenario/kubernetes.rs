@@ -88,10 +88,23 @@ pub(super) fn decode(
         })
         .unwrap_or_default();
     adaptations.extend(own.adaptations);
+    let pod_subnet = pod_subnet.or(own.pod_subnet);
+    let services = own.kubeadm.cluster["networking"]["serviceSubnet"].as_str();
+    if let Some(services) = services.and_then(|text| text.parse().ok())
+        && pod_subnet.is_none()
+        && network::overlap(services, default)
+    {
+        problems
+            .error(
+                &fields.get("kubeadm")?.place,
+                format!("`serviceSubnet` overlaps {default}, which the pods would get"),
+            )
+            .fix("add another `pod-subnet` to `kubernetes`, such as `10.200.0.0/16`");
+    }
     Some(Kubernetes {
         version,
         upgraded_from: None,
-        pod_subnet: pod_subnet.or(own.pod_subnet).unwrap_or(default),
+        pod_subnet: pod_subnet.unwrap_or(default),
         network_plugin,
         kubeadm: Box::new(own.kubeadm),
     })

@@ -217,6 +217,9 @@ fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<Keepali
     };
     let decode = |node: &Node| {
         let file = decode_file(node, problems)?;
+        if nodes.len() == 1 {
+            warn_of_weights(&file, problems);
+        }
         let names = script_names(&file);
         // A missing script is an error only if it is used, which `adapt` finds out.
         let paths = names.iter().map(|name| file.folder().join(name));
@@ -227,6 +230,16 @@ fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<Keepali
         Some(KeepalivedFile { file, scripts })
     };
     nodes.iter().map(decode).collect()
+}
+
+/// With one file, Quorate makes up the priority of the other balancers.
+fn warn_of_weights(file: &Arc<Source>, problems: &mut Problems) {
+    let is_weight = |line: &str| matches!(line.split_whitespace().collect::<Vec<_>>()[..], ["weight", weight, ..] if weight != "0");
+    if let Some(line) = file.text.lines().position(is_weight) {
+        problems
+            .warning(&file.line(line), "whether this weight moves the address depends on the priority of the other balancers")
+            .fix("name the file of each balancer, as in `keepalived: [lb1.conf, lb2.conf]`; until then, their priority is lower by one");
+    }
 }
 
 /// Adapts the user's files to the topology, or reports why they cannot work there.

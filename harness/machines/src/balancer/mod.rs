@@ -152,9 +152,14 @@ fn default_port(topology: &Topology) -> u16 {
 }
 
 /// The masters that take the place of one of the `count` API servers in a file. If there are more
-/// masters than servers, the last server stands for all that are left.
+/// masters than servers, the last server stands for all that are left. But a single server stays one: such
+/// a balancer has no failover, and the test must show that.
 fn masters_for(index: usize, count: usize, topology: &Topology) -> Vec<&Machine> {
-    let wanted = if index + 1 == count { usize::MAX } else { 1 };
+    let wanted = if index + 1 == count && count > 1 {
+        usize::MAX
+    } else {
+        1
+    };
     topology.masters().skip(index).take(wanted).collect()
 }
 

@@ -103,7 +103,8 @@ fn each_balancer_can_have_its_own_file_of_keepalived() {
 
 #[test]
 fn a_worker_listens_on_the_same_port_of_localhost_as_the_masters() {
-    let included = "upstream a { server m:6443; }\nserver { listen 8443; proxy_pass a; }";
+    let included =
+        "upstream a { server m:6443; server n:6443; }\nserver { listen 8443; proxy_pass a; }";
     for files in [&[][..], &[("nginx.conf", included)]] {
         let balancer = with_files("stacked-3-local-balancers", files).unwrap();
         let text = &files_of(&balancer, "worker2")[0].text;
@@ -117,6 +118,18 @@ fn a_worker_listens_on_the_same_port_of_localhost_as_the_masters() {
         }
         assert_eq!(balancer.files.len(), 2);
     }
+}
+
+#[test]
+fn a_single_server_does_not_become_three() {
+    let file =
+        "stream { upstream api { server 10.0.0.1:6443; } server { listen 6443; proxy_pass api; } }";
+    let balancer = with_files("stacked-3", &[("nginx.conf", file)]).unwrap();
+    let text = &files_of(&balancer, "balancer")[0].text;
+    assert!(
+        text.contains("11.10:6443") && !text.contains("11.20:6443"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -224,6 +237,19 @@ fn what_cannot_work_is_refused_at_its_line() {
             "only scripts for `sh`",
         ),
         (S, "exit 0", "nc -z theirs 8443", "one of your machines"),
+        (
+            S,
+            "exit 0",
+            "curl -k theirs:8443/healthz",
+            "one of your machines",
+        ),
+        (
+            S,
+            "exit 0",
+            "nc -z -w 2 localhost 8405 2> /dev/null",
+            "nothing listens on port 8405",
+        ),
+        (S, "exit 0", "kubectl get nodes", "cannot use `kubectl`"),
         (S, "exit 0", "HOST=api.example.com", "one of your machines"),
         (
             S,

@@ -1,20 +1,19 @@
-//! Spares joining nodes two long pauses. Nodes also join without this, so an error is only logged.
+//! Spares joining nodes a long pause. Nodes also join without this, so an error is only logged.
 
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use futures::future::{try_join, try_join_all};
-use k8s_openapi::api::coordination::v1::Lease;
+
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{Patch, PatchParams, PostParams};
+use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use ring::hmac;
 use serde_json::json;
 
 use super::context::{Provisioner, Result};
 
-/// After this time, the shortcuts would save nothing.
+/// After this time, the shortcut would save nothing.
 const LIMIT: Duration = Duration::from_secs(3);
 
 /// Prepares the cluster for the other nodes.
@@ -22,8 +21,7 @@ pub(super) async fn take(provisioner: &Provisioner) {
     let work = async {
         let first = provisioner.first_master();
         let client = provisioner.access.directly(first.ip).await?;
-        let signed = sign_cluster_info(&client, &provisioner.secrets.token);
-        try_join(signed, create_leases(&client, provisioner)).await
+        sign_cluster_info(&client, &provisioner.secrets.token).await
     };
     let ended = tokio::time::timeout(provisioner.fleet.timeout(LIMIT), work).await;
     if let Err(error) = ended.unwrap_or_else(|late| Err(late.into())) {
@@ -52,23 +50,6 @@ fn signature(content: &str, id: &str, secret: &str) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
     let tag = hmac::sign(&key, signed.as_bytes());
     format!("{header}..{}", BASE64.encode(tag))
-}
-
-/// A kubelet renews its lease when it starts, and then every ten seconds. It cannot create the
-/// lease the first time, because its node does not exist yet. These leases have no time of
-/// renewal, so they prove nothing until a kubelet writes one.
-async fn create_leases(client: &Client, provisioner: &Provisioner) -> Result {
-    let leases: Api<Lease> = Api::namespaced(client.clone(), "kube-node-lease");
-    let first = provisioner.first_master();
-    let others = provisioner.topology.nodes();
-    let each = others.filter(|it| it.name != first.name).map(async |node| {
-        let name = node.name.as_str();
-        let spec = json!({ "holderIdentity": name, "leaseDurationSeconds": 40 });
-        let lease = serde_json::from_value(json!({ "metadata": { "name": name }, "spec": spec }))?;
-        leases.create(&PostParams::default(), &lease).await?;
-        Result::Ok(())
-    });
-    try_join_all(each).await.map(drop)
 }
 
 #[cfg(test)]

@@ -137,7 +137,10 @@ impl Reader<'_> {
             let has_file = files.iter().any(|it| Path::new(&it.path).starts_with(host));
             let is_folder = match field("pathType").filter(|it| !it.is_empty()) {
                 Some(path_type) => path_type.starts_with("Directory"),
-                None => Path::new(host).extension().is_none() && host != "/etc/localtime",
+                None => {
+                    Path::new(host).extension().is_none()
+                        && ![host, mount].contains(&"/etc/localtime")
+                }
             };
             let treatment = if Path::new(mount) == PKI {
                 Treatment::replaced("the certificates of the new cluster")
@@ -245,6 +248,9 @@ impl Reader<'_> {
             Value::Map(entries) => {
                 for entry in entries {
                     self.check_patched_field(&entry.key, &entry.place);
+                    if entry.key == "name" {
+                        self.check_patched_name(&entry.value);
+                    }
                     self.check_patch(&entry.value);
                 }
             }
@@ -261,6 +267,17 @@ impl Reader<'_> {
                     self.refuse(&node.place, problem, NO_CONTACT);
                 }
             }
+        }
+    }
+
+    /// Refuses variables that would send requests elsewhere, or change etcd's flags.
+    fn check_patched_name(&mut self, node: &Node) {
+        let name = node.scalar().unwrap_or_default();
+        if name.to_lowercase().ends_with("_proxy") {
+            self.refuse(&node.place, "this patch sets a proxy", NO_CONTACT);
+        } else if name.starts_with("ETCD_") {
+            let fix = "write it as a flag in `etcd.local.extraArgs`, where Quorate can check it";
+            self.refuse(&node.place, "this patch configures etcd", fix);
         }
     }
 

@@ -8,6 +8,7 @@ use super::rule::{
     Surroundings, TAINTS, listening,
 };
 use crate::model::Program;
+use crate::syntax::duration::parse_duration;
 
 /// The flags that tune etcd, and that all of its supported releases know.
 pub(super) const ETCD_TUNING: [&str; 27] = [
@@ -199,6 +200,40 @@ fn etcd(name: &str, value: &str) -> Rule {
         _ if name.starts_with("experimental-") => SOME_RELEASES,
         _ => Rule::Unknown,
     }
+}
+
+/// What etcd takes for a flag, if it would not start with this value.
+pub(super) fn expected_by_etcd(name: &str, value: &str) -> Option<&'static str> {
+    let is_number = value.parse::<u64>().is_ok();
+    let is_duration = parse_duration(value).is_ok() || matches!(value, "0" | "0s");
+    let is_among = |words: &str| words.split(", ").any(|word| word == value);
+    let (is_valid, expected) = match name {
+        "backend-batch-limit" | "quota-backend-bytes" | "snapshot-count" => {
+            (is_number, "a whole number")
+        }
+        _ if name.starts_with("max-") => (is_number, "a whole number"),
+        "auto-compaction-retention" => (
+            is_number
+                || is_duration
+                || value
+                    .strip_suffix('h')
+                    .is_some_and(|it| it.parse::<u64>().is_ok()),
+            "a whole number, or a duration such as 30m",
+        ),
+        _ if name == "backend-batch-interval" || name.starts_with("grpc-keepalive-") => {
+            (is_duration, "a duration such as 30s")
+        }
+        _ => {
+            let words = match name {
+                "auto-compaction-mode" => "periodic, revision",
+                "log-level" => "debug, info, warn, error, panic, fatal",
+                "metrics" => "basic, extensive",
+                _ => return None,
+            };
+            (is_among(words), words)
+        }
+    };
+    (!is_valid).then_some(expected)
 }
 
 const SOME_RELEASES: Rule = Rule::LeaveOut("only some releases of etcd know it");

@@ -174,6 +174,42 @@ fn what_cannot_work_is_refused_at_its_line() {
             1,
             "does not start",
         ),
+        (
+            "etcd: { local: { extraArgs: { max-request-bytes: 10MB } } }",
+            none,
+            1,
+            "does not start",
+        ),
+        (
+            "etcd: { local: { extraArgs: { auto-compaction-retention: 1d } } }",
+            none,
+            1,
+            "does not start",
+        ),
+        (
+            "etcd: { local: { extraArgs: { log-level: verbose } } }",
+            none,
+            1,
+            "does not start",
+        ),
+        (
+            patches,
+            (
+                "patches/etcd.yaml",
+                "env:\n- { name: HTTPS_PROXY, value: squid }",
+            ),
+            2,
+            "proxy",
+        ),
+        (
+            patches,
+            (
+                "patches/etcd.yaml",
+                "env:\n- { name: ETCD_DISCOVERY_SRV, value: a }",
+            ),
+            2,
+            "configures etcd",
+        ),
         (encryption, none, 2, "not here"),
         (
             encryption,
@@ -247,6 +283,16 @@ fn a_network_plugin_of_the_workload_can_do_without_kube_proxy() {
         let recipe = scenario.topology.recipe().unwrap();
         assert_eq!(recipe.kubernetes.kube_proxy(), has_proxy, "{lines}");
     }
+}
+
+#[test]
+fn pods_and_services_never_share_a_network() {
+    let networking = "networking: { podSubnet: 172.16.0.0/12, serviceSubnet: 10.244.0.0/16 }";
+    let problems = scenario(&format!("kubeadm: {{ {networking} }}"), &[]).unwrap_err();
+    assert!(problems.brief().contains("overlaps"), "{problems:?}");
+    recipe(&format!(
+        "pod-subnet: 10.1.0.0/16, kubeadm: {{ {networking} }}"
+    ));
 }
 
 #[test]

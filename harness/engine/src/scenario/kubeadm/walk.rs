@@ -167,6 +167,11 @@ impl Reader<'_> {
                 let fix = did_you_mean(name, flags::ETCD_TUNING).unwrap_or("remove it".to_owned());
                 let problem = format!("Quorate does not know the flag {} of etcd", quoted(name));
                 self.refuse(place, problem, fix);
+            } else if program == Program::Etcd
+                && let Some(expected) = flags::expected_by_etcd(name, value)
+            {
+                let problem = format!("etcd does not start with {} for `{name}`", quoted(value));
+                self.refuse(place, problem, format!("etcd takes {expected}"));
             } else {
                 let setting = Setting {
                     program,

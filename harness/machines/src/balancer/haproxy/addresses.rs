@@ -96,7 +96,12 @@ fn setting(line: &ConfigLine<'_>) -> Setting {
             "auth password insecure-password hdr set-header add-header setenv",
         )
     });
-    let shown = if may_be_secret { 1 } else { line.words.len() };
+    let shown = match line.words[..] {
+        _ if may_be_secret => 1,
+        // Older files have headers after the method and the path.
+        ["option", "httpchk", ..] => line.words.len().min(4),
+        _ => line.words.len(),
+    };
     Setting {
         range: line.range.clone(),
         name: line.words[..shown].join(" "),

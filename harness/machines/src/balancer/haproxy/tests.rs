@@ -90,7 +90,7 @@ fn the_masters_take_the_place_of_the_users_servers() {
 fn a_server_is_replaced_even_if_a_masters_address_is_a_prefix_of_its_own() {
     let text = with_file(
         "stacked-3",
-        "listen k\n bind *:6443\n server a 172.27.11.100:6443\n",
+        "listen k\n bind *:6443\n server a 172.27.11.100:6443\n server b 172.27.11.101:6443\n",
     )
     .unwrap()
     .file

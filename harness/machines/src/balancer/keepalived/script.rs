@@ -18,7 +18,7 @@ const PROGRAMS: &str = "bash sh curl false ip killall nc netstat pgrep pidof pki
 /// Programs that the test machines lack, or that are there to reach other machines.
 const UNAVAILABLE: &str = "wget lsof ncat nmap telnet docker podman nerdctl python* perl ruby \
                            mail mailx mutt sendmail ssh scp rsync dig nslookup aws az gcloud \
-                           hcloud source .";
+                           hcloud kubectl etcdctl source .";
 /// Programs that look for a process or a unit.
 const FINDERS: &str = "killall pgrep pidof pkill ps grep egrep systemctl service";
 /// Words that may come before the name of a program.
@@ -292,7 +292,20 @@ impl Word<'_> {
     /// The port that a command checks here.
     fn port(&self) -> Option<u16> {
         let is_in_address = self.before.ends_with(':') && is_among(self.program, "curl grep egrep");
-        if is_in_address || self.is_like_api_port() && !is_among(self.program, "echo logger") {
+        let is_last = self
+            .after
+            .split_whitespace()
+            .next()
+            .is_none_or(|next| next.contains('>'));
+        let is_port_of_nc = self.program == "nc"
+            && is_last
+            && self.before.ends_with(' ')
+            && !self.before.ends_with("w ")
+            && !self.after.starts_with('>');
+        if is_in_address
+            || is_port_of_nc
+            || self.is_like_api_port() && !is_among(self.program, "echo logger")
+        {
             return self.text.parse().ok();
         }
         if self.program != "curl" || self.after.starts_with(':') {
@@ -317,8 +330,16 @@ impl Word<'_> {
             && self.before.ends_with(' ');
         let is_ipv6 = self.before.ends_with("://[");
         let is_local = self.text == "localhost" || self.text.parse::<Ipv4Addr>().is_ok();
-        let is_named =
-            is_in_url || is_name && is_operand || is_domain && !self.before.ends_with('/');
+        let has_port = self.program == "curl"
+            && self.before.ends_with(' ')
+            && self
+                .after
+                .strip_prefix(':')
+                .is_some_and(|it| it.starts_with(|c: char| c.is_ascii_digit()));
+        let is_named = is_in_url
+            || is_name && has_port
+            || is_name && is_operand
+            || is_domain && !self.before.ends_with('/');
         is_ipv6 || is_named && !is_local
     }
 
