@@ -217,7 +217,7 @@ async fn remove_workload(folder: &Folder, access: &Access) -> Result<(), Error> 
     let client = access.through_balancer().await?;
     let obstacle = RefCell::new(String::new());
     let remove = owned::remove(&client, &objects, Some(ended), |it| {
-        _ = obstacle.replace(it)
+        _ = obstacle.replace(it);
     });
     let removed = tokio::time::timeout(owned::LIMIT, remove).await;
     removed.map_err(|_| format!("cannot remove the workload: {}", obstacle.borrow()).into())

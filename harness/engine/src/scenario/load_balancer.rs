@@ -253,7 +253,7 @@ pub(super) fn adapt(node: &Node, topology: &mut Topology, problems: &mut Problem
     } else if settings.files().next().is_some() {
         match (Balancer::of(topology, settings), &mut topology.origin) {
             (Ok(balancer), Origin::Built(recipe)) => {
-                recipe.adaptations.extend(balancer.adaptations)
+                recipe.adaptations.extend(balancer.adaptations);
             }
             (Ok(_), Origin::Attached(_)) => {}
             (Err(Refusal { place, problem }), _) => {

@@ -35,7 +35,7 @@ pub(super) fn merged(own: &str, user: &Kubeadm, role: Role, patches: &str) -> Re
                 }
             }
             "KubeletConfiguration" if role != Role::Etcd => {
-                merge_documents(document, &user.kubelet)
+                merge_documents(document, &user.kubelet);
             }
             "KubeProxyConfiguration" => merge_documents(document, &user.proxy),
             _ => {}
