@@ -51,7 +51,7 @@ pub(super) async fn verify(
             "after `{fault}`, a pod on {} still reaches a pod on {}: the network plugin bypasses the fault",
             from.machine, to.machine
         ),
-        "let the plugin send packets between the addresses of the nodes and through iptables, or use `isolate` or `kill`",
+        "use a fault that the plugin cannot bypass: `partition` instead of `block`, or `isolate` instead of `partition`",
     )))
 }
 

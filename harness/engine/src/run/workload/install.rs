@@ -91,7 +91,10 @@ impl<'a> Installer<'a> {
     pub(super) async fn install(&self, name: &str, rendered: &Rendered) -> Result<()> {
         let Testbed { fleet, cancel, .. } = self.testbed;
         let part = &rendered.part;
-        let title = format!("install {}", part.name);
+        let title = match part.source {
+            WorkloadSource::Command { .. } => format!("run `{}`", part.name),
+            _ => format!("install {}", part.name),
+        };
         let span = self.testbed.recorder.span(Phase::BringUp, &title);
         let work = async {
             self.create(name, rendered, &span).await?;
