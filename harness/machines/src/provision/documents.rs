@@ -20,7 +20,7 @@ pub(super) fn merged(own: &str, user: &Kubeadm, role: Role, patches: &str) -> Re
     for document in &mut documents {
         match document["kind"].as_str().unwrap_or_default() {
             "InitConfiguration" | "JoinConfiguration" => {
-                // The kubelet of an etcd machine is no part of the cluster.
+                // The kubelet of an etcd machine is not in the cluster.
                 if role != Role::Etcd {
                     merge_documents(document, user.node(role));
                 }
