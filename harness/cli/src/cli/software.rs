@@ -19,7 +19,7 @@ pub(super) struct SoftwareArgs {
         value_name = "VERSION"
     )]
     pub(super) kubernetes_version: Option<KubernetesVersion>,
-    /// Connect pods with this network plugin: bridge or calico
+    /// Connect pods with this network plugin: bridge, calico or workload
     ///
     /// `calico:VERSION` selects a version, and `calico:VERSION@sha256:SUM` also verifies the
     /// download. Default: the plugin in the topology, or else bridge.
