@@ -11,6 +11,7 @@ use quorate_machines::artifact::images::{Digests, Images};
 use quorate_model::event::Verdict;
 use quorate_model::model::{ImageName, LocalImage};
 use quorate_model::record::Recorder;
+use quorate_model::source::Source;
 use quorate_scenarios::registry::{MIRROR, Registry, busybox};
 use quorate_scenarios::{Bench, fixture};
 use serde_json::json;
@@ -23,7 +24,7 @@ const WEB: &str = "registry.invalid/shop/web:1";
 /// Gets an image as a new run would, and returns its digest.
 async fn fetch(cache: &Path, mirror: &str, name: &str) -> Result<String, String> {
     let images = Images::at(cache.into(), Some(mirror.into()), &Recorder::unwritten());
-    let names = [ImageName::parse(name).unwrap()];
+    let names = [(ImageName::parse(name).unwrap(), None)];
     match images.fetch(&names, &CancellationToken::new()).await {
         Ok(digests) => Ok(digests.into_values().collect()),
         Err(error) => Err(error.to_string()),
@@ -32,7 +33,8 @@ async fn fetch(cache: &Path, mirror: &str, name: &str) -> Result<String, String>
 
 async fn bring(cache: &Path, archive: &Path) -> Digests {
     let images = Images::at(cache.into(), None, &Recorder::unwritten());
-    let archives = [LocalImage::Archive(archive.into())];
+    let place = Source::new(Path::new("topology.yaml"), "").line(0);
+    let archives = [place.with(LocalImage::Archive(archive.into()))];
     let cancel = CancellationToken::new();
     images.bring(&archives, &cancel).await.unwrap();
     images.digests()

@@ -24,6 +24,8 @@ pub struct Source {
     pub path: PathBuf,
     /// Its content.
     pub text: String,
+    /// Whether it contains keys, so that messages must not show its lines.
+    pub is_secret: bool,
     /// Paths in the file are relative to this.
     folder: PathBuf,
     /// The byte offset of each line.
@@ -41,7 +43,16 @@ impl Source {
             path: path.to_owned(),
             folder: path.parent().unwrap_or(Path::new("")).to_owned(),
             text,
+            is_secret: false,
             line_starts,
+        })
+    }
+
+    /// The same file, marked as one that contains keys.
+    pub fn into_secret(self: Arc<Self>) -> Arc<Self> {
+        Arc::new(Self {
+            is_secret: true,
+            ..Arc::unwrap_or_clone(self)
         })
     }
 
@@ -209,6 +220,12 @@ impl Place {
         }
     }
 
+    /// A value that is written here.
+    pub fn with<T>(&self, value: T) -> Placed<T> {
+        let place = self.clone();
+        Placed { value, place }
+    }
+
     /// The text of this part.
     pub fn text(&self) -> &str {
         &self.source.text[self.start..self.end]
@@ -259,6 +276,22 @@ impl fmt::Debug for Place {
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{self:?}", self.source.path.display())
+    }
+}
+
+/// A value, and where a file has it.
+#[derive(Clone)]
+pub struct Placed<T> {
+    /// The value.
+    pub value: T,
+    /// Where it is written.
+    pub place: Place,
+}
+
+/// Only the value: this text decides whether two topologies can share a cluster.
+impl<T: fmt::Debug> fmt::Debug for Placed<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.value.fmt(f)
     }
 }
 

@@ -68,7 +68,8 @@ pub(super) async fn are_current(
     let Ok(used) = used(folder) else {
         return false;
     };
-    let names: Vec<ImageName> = used.keys().filter_map(|it| ImageName::parse(it)).collect();
+    let names = used.keys().filter_map(|it| ImageName::parse(it));
+    let names: Vec<_> = names.map(|name| (name, None)).collect();
     let Ok(current) = images.fetch(&names, cancel).await else {
         return false;
     };

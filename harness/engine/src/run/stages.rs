@@ -101,7 +101,9 @@ impl Session {
         self.rehearse(&recipe.kubernetes, &image).await?;
         self.render(Some(&image.software.kubernetes.programs))
             .await?;
-        let names = self.workloads.images(&image).map_err(broken)?;
+        let names = self.workloads.images(|name| image.contains(name));
+        let names = names.map_err(broken)?.into_iter();
+        let names: Vec<_> = names.map(|it| (it.value, Some(it.place))).collect();
         let fetched = self.images.fetch(&names, &self.cancel).await;
         fetched.map_err(|error| stopped(&error, &self.cancel))?;
         let vm_box = VmBox::new(self.options.vm_box.as_deref(), &image);

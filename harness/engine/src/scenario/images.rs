@@ -8,7 +8,7 @@ use super::LoadOptions;
 use crate::artifact::images::archive;
 use crate::model::{ImageName, LocalImage};
 use crate::problem::Problem;
-use crate::syntax::source::may_read;
+use crate::syntax::source::{Placed, may_read};
 use crate::syntax::{Node, Problems, list, quoted, text, text_schema};
 
 /// How the names of archives end. Compressed ones are refused with a fix.
@@ -22,7 +22,7 @@ pub(super) fn decode(
     node: &Node,
     options: &LoadOptions,
     problems: &mut Problems,
-) -> Option<Vec<LocalImage>> {
+) -> Option<Vec<Placed<LocalImage>>> {
     let items = list(node, problems)?;
     if options.cluster.is_some() && !items.is_empty() {
         problems
@@ -34,7 +34,7 @@ pub(super) fn decode(
     Some(images.collect())
 }
 
-fn decode_one(node: &Node, problems: &mut Problems) -> Option<LocalImage> {
+fn decode_one(node: &Node, problems: &mut Problems) -> Option<Placed<LocalImage>> {
     let written = text(node, problems)?;
     let image = if ARCHIVES.iter().any(|end| written.ends_with(end)) {
         in_archive(written, node.place.source.folder())
@@ -44,7 +44,7 @@ fn decode_one(node: &Node, problems: &mut Problems) -> Option<LocalImage> {
     let report = |Problem { what, fix }| {
         problems.error(&node.place, what).fix(fix);
     };
-    image.map_err(report).ok()
+    Some(node.place.with(image.map_err(report).ok()?))
 }
 
 fn in_archive(written: &str, folder: &Path) -> Result<LocalImage, Problem> {

@@ -291,3 +291,30 @@ fn misfit(
         None
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_weight_that_changes_the_priority_gets_a_warning() {
+        for (line, position) in [
+            ("weight -2 # less", Some((2, 1))),
+            ("weight 0", None),
+            ("# weight 2", None),
+        ] {
+            let text = format!("vrrp_script a {{\n{line}\n}}");
+            let mut problems = Problems::default();
+            warn_of_weights(
+                &Source::new("keepalived.conf".as_ref(), &text),
+                &mut problems,
+            );
+            assert_eq!(
+                problems.iter().next().map(|it| it.position().unwrap()),
+                position,
+                "{line}"
+            );
+            assert!(!problems.has_errors());
+        }
+    }
+}

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::model::{Manifest, Object};
+use crate::model::{Claim, Manifest, Object, Storage, StorageClass};
 use crate::syntax::{Node, Problems, Source, did_you_mean, quoted, yaml};
 
 /// The kinds that Kubernetes has without any extension. Each line begins with their API version.
@@ -84,6 +84,12 @@ fn text_at<'a>(node: &'a Node, path: &[&str]) -> Option<&'a str> {
     node_at(node, path)?.scalar()
 }
 
+fn items_at<'a>(node: &'a Node, path: &[&str]) -> &'a [Node] {
+    node_at(node, path)
+        .and_then(Node::items)
+        .unwrap_or_default()
+}
+
 fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
     let mut manifest = Manifest {
         text: text.to_owned(),
@@ -105,7 +111,7 @@ fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
         let runs = hook.is_none_or(|hook| hook.contains("install")) && !is_for_windows;
         if runs && !object.is_custom() {
             add_images(item, &mut manifest);
-            add_storage(item, &object, &mut manifest);
+            add_storage(item, &object, &mut manifest.storage);
         }
         manifest.defines.extend(definition(item, &object));
         manifest.companions.extend(claims(item, &object));
@@ -113,6 +119,8 @@ fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
             manifest.companions.push(object);
         } else {
             manifest.objects.push(object);
+            let kind = item.get("kind").unwrap_or(item);
+            manifest.places.push(kind.place.clone());
         }
     }
     manifest
@@ -140,29 +148,68 @@ fn add_images(node: &Node, manifest: &mut Manifest) {
                 Some("Never") => &mut manifest.unpulled_images,
                 _ => &mut manifest.images,
             };
-            images.extend(text_at(container, &["image"]).map(str::to_owned));
+            let image = container.get("image");
+            images.extend(image.and_then(|it| Some(it.place.with(it.scalar()?.to_owned()))));
         }
     }
 }
 
-/// Adds what a claim, or the claims of a StatefulSet, ask for.
-fn add_storage(item: &Node, object: &Object, manifest: &mut Manifest) {
-    let claims = match object.kind.as_str() {
-        "PersistentVolumeClaim" => std::slice::from_ref(item),
-        _ => claim_templates(item),
-    };
-    for claim in claims {
-        let class = text_at(claim, &["spec", "storageClassName"]);
-        manifest.claimed_classes.extend(class.map(str::to_owned));
-        let modes = node_at(claim, &["spec", "accessModes"]).and_then(Node::items);
-        let mut modes = modes.unwrap_or_default().iter().filter_map(Node::scalar);
-        manifest.shares_volume |= modes.any(|mode| mode.ends_with("Many"));
+/// Adds the volumes that an object needs or brings.
+fn add_storage(item: &Node, object: &Object, storage: &mut Storage) {
+    let text = |path: &[&str]| text_at(item, path).unwrap_or_default().to_owned();
+    match object.kind.as_str() {
+        "PersistentVolumeClaim" => add_claim(item, storage),
+        "PersistentVolume" => storage.volumes.push(text(&["spec", "storageClassName"])),
+        "StorageClass" => {
+            let default = "storageclass.kubernetes.io/is-default-class";
+            storage.classes.push(StorageClass {
+                name: object.name.clone(),
+                provisioner: text(&["provisioner"]),
+                is_default: text(&["metadata", "annotations", default]) == "true",
+            });
+        }
+        "ClusterRole" => {
+            storage.may_provision |= items_at(item, &["rules"]).iter().any(creates_volumes);
+        }
+        "ClusterRoleBinding" => {
+            let roles = ["cluster-admin", "system:persistent-volume-provisioner"];
+            storage.may_provision |= roles.contains(&text(&["roleRef", "name"]).as_str());
+        }
+        _ => {
+            let pod = node_at(item, &["spec", "template"]).unwrap_or(item);
+            let volumes = items_at(pod, &["spec", "volumes"]).iter();
+            let ephemeral =
+                volumes.filter_map(|it| node_at(it, &["ephemeral", "volumeClaimTemplate"]));
+            for template in claim_templates(item).iter().chain(ephemeral) {
+                add_claim(template, storage);
+            }
+        }
     }
 }
 
+fn add_claim(claim: &Node, storage: &mut Storage) {
+    let class = node_at(claim, &["spec", "storageClassName"]);
+    let modes = items_at(claim, &["spec", "accessModes"]).iter();
+    let mut modes = modes.filter_map(Node::scalar);
+    storage
+        .claims
+        .push(class.unwrap_or(claim).place.with(Claim {
+            class: class.and_then(Node::scalar).map(str::to_owned),
+            is_shared: modes.any(|mode| mode.ends_with("Many")),
+        }));
+}
+
+/// Whether a rule of a role allows creating persistent volumes.
+fn creates_volumes(rule: &Node) -> bool {
+    let has = |field: &str, word: &str| {
+        let mut words = items_at(rule, &[field]).iter().filter_map(Node::scalar);
+        words.any(|it| it == word || it == "*")
+    };
+    has("apiGroups", "") && has("resources", "persistentvolumes") && has("verbs", "create")
+}
+
 fn claim_templates(item: &Node) -> &[Node] {
-    let templates = node_at(item, &["spec", "volumeClaimTemplates"]);
-    templates.and_then(Node::items).unwrap_or_default()
+    items_at(item, &["spec", "volumeClaimTemplates"])
 }
 
 /// The API group and the kind that a CustomResourceDefinition defines.
@@ -329,6 +376,7 @@ spec: { containers: [{ image: unused }] }
                 "the Pod `test`"
             ]
         );
-        assert_eq!(manifest.images, ["init", "db:1"]);
+        let images: Vec<&str> = manifest.images.iter().map(|it| &*it.value).collect();
+        assert_eq!(images, ["init", "db:1"]);
     }
 }

@@ -114,6 +114,7 @@ pub(super) fn default(problems: &mut Problems) -> Option<Workload> {
         source: WorkloadSource::Shipped(manifest),
         namespace: None,
         within: DEFAULT_LIMIT,
+        place: source.line(0),
     };
     Some(Workload { parts: vec![part] })
 }
@@ -201,6 +202,7 @@ impl Reader {
                 name: node.scalar()?.to_owned(),
                 namespace: None,
                 within: DEFAULT_LIMIT,
+                place: node.place.clone(),
             });
         }
         let (key, fields) = PART.open(node, problems)?;
@@ -221,6 +223,7 @@ impl Reader {
             source,
             namespace,
             within: within.unwrap_or(DEFAULT_LIMIT),
+            place: value.place.clone(),
         })
     }
 

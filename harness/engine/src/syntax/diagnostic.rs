@@ -72,6 +72,7 @@ impl Diagnostic {
             place.line_len() <= LONGEST_LINE && place.excerpt_len() <= LONGEST_EXCERPT
         };
         let shown = self.place.as_ref().filter(is_short);
+        let shown = shown.filter(|place| !place.source.is_secret);
         let message = if shown.is_some() {
             self.message.clone()
         } else {

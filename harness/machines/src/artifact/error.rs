@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::problem::Problem;
 use crate::process::ProcessError;
+use crate::source::Place;
 
 pub(crate) type Result<T, E = ArtifactError> = std::result::Result<T, E>;
 
@@ -26,6 +27,15 @@ pub enum ArtifactError {
 impl ArtifactError {
     pub(crate) fn new(problem: impl Display, fix: impl Display) -> Self {
         Self::Failed(Problem::new(problem, fix).into())
+    }
+
+    /// Puts the place that asks for the artifact in front of the message.
+    pub(crate) fn at(self, place: &Place) -> Self {
+        match self {
+            Self::Cancelled => Self::Cancelled,
+            Self::Unavailable(message) => Self::Unavailable(format!("{place}: {message}")),
+            Self::Failed(message) => Self::Failed(format!("{place}: {message}")),
+        }
     }
 
     /// For `map_err`: adds the operation and the file to an I/O error.

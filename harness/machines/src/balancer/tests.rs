@@ -22,6 +22,9 @@ fn with_files(topology: &str, files: &[(&str, &str)]) -> Result<Balancer, Refusa
         settings.program = Service::Nginx;
         settings.file = Some(file);
     }
+    if let Some(file) = named("haproxy.cfg").next() {
+        settings.file = Some(file);
+    }
     settings.keepalived = named("keepalived.conf")
         .map(|file| KeepalivedFile {
             file,
@@ -287,4 +290,47 @@ fn what_cannot_work_is_refused_at_its_line() {
             "{new}: {place}: {problem}"
         );
     }
+}
+
+#[test]
+fn a_name_in_a_variable_is_refused_if_the_script_uses_it_as_a_host() {
+    let with_argument = KEEPALIVED.replace("check.sh", "check.sh theirs");
+    let refused = |script: &str| {
+        let files = [("keepalived.conf", &*with_argument), ("check.sh", script)];
+        let refusal = with_files("stacked-3-vip", &files).err();
+        refusal.map(|it| it.place.text().to_owned())
+    };
+    for script in [
+        "HOST=theirs\ncurl -k https://$HOST:6443/healthz",
+        "export HOST=\"theirs\"\nnc -z \"${HOST}\" 6443",
+        "A='theirs'\nB=$A:6443\ncurl -k \"$B\"",
+        "curl -k https://${HOST:-theirs}:6443",
+        "for it in localhost theirs; do nc -z $it 6443; done",
+        "HOST=$1\nnc -z $HOST 6443",
+    ] {
+        assert_eq!(refused(script).as_deref(), Some("theirs"), "{script}");
+    }
+    for script in [
+        "HOST=localhost\nS=https\nM=GET\ncurl -X $M $S://$HOST:6443",
+        "URL=https://10.20.0.100:6443\nOUT=out\ncurl -k $URL > $OUT",
+        "NAME=haproxy\npgrep $NAME || echo $1",
+    ] {
+        assert_eq!(refused(script), None, "{script}");
+    }
+}
+
+#[test]
+fn a_token_in_the_check_of_haproxy_is_not_reported() {
+    let text = "listen k\n bind *:6443\n option httpchk GET /readyz HTTP/1.1\\r\\nAuthorization:\\ Bearer\\ hunter2\n \
+                server a 10.0.0.1:6443 check check-ssl verify none\n";
+    let balancer = with_files("stacked-3", &[("haproxy.cfg", text)]).unwrap();
+    assert!(files_of(&balancer, "balancer")[0].text.contains("hunter2"));
+    let report = [balancer.behavior, Adaptation::lines(&balancer.adaptations)]
+        .concat()
+        .concat();
+    assert!(report.contains("httpchk GET /readyz"), "{report}");
+    assert!(
+        !format!("{report}{:?}", balancer.settings).contains("hunter2"),
+        "{report}"
+    );
 }

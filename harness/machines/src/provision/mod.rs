@@ -17,6 +17,7 @@ mod node;
 mod rehearsal;
 mod shortcuts;
 mod software;
+mod static_pods;
 #[cfg(test)]
 mod testing;
 mod untaint;

@@ -38,6 +38,10 @@ pub struct BroughtFile {
     pub path: String,
     /// Its text.
     pub content: String,
+    /// The program and the flag that name it, unless it is a patch.
+    pub flag: Option<(Program, &'static str)>,
+    /// The file itself and then its fields, each as `PATH VALUE`. The values of keys are left out.
+    pub fields: Vec<WrittenSetting>,
 }
 
 /// A setting in a file.
@@ -133,6 +137,26 @@ impl Kubeadm {
 /// Reads a duration as programs in Go write it, such as `1m30s`.
 pub fn go_duration(text: &str) -> Option<Duration> {
     text.parse::<SignedDuration>().ok()?.try_into().ok()
+}
+
+/// The value of a quantity of Kubernetes, or of a percentage of `all`.
+pub fn quantity(text: &str, all: f64) -> Option<f64> {
+    let number = text.trim_end_matches(|it: char| it.is_alphabetic() || it == '%');
+    let unit = match &text[number.len()..] {
+        "" => 1.0,
+        "%" => all / 100.0,
+        "m" => 1e-3,
+        "k" => 1e3,
+        "M" => 1e6,
+        "G" => 1e9,
+        "T" => 1e12,
+        "Ki" => 1024_f64,
+        "Mi" => 1024_f64.powi(2),
+        "Gi" => 1024_f64.powi(3),
+        "Ti" => 1024_f64.powi(4),
+        _ => return None,
+    };
+    Some(number.parse::<f64>().ok()? * unit)
 }
 
 /// Puts one of kubeadm's documents over another. Mappings are merged by key, and lists of

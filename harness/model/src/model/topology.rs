@@ -12,7 +12,7 @@ use super::{
     Adaptation, Attachment, Kubeadm, KubernetesVersion, Layout, LocalImage, Machine, MachineName,
     NetworkPlugin, Role, Roles, Service, Workload,
 };
-use crate::source::Source;
+use crate::source::{Placed, Source};
 
 /// The network of a topology that names none. If it is in use, the machines move to another one.
 pub const DEFAULT_NETWORK: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(172, 27, 11, 0), 24);
@@ -65,7 +65,7 @@ pub struct Recipe {
     /// The address that moves between several balancers.
     pub virtual_address: Option<Ipv4Addr>,
     /// The images that no registry has.
-    pub images: Vec<LocalImage>,
+    pub images: Vec<Placed<LocalImage>>,
     /// What runs on the cluster.
     pub workload: Workload,
 }

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::source::{Place, Placed};
+
 /// The name of the workload that a topology has unless it names one.
 pub const DEFAULT_WORKLOAD: &str = "sh-cgi";
 
@@ -24,7 +26,7 @@ pub struct Workload {
 }
 
 /// One item of `workload`.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct WorkloadPart {
     /// What messages call it.
     pub name: String,
@@ -34,6 +36,20 @@ pub struct WorkloadPart {
     pub namespace: Option<String>,
     /// The time limit for installing it and for its pods to become ready.
     pub within: Duration,
+    /// Where `workload` names it.
+    pub place: Place,
+}
+
+/// Without its place: this text decides whether two topologies can share a cluster.
+impl fmt::Debug for WorkloadPart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WorkloadPart")
+            .field("name", &self.name)
+            .field("source", &self.source)
+            .field("namespace", &self.namespace)
+            .field("within", &self.within)
+            .finish_non_exhaustive()
+    }
 }
 
 /// Where the objects of a part come from.
@@ -80,22 +96,70 @@ pub struct Manifest {
     pub text: String,
     /// The objects in them.
     pub objects: Vec<Object>,
+    /// Where each of them is written, in the same order.
+    pub places: Vec<Place>,
     /// The objects that come with them, but that nobody waits for: Helm's hooks, the claims of
     /// StatefulSets, and what runs only on Windows.
     pub companions: Vec<Object>,
     /// The images that their containers pull.
-    pub images: Vec<String>,
+    pub images: Vec<Placed<String>>,
     /// The images of containers with `imagePullPolicy: Never`.
-    pub unpulled_images: Vec<String>,
-    /// The storage classes that their claims name.
-    pub claimed_classes: Vec<String>,
-    /// Whether a claim must be writable from several nodes.
-    pub shares_volume: bool,
+    pub unpulled_images: Vec<Placed<String>>,
+    /// The volumes that they need, and those that they bring.
+    pub storage: Storage,
     /// The API groups and kinds that their CustomResourceDefinitions define.
     pub defines: Vec<(String, String)>,
 }
 
+/// What the objects of a manifest say about volumes.
+#[derive(Debug, Clone, Default)]
+pub struct Storage {
+    /// Their claims, and their templates for claims.
+    pub claims: Vec<Placed<Claim>>,
+    /// Their storage classes.
+    pub classes: Vec<StorageClass>,
+    /// The classes of their persistent volumes. That of a volume without a class is empty.
+    pub volumes: Vec<String>,
+    /// Whether they allow a pod to create volumes, as a provisioner must.
+    pub may_provision: bool,
+}
+
+/// A request for a volume.
+#[derive(Debug, Clone)]
+pub struct Claim {
+    /// Its storage class, unless it takes the default.
+    pub class: Option<String>,
+    /// Whether several nodes must be able to use the volume.
+    pub is_shared: bool,
+}
+
+/// A kind of volumes.
+#[derive(Debug, Clone)]
+pub struct StorageClass {
+    /// Its name.
+    pub name: String,
+    /// The driver that creates its volumes.
+    pub provisioner: String,
+    /// Whether it is for claims that name no class.
+    pub is_default: bool,
+}
+
+impl Storage {
+    /// Adds that of another manifest.
+    pub fn append(&mut self, other: Self) {
+        self.claims.extend(other.claims);
+        self.classes.extend(other.classes);
+        self.volumes.extend(other.volumes);
+        self.may_provision |= other.may_provision;
+    }
+}
+
 impl Manifest {
+    /// Its objects, each with its place.
+    pub fn placed_objects(&self) -> impl Iterator<Item = (&Object, &Place)> {
+        self.objects.iter().zip(&self.places)
+    }
+
     /// Adds the documents of another manifest.
     pub fn append(&mut self, other: Self) {
         if !self.text.is_empty() {
@@ -103,11 +167,11 @@ impl Manifest {
         }
         self.text.push_str(&other.text);
         self.objects.extend(other.objects);
+        self.places.extend(other.places);
         self.companions.extend(other.companions);
         self.images.extend(other.images);
         self.unpulled_images.extend(other.unpulled_images);
-        self.claimed_classes.extend(other.claimed_classes);
-        self.shares_volume |= other.shares_volume;
+        self.storage.append(other.storage);
         self.defines.extend(other.defines);
     }
 }
@@ -187,6 +251,15 @@ impl WorkloadPart {
                 Some(manifest)
             }
             _ => None,
+        }
+    }
+
+    /// Where the user finds a place in its manifest. For a manifest that a program renders or that
+    /// ships with Quorate, this is the item of `workload`.
+    pub fn locate<'a>(&'a self, place: &'a Place) -> &'a Place {
+        match self.source {
+            WorkloadSource::Manifest(_) => place,
+            _ => &self.place,
         }
     }
 

@@ -11,13 +11,14 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use crate::artifact::{NodeImage, Programs};
+use crate::artifact::Programs;
 use crate::model::{
     Chart, ImageName, Manifest, NetworkPlugin, Object, Workload, WorkloadPart, WorkloadSource,
 };
 use crate::problem::{Error, Problem};
 use crate::process::{Command, ProcessError};
 use crate::scenario::{Scenario, manifest};
+use crate::syntax::source::Placed;
 
 /// The time limit for rendering a part, which may have to be downloaded.
 const LIMIT: Duration = Duration::from_secs(180);
@@ -90,33 +91,12 @@ impl Workloads {
 
     /// The images that the objects name, except those that the machines have. Operators may use
     /// more. Fails if a pod could not get its image.
-    pub(super) fn images(&self, machines: &NodeImage) -> Result<Vec<ImageName>, Problem> {
-        let mut names = Vec::new();
-        for Rendered { part, manifest, .. } in self.parts() {
-            for written in manifest.images.iter().chain(&manifest.unpulled_images) {
-                let refuse = |why: &str, fix: &str| {
-                    Problem::new(
-                        format!("{} has the image `{written}`, {why}", part.name),
-                        fix,
-                    )
-                };
-                let name = ImageName::parse(written).ok_or_else(|| {
-                    refuse(
-                        "which is not a valid name",
-                        "write the image's name and tag",
-                    )
-                })?;
-                if machines.contains(&name) || names.contains(&name) {
-                    continue;
-                }
-                if manifest.unpulled_images.contains(written) {
-                    let fix = "write `imagePullPolicy: IfNotPresent`: machines pull even those in `images`";
-                    return Err(refuse("which it must never pull", fix));
-                }
-                names.push(name);
-            }
-        }
-        Ok(names)
+    pub(super) fn images(
+        &self,
+        is_on_machines: impl Fn(&ImageName) -> bool,
+    ) -> Result<Vec<Placed<ImageName>>, Problem> {
+        let parts: Vec<&Rendered> = self.parts().collect();
+        preflight::images(&parts, is_on_machines)
     }
 
     /// What the workloads add to the settings of a run.
@@ -158,7 +138,8 @@ impl Renderer<'_> {
         let mut all = Vec::new();
         for part in &workload.parts {
             let rendered = self.one(part).await;
-            all.push(rendered.map_err(|error| format!("cannot render {}: {error}", part.name))?);
+            let explain = |error| format!("{}: cannot render {}: {error}", part.place, part.name);
+            all.push(rendered.map_err(explain)?);
         }
         Ok(all)
     }
@@ -302,5 +283,29 @@ pub(super) fn explain(error: ProcessError) -> Error {
             Problem::new(error, fix).into()
         }
         _ => error.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chart_is_another_one_if_any_of_its_files_has_changed() {
+        let chart = tempfile::tempdir().unwrap();
+        let hash_with = |file: &str, text: &str| {
+            let path = chart.path().join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+            let mut hash = Sha256::new();
+            add_files(chart.path(), &mut hash).unwrap();
+            hash.finalize()
+        };
+        let first = hash_with("templates/a.yaml", "one");
+        assert_eq!(hash_with("templates/a.yaml", "one"), first);
+        assert_eq!(hash_with(".git/index", "one"), first);
+        let changed = hash_with("templates/a.yaml", "two");
+        assert_ne!(changed, first);
+        assert_ne!(hash_with("files/empty", ""), changed);
     }
 }

@@ -177,11 +177,16 @@ async fn failure_of_job(client: &Client, job: &Object) -> kube::Result<Option<St
     let events: Api<Event> = Api::namespaced(client.clone(), &job.namespace);
     let fields = format!("involvedObject.kind=Job,involvedObject.name={}", job.name);
     let events = events.list(&ListParams::default().fields(&fields)).await?;
+    Ok(failure_in(events.items))
+}
+
+/// The failure that the events of a Job end with. An earlier Job may have had the same name.
+fn failure_in(events: Vec<Event>) -> Option<String> {
     let last = events
         .into_iter()
         .max_by_key(|it| (it.creation_timestamp(), it.name_any()));
     let failure = last.filter(|it| it.type_.as_deref() == Some("Warning"));
-    Ok(failure.map(|it| format!("has failed ({})", it.message.unwrap_or_default())))
+    failure.map(|it| format!("has failed ({})", it.message.unwrap_or_default()))
 }
 
 /// The end of the log of the first container that is not ready.
@@ -415,5 +420,21 @@ mod tests {
             ),
             None
         );
+    }
+
+    #[test]
+    fn a_job_that_has_deleted_itself_has_failed_if_its_last_event_is_a_warning() {
+        let failure = |types: &[&str]| {
+            let event = |(second, kind): (usize, &&str)| {
+                let metadata =
+                    json!({ "creationTimestamp": format!("2026-01-01T00:00:0{second}Z") });
+                let event = json!({ "metadata": metadata, "involvedObject": {}, "type": kind, "message": "why" });
+                serde_json::from_value(event).unwrap()
+            };
+            failure_in(types.iter().enumerate().rev().map(event).collect())
+        };
+        assert_eq!(failure(&["Normal", "Warning"]).unwrap(), "has failed (why)");
+        assert_eq!(failure(&["Warning", "Normal"]), None);
+        assert_eq!(failure(&[]), None);
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 
 use super::fields::Kind;
 use super::{Reader, address};
-use crate::model::{BroughtFile, Program, Treatment, merge_documents};
+use crate::model::{BroughtFile, Program, Treatment, WrittenSetting, merge_documents};
 use crate::syntax::{MapEntry, Node, Place, Value, file, list, listed, quoted, text, yaml};
 
 /// The flags whose files Quorate brings, with the kind of each file.
@@ -39,6 +39,10 @@ const TARGETS: [&str; 6] = [
     "corednsdeployment",
 ];
 
+/// The most fields of a file, and the longest path of one, that an error can point at.
+const MOST_FIELDS: usize = 2000;
+const LONGEST_PATH: usize = 200;
+
 const NO_CONTACT: &str = "remove it: a test cluster must not contact your servers";
 
 /// Whether Quorate brings the file that a flag names.
@@ -64,9 +68,12 @@ impl Reader<'_> {
             );
             return self.refuse(place, problem, fix);
         };
-        let Some(source) = file::read_named(&local, place, "file", self.problems) else {
+        let Some(mut source) = file::read_named(&local, place, "file", self.problems) else {
             return;
         };
+        if flag.starts_with("encryption") || source.text.contains("EncryptionConfig") {
+            source = source.into_secret();
+        }
         let Some(document) = yaml::parse(&source, self.problems) else {
             return;
         };
@@ -74,8 +81,14 @@ impl Reader<'_> {
         let path = path.display().to_string();
         let setting = format!("the whole file, as {path}");
         self.note(&source.line(0), &setting, Treatment::Taken);
-        let content = source.text.clone();
-        self.found.kubeadm.files.push(BroughtFile { path, content });
+        let known = BROUGHT.iter().find(|it| it.1 == flag);
+        let program = known.map_or(Program::Kubeadm, |it| it.0);
+        self.found.kubeadm.files.push(BroughtFile {
+            path,
+            content: source.text.clone(),
+            flag: known.map(|it| (it.0, it.1)),
+            fields: fields_of(program, &[document]),
+        });
     }
 
     /// Refuses a file of the wrong kind, and what the cluster could not start with.
@@ -88,6 +101,12 @@ impl Reader<'_> {
                 problem,
                 "check whether this is the right file",
             );
+        }
+        let connection = document.get("clientConnection");
+        if flag == "config" && connection.and_then(|it| it.get("kubeconfig")).is_none() {
+            let problem = "with this file, the scheduler would not find the API server";
+            let fix = "add `clientConnection: { kubeconfig: /etc/kubernetes/scheduler.conf }`";
+            self.refuse(&document.place, problem, fix);
         }
         for MapEntry { key, place, value } in entries_in(document) {
             let text = value.scalar().unwrap_or_default();
@@ -222,6 +241,8 @@ impl Reader<'_> {
         self.found.kubeadm.patches.push(BroughtFile {
             path: name,
             content: source.text.clone(),
+            flag: None,
+            fields: fields_of(Program::Kubeadm, &documents),
         });
         Some(())
     }
@@ -251,6 +272,9 @@ impl Reader<'_> {
                     if entry.key == "name" {
                         self.check_patched_name(&entry.value);
                     }
+                    if entry.key == "requests" {
+                        self.check_requests(&entry.value);
+                    }
                     self.check_patch(&entry.value);
                 }
             }
@@ -266,6 +290,19 @@ impl Reader<'_> {
                     let problem = format!("this patch names another machine: {host}");
                     self.refuse(&node.place, problem, NO_CONTACT);
                 }
+            }
+        }
+    }
+
+    /// kubelet does not start a pod that asks for more than its machine has.
+    fn check_requests(&mut self, requests: &Node) {
+        for MapEntry { key, place, value } in requests.entries().unwrap_or_default() {
+            if self
+                .surroundings
+                .lacks(key, value.scalar().unwrap_or_default())
+            {
+                let problem = format!("this patch requests more `{key}` than any machine has");
+                self.refuse(place, problem, "request less, or give the masters more");
             }
         }
     }
@@ -319,6 +356,39 @@ fn entries_in(node: &Node) -> Vec<&MapEntry> {
     let inner = own.iter().map(|entry| &entry.value);
     let inner = inner.chain(node.items().unwrap_or_default());
     own.iter().chain(inner.flat_map(entries_in)).collect()
+}
+
+/// The documents of a file and their fields, for the errors of the program that reads it.
+fn fields_of(program: Program, documents: &[Node]) -> Vec<WrittenSetting> {
+    let mut fields = Vec::new();
+    let mut open: Vec<_> = documents
+        .iter()
+        .rev()
+        .map(|it| (String::new(), it))
+        .collect();
+    while let Some((path, node)) = open.pop().filter(|_| fields.len() < MOST_FIELDS) {
+        let value = node.scalar().filter(|_| !node.place.source.is_secret);
+        fields.push(WrittenSetting {
+            program,
+            words: format!(
+                "{} {:.100}",
+                path.trim_start_matches('.'),
+                value.unwrap_or_default()
+            ),
+            place: node.place.clone(),
+        });
+        let entries = node.entries().unwrap_or_default().iter();
+        let entries = entries.map(|it| (format!("{path}.{:.100}", it.key), &it.value));
+        let items = node.items().unwrap_or_default().iter().enumerate();
+        let items = items.map(|(index, item)| (format!("{path}[{index}]"), item));
+        open.extend(
+            entries
+                .chain(items)
+                .rev()
+                .filter(|it| it.0.len() <= LONGEST_PATH),
+        );
+    }
+    fields
 }
 
 fn is_key(text: &str) -> bool {

@@ -4,6 +4,7 @@ use ipnet::Ipv4Net;
 
 use super::address;
 use crate::model::Program;
+use crate::model::quantity;
 
 /// What the topology says that decides about a setting.
 #[derive(Debug)]
@@ -95,24 +96,15 @@ impl Surroundings {
         Rule::LeaveOut("it is more than a quarter of the smallest node")
             .unless(smallest.is_none_or(fits))
     }
-}
 
-/// The value of a quantity of Kubernetes, or of a percentage of `all`.
-fn quantity(text: &str, all: f64) -> Option<f64> {
-    let number = text.trim_end_matches(|it: char| it.is_alphabetic() || it == '%');
-    let unit = match &text[number.len()..] {
-        "" => 1.0,
-        "%" => all / 100.0,
-        "m" => 1e-3,
-        "k" => 1e3,
-        "M" => 1e6,
-        "G" => 1e9,
-        "T" => 1e12,
-        "Ki" => 1024_f64,
-        "Mi" => 1024_f64.powi(2),
-        "Gi" => 1024_f64.powi(3),
-        "Ti" => 1024_f64.powi(4),
-        _ => return None,
-    };
-    Some(number.parse::<f64>().ok()? * unit)
+    /// Whether a pod asks for more of a resource than any node has.
+    pub(super) fn lacks(&self, resource: &str, amount: &str) -> bool {
+        let amount = quantity(amount, 0.0).unwrap_or_default();
+        #[allow(clippy::cast_precision_loss, reason = "the limit is a rough one")]
+        self.nodes.iter().all(|(memory, cpus)| match resource {
+            "memory" => amount > *memory as f64,
+            "cpu" => amount > f64::from(*cpus),
+            _ => false,
+        })
+    }
 }

@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use crate::model::{Adaptation, Recipe};
-use crate::scenario::{LoadOptions, Problems, Scenario, load, load_topology};
+use crate::scenario::{LoadOptions, Problems, Rendering, Scenario, load, load_topology};
 
 /// A scenario whose topology has these `kubernetes` settings, in a folder with these files.
 fn scenario(kubernetes: &str, files: &[(&str, &str)]) -> Result<Scenario, Problems> {
@@ -237,9 +237,24 @@ fn what_cannot_work_is_refused_at_its_line() {
         ),
         (
             scheduler,
-            ("b.yaml", "kind: KubeSchedulerConfiguration\nextenders: []"),
+            (
+                "b.yaml",
+                "kind: KubeSchedulerConfiguration\nextenders: []\nclientConnection: { kubeconfig: /etc/kubernetes/scheduler.conf }",
+            ),
             2,
             "outside",
+        ),
+        (
+            scheduler,
+            ("b.yaml", "kind: KubeSchedulerConfiguration"),
+            1,
+            "would not find",
+        ),
+        (
+            patches,
+            ("patches/etcd.yaml", "requests:\n  memory: 1Ti"),
+            2,
+            "than any machine",
         ),
         (
             patches,
@@ -308,4 +323,23 @@ fn a_patch_for_kubelet_wins_over_its_configuration() {
     let patch = ("patches/kubeletconfiguration.yaml", "maxPods: 2");
     let scenario = scenario("kubeadm: k.yaml", &[("k.yaml", config), patch]).unwrap();
     assert_eq!(scenario.topology.kubeadm().unwrap().kubelet["maxPods"], 2);
+}
+
+#[test]
+fn an_error_about_an_encryption_file_shows_no_key() {
+    let config =
+        "apiServer: { extraArgs: { encryption-provider-config: /etc/kubernetes/pki/b.yaml } }";
+    for text in [
+        "kind: EncryptionConfiguration\nsecret: hunter2",
+        "kind: Other\nsecret: hunter2",
+        "secret: [hunter2",
+    ] {
+        let files = [("k.yaml", config), ("b.yaml", text)];
+        let problems = scenario("kubeadm: k.yaml", &files).unwrap_err();
+        let shown = problems.render(Rendering::Plain);
+        assert!(
+            shown.contains("b.yaml:") && !shown.contains("hunter2"),
+            "{shown}"
+        );
+    }
 }

@@ -20,6 +20,7 @@ use crate::event::{Artifact, What};
 use crate::model::{ImageName, LocalImage, digits_of};
 use crate::process::Command;
 use crate::record::Recorder;
+use crate::source::{Place, Placed};
 use skopeo::Origin;
 use store::Store;
 
@@ -83,32 +84,45 @@ impl Images {
 
     /// Copies images from Docker and from archives. They hide images of the same name in
     /// registries.
-    pub async fn bring(&self, images: &[LocalImage], cancel: &CancellationToken) -> Result<()> {
+    pub async fn bring(
+        &self,
+        images: &[Placed<LocalImage>],
+        cancel: &CancellationToken,
+    ) -> Result<()> {
         if images.is_empty() {
             return Ok(());
         }
         let step = self.context(cancel)?.step("copy the images");
         let work = async {
             for image in images {
-                match image {
-                    LocalImage::Docker(name) => self.bring_from_docker(name, &step).await?,
-                    LocalImage::Archive(path) => self.bring_from_archive(path, &step).await?,
-                }
+                let brought = match &image.value {
+                    LocalImage::Docker(name) => self.bring_from_docker(name, &step).await,
+                    LocalImage::Archive(path) => self.bring_from_archive(path, &step).await,
+                };
+                brought.map_err(|error| error.at(&image.place))?;
             }
             Ok(())
         };
         step.end(work.await)
     }
 
-    /// Downloads images before machines ask for them, and returns their digests.
-    pub async fn fetch(&self, names: &[ImageName], cancel: &CancellationToken) -> Result<Digests> {
+    /// Downloads images before machines ask for them, and returns their digests. An error names
+    /// the place of its image, if that has one.
+    pub async fn fetch(
+        &self,
+        names: &[(ImageName, Option<Place>)],
+        cancel: &CancellationToken,
+    ) -> Result<Digests> {
         if names.is_empty() {
             return Ok(Digests::new());
         }
         let step = self.context(cancel)?.step("download the images");
-        let fetch = async |name: &ImageName| {
+        let fetch = async |(name, place): &(ImageName, Option<Place>)| {
             let digest = self.resolve(name, &step, |message| step.span().progress(message));
-            Ok((name.to_string(), digest.await?))
+            match (digest.await, place) {
+                (Err(error), Some(place)) => Err(error.at(place)),
+                (digest, _) => Ok((name.to_string(), digest?)),
+            }
         };
         let each: Vec<_> = names.iter().map(fetch).collect();
         let all = futures::stream::iter(each).buffer_unordered(PARALLEL);

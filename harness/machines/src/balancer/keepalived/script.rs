@@ -4,13 +4,16 @@
 //! This reads words, not the language of the shell. It finds what people write, not what somebody
 //! hides.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::{Cluster, INTERFACE};
 use crate::balancer::blocks::{Directive, is_among};
 use crate::balancer::draft::{ConfigFile, Draft, Refusal, Setting};
 use crate::model::{API_PORT, KeepalivedFile, Machine, Role, Service};
+use crate::source::Source;
 
 /// The usual programs of checks. The test machines have them in `/usr/bin`.
 const PROGRAMS: &str = "bash sh curl false ip killall nc netstat pgrep pidof pkill ps ss \
@@ -25,6 +28,13 @@ const FINDERS: &str = "killall pgrep pidof pkill ps grep egrep systemctl service
 const PREFIXES: &str = "if then else elif do while until ! sudo exec timeout bash sh -*";
 /// Words with a dot that end like this are files or units, not hosts.
 const FILE_TYPES: &str = "sh conf cfg log pid service sock socket txt crt key pem yaml lock tmp";
+/// The options of `curl` whose value is a word, but no host.
+const CURL_OPTIONS: &str = "-A -H -X -d -o -u -w --cacert --cert --data --header --key --output \
+                            --request --user --user-agent --write-out";
+/// What comes before the host in an address.
+const BEFORE_HOSTS: [&str; 3] = ["://", "/dev/tcp/", "/dev/udp/"];
+/// Through how many variables a host is followed.
+const DEEPEST: usize = 5;
 
 /// The file that a command runs, unless it runs a program of the machine.
 pub(super) fn file<'a>(command: &Directive<'a>) -> Option<&'a str> {
@@ -117,7 +127,36 @@ impl<'a> Scripts<'a> {
         } else {
             draft.take(&setting(command.range.clone()));
         }
+        let script = file(command).and_then(|path| self.source(file_name(path)));
+        if let Some(script) = script {
+            self.check_arguments(&script.text, arguments.clone(), draft)?;
+        }
         self.adapt_commands(text, arguments, draft)
+    }
+
+    fn source(&self, name: &str) -> Option<&'a Arc<Source>> {
+        self.own.scripts.iter().find(|it| it.path.ends_with(name))
+    }
+
+    /// Fails if a script gets a name as an argument, and uses it as a host.
+    fn check_arguments(
+        &self,
+        script: &str,
+        arguments: Range<usize>,
+        draft: &Draft,
+    ) -> Result<(), Refusal> {
+        let hosts = host_variables(script, 0..script.len());
+        for word in words(&self.own.file.text, arguments) {
+            let position = word.before.split_whitespace().count() + 1;
+            if word.before.ends_with(' ')
+                && word.is_name()
+                && hosts.contains(&*position.to_string())
+            {
+                let (problem, fix) = word.foreign_host();
+                return Err(draft.refuse(&word.range, problem, fix));
+            }
+        }
+        Ok(())
     }
 
     /// Adapts a script beside the configuration. Returns its path on the machine.
@@ -131,7 +170,7 @@ impl<'a> Scripts<'a> {
         if self.files.iter().any(|file| file.path == path) {
             return Ok(path);
         }
-        let Some(source) = self.own.scripts.iter().find(|it| it.path.ends_with(name)) else {
+        let Some(source) = self.source(name) else {
             let problem = format!("there is no script `{name}` beside this file");
             let fix = "copy it into this folder, or write a command such as `script \"pgrep -x haproxy\"`";
             return Err(by.refuse(&command.range, problem, fix));
@@ -170,6 +209,7 @@ impl<'a> Scripts<'a> {
     ) -> Result<(), Refusal> {
         let names_own_program =
             text[range.clone()].contains(self.cluster.settings.program.as_str());
+        let hosts = host_variables(text, range.clone());
         for word in words(text, range) {
             let setting = Setting {
                 range: word.range.clone(),
@@ -184,7 +224,7 @@ impl<'a> Scripts<'a> {
                 );
             } else if let Some((problem, fix)) = self
                 .missing_process(&word, names_own_program)
-                .or_else(|| word.unknown(text))
+                .or_else(|| word.unknown(text, &hosts))
             {
                 return Err(draft.refuse(&word.range, problem, fix));
             }
@@ -270,7 +310,7 @@ impl<'a> Scripts<'a> {
     }
 }
 
-impl Word<'_> {
+impl<'a> Word<'a> {
     /// The folder of a program that is elsewhere on the test machines, such as `/usr/sbin/`.
     fn foreign_folder(&self) -> Option<&str> {
         if !is_among(self.text, PROGRAMS) {
@@ -322,9 +362,7 @@ impl Word<'_> {
         let is_domain = self.text.rsplit_once('.').is_some_and(|(_, last)| {
             last.len() > 1 && last.chars().all(char::is_alphabetic) && !is_among(last, FILE_TYPES)
         });
-        let is_in_url = ["://", "/dev/tcp/", "/dev/udp/"]
-            .iter()
-            .any(|it| self.before.ends_with(it));
+        let is_in_url = BEFORE_HOSTS.iter().any(|it| self.before.ends_with(it));
         let is_operand = is_among(self.program, "nc ping")
             && self.before.contains(self.program)
             && self.before.ends_with(' ');
@@ -343,8 +381,61 @@ impl Word<'_> {
         is_ipv6 || is_named && !is_local
     }
 
-    /// Why the test machines cannot know this word, and the fix. `script` is the whole file.
-    fn unknown(&self, script: &str) -> Option<(String, String)> {
+    /// Whether this could be the short name of another machine.
+    fn is_name(&self) -> bool {
+        self.text.starts_with(char::is_alphabetic)
+            && self.text != "localhost"
+            && !self.after.starts_with("://")
+    }
+
+    /// If this is a variable, the command before its `$` and its quotes.
+    fn before_variable(&self) -> Option<&'a str> {
+        let before = self.before.trim_end_matches('{').strip_suffix('$')?;
+        Some(before.trim_end_matches('"'))
+    }
+
+    /// Whether this is a variable in the place of a host.
+    fn is_host_variable(&self) -> bool {
+        let Some(before) = self.before_variable() else {
+            return false;
+        };
+        let previous = before.split_whitespace().next_back().unwrap_or_default();
+        let is_operand = is_among(self.program, "curl nc ping")
+            && before.ends_with(' ')
+            && !is_among(previous, CURL_OPTIONS)
+            && !previous.ends_with('>');
+        is_operand || BEFORE_HOSTS.iter().any(|it| before.ends_with(it))
+    }
+
+    /// The variable whose value begins with this word: in an assignment, as its default, or in a
+    /// loop.
+    fn assigned_to(&self) -> Option<&'a str> {
+        let before = self.before_variable().unwrap_or(self.before);
+        let before = before.trim_end_matches(['"', '\'']);
+        if self.program == "for" && before.ends_with(' ') {
+            let (head, _) = before.split_once(" in ")?;
+            return head.split_whitespace().next_back();
+        }
+        let name = [":-", ":=", "="]
+            .iter()
+            .find_map(|it| before.strip_suffix(it))?;
+        name.rsplit([' ', '\t', '{', '"']).next()
+    }
+
+    /// The problem with a word that names a host, and the fix.
+    fn foreign_host(&self) -> (String, &'static str) {
+        let text = self.text;
+        (
+            format!(
+                "`{text}` may be one of your machines, which the test cluster must not contact"
+            ),
+            "write `localhost` or the virtual address, or remove this command",
+        )
+    }
+
+    /// Why the test machines cannot know this word, and the fix. `script` is the whole file, and
+    /// `hosts` has the variables that it uses as hosts.
+    fn unknown(&self, script: &str, hosts: &BTreeSet<&str>) -> Option<(String, String)> {
         let text = self.text;
         let is_variable = (self.before.ends_with('$') || self.before.ends_with("${"))
             && text.contains('_')
@@ -352,6 +443,9 @@ impl Word<'_> {
             && !text.starts_with("BASH")
             && !self.after.starts_with(":-");
         let is_unset = is_variable && !script.contains(&format!("{text}="));
+        let is_host_in_variable = self.is_name()
+            && self.before_variable().is_none()
+            && self.assigned_to().is_some_and(|it| hosts.contains(it));
         let (problem, fix) = if is_unset || self.before.trim_end().ends_with("{{") {
             (
                 format!("Quorate does not know the value of `{text}`"),
@@ -362,18 +456,32 @@ impl Word<'_> {
                 format!("checks cannot use `{text}` on the test machines"),
                 "remove this command, or check with `curl`, `nc`, `pgrep` or `systemctl`",
             )
-        } else if self.is_host() {
-            (
-                format!(
-                    "`{text}` may be one of your machines, which the test cluster must not contact"
-                ),
-                "write `localhost` or the virtual address, or remove this command",
-            )
+        } else if self.is_host() || is_host_in_variable {
+            self.foreign_host()
         } else {
             return None;
         };
         Some((problem, fix.to_owned()))
     }
+}
+
+/// The variables that a part of a file uses as hosts, also through other variables.
+fn host_variables(text: &str, range: Range<usize>) -> BTreeSet<&str> {
+    let is_variable = |word: &Word<'_>| {
+        let is_scheme = word.after.trim_start_matches('}').starts_with("://");
+        word.before_variable().is_some() && !is_scheme
+    };
+    let variables: Vec<Word<'_>> = words(text, range).filter(is_variable).collect();
+    let direct = variables.iter().filter(|it| it.is_host_variable());
+    let mut hosts: BTreeSet<&str> = direct.map(|it| it.text).collect();
+    for _ in 0..DEEPEST {
+        for variable in &variables {
+            if variable.assigned_to().is_some_and(|it| hosts.contains(it)) {
+                hosts.insert(variable.text);
+            }
+        }
+    }
+    hosts
 }
 
 /// The words of all commands in a part of a file.
@@ -397,7 +505,14 @@ fn words(text: &str, range: Range<usize>) -> impl Iterator<Item = Word<'_>> {
             .map(|word| file_name(word.trim_matches(['"', '\'', '{'])))
             .find(|word| !word.is_empty() && !is_prefix(word));
         let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c);
-        pieces(command, 0, is_separator).map(move |(at, text)| Word {
+        let words = pieces(command, 0, is_separator).map(move |(at, text)| {
+            // The dash in `${NAME:-DEFAULT}` is not a part of the default.
+            match text.strip_prefix('-') {
+                Some(default) if command[..at].ends_with(':') => (at + 1, default),
+                _ => (at, text),
+            }
+        });
+        words.map(move |(at, text)| Word {
             text,
             program: program.unwrap_or_default(),
             before: &command[..at],
