@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::{join, join_all, try_join, try_join_all};
 
 use super::failure::{Failure, Result, broken, end};
@@ -29,58 +30,21 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// not done anything yet. After the last step ([`Phase::Scenario`]), the run has failed.
 pub(super) async fn pass(engine: &Engine<'_>, phase: Phase) -> Result<()> {
     let gate = Gate { engine, phase };
-    let topology = &engine.scenario.topology;
-    let (clocks, inspections): (Vec<_>, Vec<_>) = engine
+    let (clocks, inspections) = engine
         .world
         .inspections()
         .await
         .into_iter()
         .partition(|inspection| *inspection == Inspection::Clocks);
-    let basics = [
-        (
-            "check etcd",
-            Check::new(EtcdIs::Healthy {
-                members: topology.members().count(),
-            }),
-        ),
-        ("check the API", Check::new(ApiIs::Reachable)),
-        ("check the nodes", Check::new(NodesAre::ALL_READY)),
-        ("check the controllers", Check::new(ControllersWorking)),
-    ];
-    // The nodes and controllers of a cluster also fail when its etcd does. So all checks end, and
-    // the cause comes first.
-    let clocks = join_all(clocks.into_iter().map(|clocks| gate.inspect_once(clocks)));
-    let (clocks, basics) = join(
-        clocks,
-        join_all(
-            basics
-                .iter()
-                .map(|(title, check)| gate.expect(title, check)),
-        ),
-    )
-    .await;
-    clocks.into_iter().chain(basics).collect::<Result<()>>()?;
-
-    let network: Vec<_> = crate::check::network_checks(topology)
-        .into_iter()
-        .map(|check| ("check the network plugin", check))
-        .collect();
-    // In a cluster that somebody else built, the address may belong to a machine that Quorate does
-    // not know.
-    let address = topology.recipe().and_then(|recipe| recipe.virtual_address);
-    let address = address.map(|_| ("check the virtual address", Check::new(VirtualAddressHeld)));
-    let checks = try_join_all(
-        network
-            .iter()
-            .chain(&address)
-            .map(|(title, check)| gate.expect(title, check)),
-    );
-    try_join(
-        try_join_all(inspections.into_iter().map(|it| gate.inspect(it))),
-        checks,
-    )
-    .await
-    .map(drop)
+    let basics = gate.basics(clocks);
+    let details = gate.details(inspections);
+    if phase == Phase::Scenario {
+        basics.await?;
+        return details.await;
+    }
+    // No fault has been injected, so the details need not wait. The basics still explain them.
+    let ((), details) = try_join(basics, details.map(Ok)).await?;
+    details
 }
 
 struct Gate<'a> {
@@ -89,6 +53,44 @@ struct Gate<'a> {
 }
 
 impl Gate<'_> {
+    async fn basics(&self, clocks: Vec<Inspection>) -> Result<()> {
+        let members = self.engine.scenario.topology.members().count();
+        let checks = [
+            ("check etcd", Check::new(EtcdIs::Healthy { members })),
+            ("check the API", Check::new(ApiIs::Reachable)),
+            ("check the nodes", Check::new(NodesAre::ALL_READY)),
+            ("check the controllers", Check::new(ControllersWorking)),
+        ];
+        // The nodes and controllers of a cluster also fail when its etcd does. So all checks end,
+        // and the cause comes first.
+        let (clocks, checks) = join(
+            join_all(clocks.into_iter().map(|clocks| self.inspect_once(clocks))),
+            join_all(checks.iter().map(|(title, it)| self.expect(title, it))),
+        )
+        .await;
+        clocks.into_iter().chain(checks).collect()
+    }
+
+    async fn details(&self, inspections: Vec<Inspection>) -> Result<()> {
+        let topology = &self.engine.scenario.topology;
+        let network = crate::check::network_checks(topology).into_iter();
+        let mut checks: Vec<_> = network.map(|it| ("check the network plugin", it)).collect();
+        // In a cluster that somebody else built, the address may belong to a machine that Quorate
+        // does not know.
+        if topology
+            .recipe()
+            .is_some_and(|it| it.virtual_address.is_some())
+        {
+            checks.push(("check the virtual address", Check::new(VirtualAddressHeld)));
+        }
+        try_join(
+            try_join_all(inspections.into_iter().map(|it| self.inspect(it))),
+            try_join_all(checks.iter().map(|(title, it)| self.expect(title, it))),
+        )
+        .await
+        .map(drop)
+    }
+
     fn span(&self, title: &str) -> Span {
         self.engine.recorder.span(self.phase, title)
     }

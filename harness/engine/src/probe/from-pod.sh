@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Uses an application four times a second, as a pod on this machine would: from-pod.sh URL|HOST:PORT|NAME|kubernetes:ADDRESS [ATTEMPTS]
+# A number of ATTEMPTS is made at once.
 # Prints a line for each attempt: how many milliseconds it took, and the error if there was one. Fails if it cannot try.
 set -euo pipefail
 case $1 in
@@ -60,8 +61,7 @@ while [ -e "$files" ] && [ "$left" != 0 ] && echo; do
     [ "$status" -lt 125 ] || exit
     echo "$(((${EPOCHREALTIME/./} - started) / 1000)) $error"
   } &
-  left=${left:+$((left - 1))}
-  sleep 0.25
+  if [ -n "$left" ]; then left=$((left - 1)); else sleep 0.25; fi
 done
 wait
 EOF

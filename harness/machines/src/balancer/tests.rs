@@ -224,6 +224,7 @@ fn what_cannot_work_is_refused_at_its_line() {
             "track_script { other }",
             "no `vrrp_script other`",
         ),
+        (K, "priority 101", "priority 255", "ignores scripts"),
         (K, "advert_int 1", "advert_int PAUSE", "needs a number"),
         (K, "advert_int 1", "advert 1", "does not know the directive"),
         (K, "! the end", "include *.conf", "does not follow"),

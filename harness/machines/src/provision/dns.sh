@@ -6,9 +6,9 @@ corefile=$1
 
 start() {
   # kubeadm keeps an existing configuration.
-  kubectl create configmap coredns --namespace kube-system --from-file Corefile="$corefile" --dry-run=client --output yaml |
-    kubectl apply -f - &&
-    kubeadm init phase addon coredns --config /etc/kubernetes/kubeadm.yaml &&
+  kubectl create configmap coredns --namespace kube-system --from-file Corefile="$corefile" ||
+    kubectl get configmap coredns --namespace kube-system || return
+  kubeadm init phase addon coredns --config /etc/kubernetes/kubeadm.yaml &&
     # kubeadm 1.20 comes with a CoreDNS that does not need this yet.
     kubectl patch clusterrole system:coredns --type json --patch '[{"op": "add", "path": "/rules/-", "value":
       {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"]}}]'

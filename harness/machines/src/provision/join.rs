@@ -3,7 +3,8 @@
 //! When the second etcd member is added, etcd has no quorum until that member has started, and
 //! nothing can be written. The balancer closes requests that wait for more than five seconds, and
 //! kubeadm does not retry all of them. So all phases that do not change etcd run first, on all
-//! machines in parallel. Then the members are added one by one.
+//! machines in parallel. Then the members are added one by one. Their joins must not overlap: the
+//! balancer also sends requests to an API server that is still starting, which refuses them.
 
 use std::time::Duration;
 
@@ -24,24 +25,18 @@ pub(super) async fn join(provisioner: &Provisioner, ca_hash: &str) -> Result {
         .nodes()
         .filter(|machine| machine.name != first.name);
     try_join_all(others.map(|machine| prepare(provisioner, machine, ca_hash))).await?;
-    let external_etcd = provisioner.topology.external_etcd();
-    let title = if external_etcd {
+    let title = if provisioner.topology.external_etcd() {
         "start the control plane"
     } else {
         "add the etcd member"
     };
-    let others: Vec<&Machine> = provisioner.topology.masters().skip(1).collect();
-    for machine in &others {
+    for machine in provisioner.topology.masters().skip(1) {
         let work = |_| run(provisioner, machine, "enter");
         provisioner
             .step(title, Some(machine), DEADLINE, work)
             .await?;
     }
-    if others.is_empty() || external_etcd {
-        Ok(())
-    } else {
-        restart_controller_manager(provisioner).await
-    }
+    Ok(())
 }
 
 /// Runs all phases that do not change etcd. For a node without a control plane, these are all.
@@ -79,7 +74,11 @@ async fn run(provisioner: &Provisioner, machine: &Machine, part: &str) -> Result
 /// Makes another controller manager take over from the first one. The first one no longer notices
 /// new Services, because the API server ended its watches when the second etcd member was added:
 /// docs/explanation/findings.md has the details.
-async fn restart_controller_manager(provisioner: &Provisioner) -> Result {
+pub(super) async fn restart_controller_manager(provisioner: &Provisioner) -> Result {
+    let topology = &provisioner.topology;
+    if topology.masters().count() == 1 || topology.external_etcd() {
+        return Ok(());
+    }
     let first = provisioner.first_master();
     let work = |_| async {
         let script = include_str!("restart-controller-manager.sh");

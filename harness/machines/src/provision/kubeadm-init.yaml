@@ -10,6 +10,8 @@ localAPIEndpoint:
 nodeRegistration:
   name: "{{ node }}"
   criSocket: {{ cri_socket }}
+  # Masters run pods too.
+  taints: []
   kubeletExtraArgs:
   - name: node-ip
     value: {{ address }}

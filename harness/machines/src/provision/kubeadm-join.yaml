@@ -19,6 +19,8 @@ controlPlane:
 nodeRegistration:
   name: "{{ node }}"
   criSocket: {{ cri_socket }}
+  # Masters run pods too.
+  taints: []
   kubeletExtraArgs:
   - name: node-ip
     value: {{ address }}

@@ -20,7 +20,6 @@ mod software;
 mod static_pods;
 #[cfg(test)]
 mod testing;
-mod untaint;
 
 use futures::future::{try_join, try_join3};
 
@@ -41,13 +40,16 @@ impl Provisioner {
         etcd::start(self, &driver).await?;
         let ca_hash = init::init(self, &driver).await?;
         shortcuts::take(self).await;
-        try_join(network::connect(self), join::join(self, &ca_hash)).await?;
-        try_join3(
-            balancer::extend(self),
-            dns::start(self),
-            untaint::untaint(self),
-        )
-        .await?;
+        let join = async {
+            join::join(self, &ca_hash).await?;
+            try_join3(
+                join::restart_controller_manager(self),
+                balancer::extend(self),
+                dns::start(self),
+            )
+            .await
+        };
+        try_join(network::connect(self), join).await?;
         labels::apply(self).await?;
         software::stage(self).await
     }

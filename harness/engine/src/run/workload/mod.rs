@@ -40,8 +40,9 @@ pub(super) async fn install_shared(testbed: &Testbed, recipe: &Recipe) -> Result
     }
     let has_own_plugin = recipe.kubernetes.network_plugin.is_workload();
     for (index, rendered) in testbed.workloads.shared.iter().enumerate() {
-        // No node is ready without a network plugin.
-        if index > 0 || !has_own_plugin {
+        // No node is ready without a network plugin, and the default workload runs on all anyway.
+        let is_plugin = index == 0 && has_own_plugin;
+        if !is_plugin && !recipe.workload.is_default() {
             await_nodes(&installer).await;
         }
         installer

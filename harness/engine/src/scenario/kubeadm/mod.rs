@@ -124,6 +124,14 @@ impl Reader<'_> {
                 self.note(&named.place, name, why);
                 return None;
             }
+            // The name in kubeadm 1.11 and older.
+            "MasterConfiguration" => {
+                let problem = "this file is for kubeadm 1.11 or older";
+                let fix = "copy its settings into a `ClusterConfiguration`, such as \
+                           `apiServerExtraArgs` into `apiServer: { extraArgs: {} }`";
+                self.refuse(&named.place, problem, fix);
+                return None;
+            }
             other => {
                 let problem = format!("{} is not a document of kubeadm", quoted(other));
                 let fix = "remove it. To get the configuration of a cluster, run `kubectl -n kube-system \

@@ -103,6 +103,7 @@ pub(super) fn adapt(
     top.iter().try_for_each(|it| check_block(it, &draft))?;
     let instance = api_instance(&top, &draft)?;
     let tracked = tracked_scripts(instance, &top, &draft)?;
+    check_owner(instance, &tracked, &draft)?;
     let mut scripts = Scripts::new(own, instance, machine, cluster);
     for block in top.iter().filter(|it| it.range != instance.range) {
         if block.name() == "global_defs" {
@@ -146,6 +147,23 @@ fn check_block(block: &Directive<'_>, draft: &Draft) -> Result<(), Refusal> {
         _ => return Ok(()),
     };
     Err(draft.refuse(&block.range, problem, fix))
+}
+
+/// Fails if keepalived would ignore a script: the priority of the address's owner never changes.
+fn check_owner(
+    instance: &Directive<'_>,
+    tracked: &BTreeMap<usize, &Directive<'_>>,
+    draft: &Draft,
+) -> Result<(), Refusal> {
+    let has_weight = |it: &&Directive<'_>| it.get("weight").is_some_and(|weight| weight != "0");
+    match instance.all("priority").find(|it| it.value() == "255") {
+        Some(priority) if tracked.values().any(has_weight) => Err(draft.refuse(
+            &priority.range,
+            "with this priority, keepalived ignores scripts that have a `weight`",
+            "write `priority 254`, on your own balancer too",
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// The instance whose name suggests the API, or else the first one.

@@ -172,7 +172,11 @@ impl<'a> Scripts<'a> {
         }
         let Some(source) = self.source(name) else {
             let problem = format!("there is no script `{name}` beside this file");
-            let fix = "copy it into this folder, or write a command such as `script \"pgrep -x haproxy\"`";
+            let fix = if name.contains('\\') {
+                "remove the backslashes before the quotes"
+            } else {
+                "copy it into this folder, or write a command such as `script \"pgrep -x haproxy\"`"
+            };
             return Err(by.refuse(&command.range, problem, fix));
         };
         let mut draft = Draft::new(source);
