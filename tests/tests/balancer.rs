@@ -90,24 +90,34 @@ fn nginx_and_keepalived_of_another_cluster_work_unchanged() {
         .assert_clean(&bench);
 }
 
+/// Runs the shipped scenario `two-balancers` with a configuration of keepalived.
+fn two_balancers(bench: &Bench, name: &str) -> Finished {
+    let file = bench.folder().join("keepalived.conf");
+    std::fs::copy(fixture(&format!("balancers/{name}")), file).unwrap();
+    let shipped = std::fs::read_to_string(workspace().join("scenarios/two-balancers.yaml"));
+    let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
+    let scenario = bench.folder().join("scenario.yaml");
+    std::fs::write(
+        &scenario,
+        shipped.unwrap().replace("stacked-3-vip", topology),
+    )
+    .unwrap();
+    bench.run(&scenario, &["--provider", "docker"])
+}
+
+#[test]
+fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason() {
+    let bench = Bench::new(QUORATE);
+    let run = two_balancers(&bench, "unwatched.conf");
+    run.assert(Verdict::Failed).assert_clean(&bench);
+    run.assert_cause("stop-service haproxy");
+    let reason = "kept the virtual address, because keepalived does not watch the balancer";
+    assert!(run.output.contains(reason), "{}", run.details());
+}
+
 /// Only `--profile full` runs these tests.
 mod full {
     use super::*;
-
-    /// Runs the shipped scenario `two-balancers` with a configuration of keepalived.
-    fn two_balancers(bench: &Bench, name: &str) -> Finished {
-        let file = bench.folder().join("keepalived.conf");
-        std::fs::copy(fixture(&format!("balancers/{name}")), file).unwrap();
-        let shipped = std::fs::read_to_string(workspace().join("scenarios/two-balancers.yaml"));
-        let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
-        let scenario = bench.folder().join("scenario.yaml");
-        std::fs::write(
-            &scenario,
-            shipped.unwrap().replace("stacked-3-vip", topology),
-        )
-        .unwrap();
-        bench.run(&scenario, &["--provider", "docker"])
-    }
 
     #[test]
     fn keepalived_checks_its_file_and_the_error_names_the_users_line() {
@@ -124,16 +134,6 @@ mod full {
         two_balancers(&bench, "watching.conf")
             .assert(Verdict::Passed)
             .assert_clean(&bench);
-    }
-
-    #[test]
-    fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason() {
-        let bench = Bench::new(QUORATE);
-        let run = two_balancers(&bench, "unwatched.conf");
-        run.assert(Verdict::Failed).assert_clean(&bench);
-        run.assert_cause("stop-service haproxy");
-        let reason = "kept the virtual address, because keepalived does not watch the balancer";
-        assert!(run.output.contains(reason), "{}", run.details());
     }
 
     #[test]

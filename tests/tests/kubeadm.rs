@@ -8,23 +8,28 @@ use quorate_scenarios::{Bench, fixture};
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
 #[test]
-fn a_flag_that_kubernetes_lacks_is_refused_before_machines_start() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(
-        &fixture("kubeadm/unknown-flag.yaml"),
-        &["--provider", "docker"],
-    );
-    run.assert(Verdict::Broken)
-        .assert_reason(&[
-            "unknown-flag.yaml:11:11",
-            "unknown flag: --node-monitor-grace",
-        ])
-        .assert_clean(&bench);
-    assert!(
-        !run.output.contains("start the machines"),
-        "{}",
-        run.details()
-    );
+fn what_kubernetes_would_refuse_is_refused_before_machines_start() {
+    for (scenario, reason) in [
+        (
+            "kubeadm/unknown-flag.yaml",
+            [
+                "unknown-flag.yaml:11:11",
+                "unknown flag: --node-monitor-grace",
+            ],
+        ),
+        ("kubeadm/bad-file.yaml", ["bad-policy.yaml:4", "Everything"]),
+    ] {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(&fixture(scenario), &["--provider", "docker"]);
+        run.assert(Verdict::Broken)
+            .assert_reason(&reason)
+            .assert_clean(&bench);
+        assert!(
+            !run.output.contains("start the machines"),
+            "{}",
+            run.details()
+        );
+    }
 }
 
 #[test]
