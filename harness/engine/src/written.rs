@@ -74,6 +74,12 @@ pub enum Target {
     DnsMaster,
     /// The balancer or master that has the virtual address: `vip-holder`.
     VipHolder,
+    /// The nodes of the running pods with some labels: `node-of app=db`. See [`Self::node_of`].
+    NodeOf(String),
+    /// The node of the holder of a Lease: `holder-of my-lease`. See [`Self::holder_of`].
+    HolderOf(String),
+    /// A group without a machine or a choice: `workers except primary`. See [`Self::except`].
+    Except(Box<Target>, Box<Target>),
     /// The machines of the latest choice: `chosen`.
     Chosen,
     /// A choice with a name for later steps: `one-master as first`. See [`Self::named`].
@@ -87,6 +93,30 @@ impl Target {
     /// YAML: `worker-of web`
     pub fn worker_of(workload: impl Into<String>) -> Self {
         Self::WorkerOf(workload.into())
+    }
+
+    /// The nodes of all running pods that a label selector matches. Add ` in NAMESPACE` if pods in
+    /// several namespaces have these labels.
+    ///
+    /// YAML: `node-of app=db`
+    pub fn node_of(selector: impl Into<String>) -> Self {
+        Self::NodeOf(selector.into())
+    }
+
+    /// The node of the holder of a Lease. Write `NAMESPACE/NAME` for one outside the `default`
+    /// namespace.
+    ///
+    /// YAML: `holder-of operators/my-lease`
+    pub fn holder_of(lease: impl Into<String>) -> Self {
+        Self::HolderOf(lease.into())
+    }
+
+    /// This group without a machine or a choice.
+    ///
+    /// YAML: `workers except primary`
+    #[must_use]
+    pub fn except(self, without: impl Into<Self>) -> Self {
+        Self::Except(Box::new(self), Box::new(without.into()))
     }
 
     /// Gives a choice a name. Later steps use the name to refer to the same machines.
@@ -122,6 +152,9 @@ impl fmt::Display for Target {
             Self::SchedulerLeader => "scheduler-leader",
             Self::DnsMaster => "dns-master",
             Self::VipHolder => "vip-holder",
+            Self::NodeOf(selector) => return write!(f, "node-of {selector}"),
+            Self::HolderOf(lease) => return write!(f, "holder-of {lease}"),
+            Self::Except(group, without) => return write!(f, "{group} except {without}"),
             Self::Chosen => "chosen",
             Self::As(choice, name) => return write!(f, "{choice} as {name}"),
         })

@@ -132,5 +132,13 @@ pub(super) fn targeted<'a>(
             .iter()
             .map(String::as_str)
             .collect(),
+        Some(Target::Except(except)) => {
+            let without = targeted(Some(&except.without), topology, history);
+            if without.is_empty() {
+                // No step has made that choice yet.
+                return Vec::new();
+            }
+            except.rest(&without).map(MachineName::as_str).collect()
+        }
     }
 }

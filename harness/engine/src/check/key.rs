@@ -1,7 +1,7 @@
 //! How checks are written in a scenario: what their modules have in common.
 
 use super::statement::Check;
-use crate::model::{MachineName, Role, Target};
+use crate::model::{Except, MachineName, Role, Target};
 use crate::syntax::diagnostic::{Problems, quoted};
 use crate::syntax::name;
 use crate::syntax::table::{Field, Fields, Words};
@@ -86,7 +86,7 @@ impl<'a> Given<'a> {
         let problem = match &target {
             Target::Chosen(_) => return Some(target),
             Target::Part { .. } => "a check cannot choose machines".to_owned(),
-            Target::Machines(machines) => {
+            Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
                 let is_wrong = |machine: &&MachineName| {
                     self.scope
                         .role(machine)

@@ -8,10 +8,12 @@ use sha2::{Digest, Sha256};
 
 use super::Engine;
 use super::failure::{Result, broken};
-use crate::event::What;
+use crate::event::{Ready, What};
 use crate::fault::VerbExt;
 use crate::history::History;
-use crate::model::{MachineName, Part, Service, Target, Topology};
+use crate::model::{
+    Doubt, Except, MachineName, Obstacle, Of, Part, Selector, Service, Target, Topology,
+};
 use crate::process::slowness;
 use crate::record::Span;
 use crate::scenario::format_duration;
@@ -19,6 +21,8 @@ use crate::scenario::format_duration;
 /// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
 /// elects a leader within 2 s.
 const FIND_LEADER: Duration = Duration::from_secs(30);
+/// The pause before the API is asked again for pods or for the holder of a Lease.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
 
 /// The machines of a target, if they were named or chosen before.
 pub(crate) fn known(
@@ -39,8 +43,14 @@ pub(crate) fn known(
                     .collect(),
             )
         }
+        Target::Except(except) => Some(rest(except, &known(&except.without, topology, history)?)),
         Target::Part { .. } => None,
     }
+}
+
+fn rest(except: &Except, without: &[MachineName]) -> Vec<MachineName> {
+    let without: Vec<&str> = without.iter().map(MachineName::as_str).collect();
+    except.rest(&without).cloned().collect()
 }
 
 impl Engine<'_> {
@@ -51,34 +61,24 @@ impl Engine<'_> {
         target: &Target,
         span: &Span,
     ) -> Result<Vec<MachineName>> {
-        let Target::Part { part, of, name } = target else {
-            return Ok(
-                known(target, &self.scenario.topology, &self.monitor.history()).unwrap_or_default(),
-            );
+        let (part, of, name) = match target {
+            Target::Part { part, of, name } => (*part, of, name),
+            Target::Except(except) => return others(self, step, except, span).await,
+            Target::Machines(_) | Target::Chosen(_) => {
+                let known = known(target, &self.scenario.topology, &self.monitor.history());
+                return Ok(known.unwrap_or_default());
+            }
         };
-        let part = *part;
-        let random = format!("at random, seed {}", self.seed);
-        let (machines, why) = match part {
-            Part::OneMaster | Part::OneWorker | Part::Minority | Part::Majority => {
-                (pick(self, step, part, None)?, random)
+        let (machines, why) = match of {
+            None => by_part(self, step, part, span).await?,
+            Some(Of::Workload(workload)) => most_pods(self, part, Some(workload)).await?,
+            Some(Of::Pods(selector)) => {
+                search(self, target, span, async || nodes_of(self, selector).await).await?
             }
-            Part::NextMaster => (vec![next_master(self)?], "it is its turn".to_owned()),
-            Part::NotEtcdLeader => {
-                let leader = leader(self, part, span).await?;
-                (
-                    pick(self, step, part, Some(&leader))?,
-                    format!("{random}; the etcd leader is on {leader}"),
-                )
+            Some(Of::Lease(lease)) => {
+                search(self, target, span, async || holder_of(self, lease).await).await?
             }
-            Part::EtcdLeader | Part::ControllerManagerLeader | Part::SchedulerLeader => (
-                vec![leader(self, part, span).await?],
-                "it is the leader".to_owned(),
-            ),
-            Part::VipHolder => (
-                vec![leader(self, part, span).await?],
-                "it has the virtual address".to_owned(),
-            ),
-            Part::DnsMaster | Part::WorkerOf => most_pods(self, part, of.as_deref()).await?,
+            Some(Of::Rest(except)) => (others(self, step, except, span).await?, except.to_string()),
         };
         span.progress(format!("chosen: {}", MachineName::list(&machines)));
         let names = machines.iter().map(ToString::to_string).collect();
@@ -101,13 +101,136 @@ impl Engine<'_> {
     }
 }
 
+/// The chosen machines, and why they were chosen.
+type Chosen = (Vec<MachineName>, String);
+
+/// Makes a choice that is about nothing but its part.
+async fn by_part(engine: &Engine<'_>, step: usize, part: Part, span: &Span) -> Result<Chosen> {
+    let random = format!("at random, seed {}", engine.seed);
+    Ok(match part {
+        Part::NextMaster => (vec![next_master(engine)?], "it is its turn".to_owned()),
+        Part::NotEtcdLeader => {
+            let leader = leader(engine, part, span).await?;
+            (
+                pick(engine, step, part, Some(&leader))?,
+                format!("{random}; the etcd leader is on {leader}"),
+            )
+        }
+        Part::EtcdLeader | Part::ControllerManagerLeader | Part::SchedulerLeader => (
+            vec![leader(engine, part, span).await?],
+            "it is the leader".to_owned(),
+        ),
+        Part::VipHolder => (
+            vec![leader(engine, part, span).await?],
+            "it has the virtual address".to_owned(),
+        ),
+        Part::DnsMaster => most_pods(engine, part, None).await?,
+        _ => (pick(engine, step, part, None)?, random),
+    })
+}
+
+/// The rest of a group. A step must not act on no machine at all.
+async fn others(
+    engine: &Engine<'_>,
+    step: usize,
+    except: &Except,
+    span: &Span,
+) -> Result<Vec<MachineName>> {
+    let without = Box::pin(engine.machines(step, &except.without, span)).await?;
+    let rest = rest(except, &without);
+    if rest.is_empty() {
+        let without = MachineName::list(&without);
+        return Err(broken(format!(
+            "`{except}` leaves no machine: the choice is {without}"
+        )));
+    }
+    Ok(rest)
+}
+
+/// Looks for the machines of a choice until they are found, or the time is up.
+async fn search(
+    engine: &Engine<'_>,
+    target: &Target,
+    span: &Span,
+    look: impl AsyncFn() -> Result<Chosen, Doubt>,
+) -> Result<Chosen> {
+    span.progress(format!("looking for `{target}`"));
+    let limit = FIND_LEADER * slowness();
+    let deadline = engine.recorder.now() + limit.as_secs_f64();
+    loop {
+        let doubt = match look().await {
+            Ok(chosen) => return Ok(chosen),
+            Err(doubt) => doubt,
+        };
+        let reason = doubt.reason;
+        if doubt.obstacle == Obstacle::Quorate {
+            return Err(broken(format!("cannot choose `{target}`: {reason}")));
+        }
+        if engine.recorder.now() >= deadline {
+            let limit = format_duration(limit);
+            return Err(broken(format!(
+                "cannot choose `{target}` within {limit}: {reason}"
+            )));
+        }
+        engine.wait(ASK_AGAIN, |_| None::<()>).await?;
+    }
+}
+
+async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Chosen, Doubt> {
+    let mut pods = engine.world.pods(selector).await?;
+    let none = if pods.is_empty() {
+        "no running pod has these labels"
+    } else {
+        "all pods with these labels are on nodes that are down or NotReady"
+    };
+    pods.retain(|pod| !is_lost(engine, &pod.machine));
+    if pods.is_empty() {
+        return Err(Doubt::new(Obstacle::Cluster, none));
+    }
+    let machines = pods.iter().map(|pod| in_topology(engine, &pod.machine));
+    let mut machines = machines.collect::<Result<Vec<_>, _>>()?;
+    machines.sort_by_key(|name| engine.scenario.topology.machines.get_index_of(name));
+    machines.dedup();
+    let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
+    let why = format!("`{selector}` matches {}", names.join(", "));
+    Ok((machines, why))
+}
+
+async fn holder_of(engine: &Engine<'_>, lease: &str) -> Result<Chosen, Doubt> {
+    let holder = engine.world.holder(lease).await?;
+    let why = format!("{} holds the Lease {lease}", holder.identity);
+    if is_lost(engine, &holder.machine) {
+        let reason = format!("{why}, but {} is down or NotReady", holder.machine);
+        return Err(Doubt::new(Obstacle::Cluster, reason));
+    }
+    Ok((vec![in_topology(engine, &holder.machine)?], why))
+}
+
+/// Whether what the API says about the pods of a node is out of date.
+fn is_lost(engine: &Engine<'_>, machine: &str) -> bool {
+    let history = engine.monitor.history();
+    let node = history.nodes.get(machine);
+    history.halted(machine).is_some() || node.is_some_and(|node| node.ready != Ready::True)
+}
+
+fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Doubt> {
+    let mut machines = engine.scenario.topology.machines.keys();
+    let known = machines.find(|machine| machine.as_str() == name);
+    known.cloned().ok_or_else(|| {
+        let reason = format!("the chosen machine {name} is not in the topology");
+        Doubt::new(Obstacle::Quorate, reason)
+    })
+}
+
 fn candidates<'a>(
     engine: &Engine<'a>,
     part: Part,
 ) -> impl Iterator<Item = &'a MachineName> + use<'a> {
     let topology = &engine.scenario.topology;
-    topology
-        .of_role(part.role(topology.roles()))
+    let roles = part.roles(topology.roles());
+    let machines = topology.machines.values();
+    machines
+        .filter(move |machine| roles.contains(&machine.role))
         .map(|machine| &machine.name)
 }
 
@@ -180,23 +303,11 @@ async fn leader(engine: &Engine<'_>, part: Part, span: &Span) -> Result<MachineN
             format_duration(limit)
         ))
     })?;
-    let known = engine
-        .scenario
-        .topology
-        .machines
-        .keys()
-        .find(|machine| machine.as_str() == name);
-    known
-        .cloned()
-        .ok_or_else(|| broken(format!("the chosen machine {name} is not in the topology")))
+    in_topology(engine, &name).map_err(|doubt| broken(doubt.reason))
 }
 
 /// The machine with the most pods of a workload or of the cluster's DNS, and how many it runs.
-async fn most_pods(
-    engine: &Engine<'_>,
-    part: Part,
-    workload: Option<&str>,
-) -> Result<(Vec<MachineName>, String)> {
+async fn most_pods(engine: &Engine<'_>, part: Part, workload: Option<&str>) -> Result<Chosen> {
     let nodes = engine.world.placement(workload).await;
     let nodes = nodes
         .map_err(|failure| failure.map(|reason| format!("cannot choose `{part}`: {reason}")))?;
@@ -217,7 +328,7 @@ async fn most_pods(
             format!("it runs {count} of {} pods of {of}", nodes.len()),
         )),
         _ => {
-            let role = part.role(engine.scenario.topology.roles()).plural();
+            let role = part.among(engine.scenario.topology.roles());
             Err(broken(format!(
                 "cannot choose `{part}`: none of the healthy {role} runs a pod of {of}"
             )))

@@ -8,7 +8,8 @@ use super::failure::Result;
 use crate::check::{Check, Doubt, Tested};
 use crate::fault::{Ended, Verb};
 use crate::history::History;
-use crate::model::MachineName;
+use crate::model::{MachineName, Selector};
+use crate::probe::locate::{Holder, RunningPod};
 use crate::scenario::Procedure;
 
 /// A cluster with its observers, which record what they see as events. So do faults and procedures.
@@ -37,6 +38,12 @@ pub trait World {
 
     /// The machine of each running pod of a workload, or of the cluster's DNS.
     async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>>;
+
+    /// The running pods that a selector matches.
+    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt>;
+
+    /// Who holds a Lease.
+    async fn holder(&self, lease: &str) -> Result<Holder, Doubt>;
 
     /// The parts of the gate that apply to this cluster, besides its checks.
     async fn inspections(&self) -> Vec<Inspection>;

@@ -3,7 +3,7 @@
 use serde_json::Value as Json;
 
 use super::definition::FaultSpec;
-use crate::model::{MachineName, Service, Target, Verb};
+use crate::model::{Except, MachineName, Of, Service, Target, Verb};
 use crate::syntax::diagnostic::{Problems, listed};
 use crate::syntax::source::Place;
 use crate::syntax::table::{Field, Fields, Table};
@@ -164,7 +164,12 @@ fn runs(
 ) -> bool {
     let roles = service.roles(scope.roles());
     let (wrong, fix) = match on {
-        Target::Machines(machines) => {
+        Target::Machines(machines)
+        | Target::Except(Except { machines, .. })
+        | Target::Part {
+            of: Some(Of::Rest(Except { machines, .. })),
+            ..
+        } => {
             let runs = |machine: &&MachineName| {
                 scope.role(machine).is_none_or(|role| roles.contains(&role))
             };
@@ -176,14 +181,14 @@ fn runs(
             (listed(wrong), format!("it runs on {}", listed(able)))
         }
         Target::Part { part, .. } => {
-            let role = part.role(scope.roles());
-            let wrong = if roles.contains(&role) {
-                ""
+            let among = part.roles(scope.roles());
+            let wrong = if among.iter().any(|role| roles.contains(role)) {
+                String::new()
             } else {
-                role.plural()
+                part.among(scope.roles())
             };
             (
-                wrong.to_owned(),
+                wrong,
                 format!(
                     "choose among the {}",
                     listed(roles.iter().map(|role| role.plural()))

@@ -11,7 +11,7 @@ use crate::fault;
 use crate::fault::VerbExt;
 use crate::fault::active::ActiveFaults;
 use crate::fault::{Fault, Peers, Verb};
-use crate::model::{Machine, MachineName, Part, Role, Service, Target, Topology};
+use crate::model::{Except, MachineName, Of, Part, Role, Service, Target, Topology};
 use crate::problem::Problem;
 use crate::scenario::{Action, Problems, Procedure, Snapshot, Step};
 
@@ -27,15 +27,43 @@ fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, P
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Subject {
     Machine(MachineName),
-    /// The machines that the step in this line chooses, and their name for later steps.
-    Chosen(Part, u32, Option<String>),
+    Chosen(Choice),
+}
+
+/// Machines that are chosen during the run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Choice {
+    part: Part,
+    /// The line of the step that chooses.
+    line: u32,
+    /// How later steps can refer to them.
+    name: Option<String>,
+    /// The machines that can be chosen.
+    among: Vec<MachineName>,
+    /// How many of them are chosen. For `node-of`, this assumes one node.
+    size: usize,
+}
+
+impl Subject {
+    /// The machines that it can be.
+    fn among(&self) -> &[MachineName] {
+        match self {
+            Self::Machine(name) => std::slice::from_ref(name),
+            Self::Chosen(choice) => &choice.among,
+        }
+    }
 }
 
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Machine(name) => write!(f, "{name}"),
-            Self::Chosen(part, line, _) => write!(f, "{part} from line {line}"),
+            Self::Chosen(Choice {
+                part: Part::Except,
+                name: Some(name),
+                ..
+            }) => f.write_str(name),
+            Self::Chosen(Choice { part, line, .. }) => write!(f, "{part} from line {line}"),
         }
     }
 }
@@ -50,7 +78,7 @@ pub(super) struct Walk<'a> {
     /// All faults so far, each with the line of its step.
     injected: Vec<(PlannedFault, u32)>,
     /// The choices so far.
-    choices: Vec<Subject>,
+    choices: Vec<Choice>,
     /// Whether a procedure of the user's has run. It can revert faults, and change what the
     /// cluster consists of.
     any_procedure: bool,
@@ -216,7 +244,15 @@ impl<'a> Walk<'a> {
             Some(Target::Machines(machines)) => {
                 machines.iter().cloned().map(Subject::Machine).collect()
             }
-            Some(Target::Chosen(name)) => self.chosen(name.as_ref()).into_iter().cloned().collect(),
+            Some(Target::Chosen(name)) => self
+                .chosen(name.as_ref())
+                .into_iter()
+                .cloned()
+                .map(Subject::Chosen)
+                .collect(),
+            Some(Target::Except(except)) => {
+                self.rest(except).into_iter().map(Subject::Chosen).collect()
+            }
             Some(Target::Part { .. }) => Vec::new(),
             None => {
                 let machines = topology
@@ -239,13 +275,13 @@ impl<'a> Walk<'a> {
                 .filter(move |(_, verb)| verb.spec().disables.contains(&service))
         };
         let faults: Vec<_> = disabling(service)
-            .filter(|(subject, _)| self.includes(&on, subject))
+            .filter(|(subject, _)| Self::includes(&on, subject))
             .collect();
         if !faults.is_empty() {
             let name = |fault: &&PlannedFault| {
                 let on: &dyn fmt::Display = match &fault.0 {
-                    Subject::Machine(name) => name,
-                    Subject::Chosen(part, ..) => part,
+                    Subject::Chosen(choice) if choice.part != Part::Except => &choice.part,
+                    subject => subject,
                 };
                 format!(
                     "`{}` on line {}",
@@ -292,12 +328,9 @@ impl<'a> Walk<'a> {
     }
 
     /// Whether the machines of `subject` are certain to be among these.
-    fn includes(&self, subjects: &[Subject], subject: &Subject) -> bool {
-        let all = |part: &Part| {
-            let mut candidates = self.topology.of_role(part.role(self.topology.roles()));
-            candidates.all(|machine| subjects.contains(&Subject::Machine(machine.name.clone())))
-        };
-        subjects.contains(subject) || matches!(subject, Subject::Chosen(part, ..) if all(part))
+    fn includes(subjects: &[Subject], subject: &Subject) -> bool {
+        let is_named = |name: &MachineName| subjects.contains(&Subject::Machine(name.clone()));
+        subjects.contains(subject) || subject.among().iter().all(is_named)
     }
 
     fn check(&self, check: &Check) -> Result<(), Problem> {
@@ -313,6 +346,9 @@ impl<'a> Walk<'a> {
                 "API server"
             };
             self.has(self.chosen(name.as_ref())?, roles, what)?;
+        }
+        if let Some(Target::Except(except)) = check.spec().on {
+            self.rest(except)?;
         }
         if let Some(LeaseMoved { component }) = check.downcast()
             && self.injected.is_empty()
@@ -400,17 +436,9 @@ impl<'a> Walk<'a> {
             _ = self.choose(on, step.line());
         }
         let subjects = fault.and_then(Result::ok).unwrap_or_default();
-        let machines = self.topology.machines.values();
-        let may_be_one = |machine: &&Machine| {
-            subjects.iter().any(|subject| match subject {
-                Subject::Machine(name) => *name == machine.name,
-                Subject::Chosen(part, ..) => part.role(self.topology.roles()) == machine.role,
-            })
-        };
-        machines
-            .filter(may_be_one)
-            .map(|machine| machine.name.clone())
-            .collect()
+        let may_be_one = |name: &&MachineName| subjects.iter().any(|it| it.among().contains(name));
+        let machines = self.topology.machines.keys();
+        machines.filter(may_be_one).cloned().collect()
     }
 
     /// Injects a fault or reverts one, and returns what it acts on.
@@ -465,9 +493,9 @@ impl<'a> Walk<'a> {
             self.choose(from, line)?;
         }
         let subjects = self.choose(on, line)?;
-        if let (Target::Chosen(_), Some(service)) = (on, verb.spec().acts_on) {
+        if let (Target::Chosen(name), Some(service)) = (on, verb.spec().acts_on) {
             self.has(
-                &subjects[0],
+                self.chosen(name.as_ref())?,
                 service.roles(self.topology.roles()),
                 service.as_str(),
             )?;
@@ -477,19 +505,45 @@ impl<'a> Walk<'a> {
 
     /// What a target means. Remembers a new choice.
     fn choose(&mut self, target: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
-        let (part, name) = match target {
+        let choice = match target {
             Target::Machines(machines) => {
                 return Ok(machines.iter().cloned().map(Subject::Machine).collect());
             }
-            Target::Chosen(name) => return Ok(vec![self.chosen(name.as_ref())?.clone()]),
-            Target::Part { part, name, .. } => (*part, name.clone()),
+            Target::Chosen(name) => self.chosen(name.as_ref())?.clone(),
+            Target::Except(except) => self.rest(except)?,
+            Target::Part { part, of, name } => {
+                let among = target.candidates(self.topology).unwrap_or_default();
+                let size = match of {
+                    Some(Of::Rest(except)) => {
+                        match self.choose(&except.without, line)?.as_slice() {
+                            [Subject::Chosen(without)] => Self::left(except, without)?,
+                            _ => among.len(),
+                        }
+                    }
+                    // These follow the pods, also to a machine with a fault.
+                    Some(Of::Pods(_) | Of::Lease(_)) => 1,
+                    Some(Of::Workload(_)) | None => self.size(*part, among.len())?,
+                };
+                let choice = Choice {
+                    part: *part,
+                    line,
+                    name: name.clone(),
+                    among,
+                    size,
+                };
+                self.choices.push(choice.clone());
+                choice
+            }
         };
+        Ok(vec![Subject::Chosen(choice)])
+    }
+
+    /// How many machines a part chooses out of so many. Fails if there are too few.
+    fn size(&self, part: Part, of: usize) -> Result<usize, Problem> {
         if part == Part::VipHolder {
             self.has_virtual_address()?;
         }
-        let role = part.role(self.topology.roles());
-        let what = role.plural();
-        let of = self.topology.of_role(role).count();
+        let what = part.among(self.topology.roles());
         if part.size(of) == 0 {
             let fix = format!("use a topology with more {what}, or another target");
             return invalid(
@@ -497,24 +551,56 @@ impl<'a> Walk<'a> {
                 fix,
             );
         }
-        let faulty = self.at_least(role, &self.active.0.iter().collect::<Vec<_>>());
+        let active: Vec<_> = self.active.0.iter().collect();
+        let roles = part.roles(self.topology.roles());
+        let faulty: usize = roles.iter().map(|role| self.at_least(*role, &active)).sum();
         if of.saturating_sub(faulty) < part.size(of) {
             let problem =
                 format!("cannot choose `{part}`: {faulty} of {of} {what} have an active fault");
             return invalid(problem, "revert some of these faults before this step");
         }
-        let subject = Subject::Chosen(part, line, name);
-        self.choices.push(subject.clone());
-        Ok(vec![subject])
+        Ok(part.size(of))
+    }
+
+    /// A group without an earlier choice. It is the same in each step that writes it.
+    fn rest(&self, except: &Except) -> Result<Choice, Problem> {
+        let without = match &*except.without {
+            Target::Chosen(name) => self.chosen(name.as_ref())?,
+            _ => self.chosen(None)?,
+        };
+        let name = without.name.as_deref().unwrap_or("chosen");
+        Ok(Choice {
+            part: Part::Except,
+            line: without.line,
+            name: Some(format!("{} except {name}", except.group)),
+            among: except.machines.clone(),
+            size: Self::left(except, without)?,
+        })
+    }
+
+    /// How many machines of a group a choice leaves. Fails if it is certain to leave none.
+    fn left(except: &Except, without: &Choice) -> Result<usize, Problem> {
+        let group = &except.machines;
+        let shared = without.among.iter().filter(|it| group.contains(it)).count();
+        if without.size == without.among.len() && shared == group.len() {
+            let problem = format!("`{except}` leaves no machine");
+            return invalid(
+                problem,
+                "use a larger group, or a topology with more machines",
+            );
+        }
+        Ok(group.len() - shared.min(without.size))
+    }
+
+    fn role(&self, machine: &MachineName) -> Role {
+        self.topology.machines[machine].role
     }
 
     /// The latest choice, or the one with this name.
-    fn chosen(&self, name: Option<&String>) -> Result<&Subject, Problem> {
-        let is_meant = |choice: &&Subject| {
-            name.is_none() || matches!(choice, Subject::Chosen(.., known) if known.as_ref() == name)
-        };
+    fn chosen(&self, name: Option<&String>) -> Result<&Choice, Problem> {
+        let is_meant = |choice: &&Choice| name.is_none() || choice.name.as_ref() == name;
         match (self.choices.iter().rfind(is_meant), name) {
-            (Some(subject), _) => Ok(subject),
+            (Some(choice), _) => Ok(choice),
             (None, Some(name)) => invalid(
                 format!("no earlier step chooses machines as `{name}`"),
                 "move this step after the one that chooses them",
@@ -528,15 +614,16 @@ impl<'a> Walk<'a> {
 
     /// Fails if the chosen machines have none of these roles. `what` is the missing part, for the
     /// message.
-    fn has(&self, subject: &Subject, roles: &[Role], what: &str) -> Result<(), Problem> {
-        let Subject::Chosen(part, line, _) = subject else {
-            return Ok(());
-        };
-        let role = part.role(self.topology.roles());
-        if roles.contains(&role) {
+    fn has(&self, choice: &Choice, roles: &[Role], what: &str) -> Result<(), Problem> {
+        let Choice {
+            part, line, among, ..
+        } = choice;
+        if among.iter().any(|name| roles.contains(&self.role(name))) {
             return Ok(());
         }
-        let of = role.plural();
+        let of = among
+            .first()
+            .map_or("machines", |name| self.role(name).plural());
         let problem = format!(
             "`chosen` is one of the {of}, chosen by `{part}` on line {line}, and has no {what}"
         );
@@ -546,7 +633,6 @@ impl<'a> Walk<'a> {
     /// How many machines of a role these are: those that steps name, and those that steps choose.
     /// They may be the same ones.
     fn count<'s>(&self, role: Role, subjects: impl Iterator<Item = &'s Subject>) -> (usize, usize) {
-        let of = self.topology.of_role(role).count();
         let mut named = 0;
         let mut chosen = 0;
         let mut seen = Vec::new();
@@ -554,12 +640,12 @@ impl<'a> Walk<'a> {
             match subject {
                 _ if seen.contains(&subject) => {}
                 Subject::Machine(name) => {
-                    named += usize::from(self.topology.machines[name].role == role);
+                    named += usize::from(self.role(name) == role);
                 }
-                Subject::Chosen(part, ..) if part.role(self.topology.roles()) == role => {
-                    chosen += part.size(of);
+                Subject::Chosen(Choice { among, size, .. }) => {
+                    let others = among.iter().filter(|name| self.role(name) != role);
+                    chosen += size.saturating_sub(others.count());
                 }
-                Subject::Chosen(..) => {}
             }
             seen.push(subject);
         }
@@ -654,7 +740,7 @@ impl<'a> Walk<'a> {
     /// have no fault.
     fn restore(&mut self, subjects: &[Subject]) -> Result<(), Problem> {
         let ends = |(subject, verb): &PlannedFault| {
-            fault::inverse(verb) == Some(Verb::Restore) && self.includes(subjects, subject)
+            fault::inverse(verb) == Some(Verb::Restore) && Self::includes(subjects, subject)
         };
         let (restored, rest): (Vec<_>, Vec<_>) = self.active.0.iter().cloned().partition(ends);
         self.active.0 = rest;
@@ -733,13 +819,17 @@ impl<'a> Walk<'a> {
             let mut naming = String::new();
             let on: &str = match subject {
                 Subject::Machine(name) => name.as_str(),
-                Subject::Chosen(_, _, Some(name)) => name,
-                _ if self.choices.last() == Some(subject) => "chosen",
-                Subject::Chosen(part, line, None) => {
-                    let part = if *part == Part::WorkerOf {
-                        "worker-of NAME"
-                    } else {
-                        part.as_str()
+                Subject::Chosen(Choice {
+                    name: Some(name), ..
+                }) => name,
+                Subject::Chosen(choice) if self.choices.last() == Some(choice) => "chosen",
+                Subject::Chosen(Choice { part, line, .. }) => {
+                    let part = match part {
+                        Part::WorkerOf => "worker-of NAME",
+                        Part::NodeOf => "node-of SELECTOR",
+                        Part::HolderOf => "holder-of LEASE",
+                        Part::Except => "GROUP except CHOICE",
+                        _ => part.as_str(),
                     };
                     naming = format!(" (with `{part} as victim` on line {line})");
                     "victim"

@@ -7,6 +7,7 @@ mod etcd;
 mod grpc;
 mod hash;
 mod load;
+pub(crate) mod locate;
 pub(crate) mod pod;
 mod poll;
 mod readyz;

@@ -167,15 +167,14 @@ async fn supports(testbed: &Testbed, has_dns: bool, step: &Step) -> Result<()> {
 /// The machines that a target may select. A choice never has a machine with a fault, to which
 /// Quorate may be unable to log in.
 fn candidates(testbed: &Testbed, target: &Target) -> Target {
-    let Target::Part { part, .. } = target else {
+    let topology = &testbed.scenario.topology;
+    let (Target::Part { .. }, Some(machines)) = (target, target.candidates(topology)) else {
         return target.clone();
     };
-    let topology = &testbed.scenario.topology;
     let history = testbed.monitor.history();
-    let machines = topology
-        .of_role(part.role(topology.roles()))
-        .map(|it| it.name.clone());
-    let healthy = machines.filter(|it| history.active_faults(it.as_str()).next().is_none());
+    let healthy = machines
+        .into_iter()
+        .filter(|it| history.active_faults(it.as_str()).next().is_none());
     Target::Machines(healthy.collect())
 }
 

@@ -16,7 +16,8 @@ use crate::engine::{Inspection, World};
 use crate::fault::{Ended, Verb};
 use crate::history::History;
 use crate::machine::capability::Capability;
-use crate::model::MachineName;
+use crate::model::{MachineName, Selector};
+use crate::probe::locate::{self, Holder, RunningPod};
 use crate::probe::{self, Observers};
 use crate::problem::Problem;
 use crate::scenario::{Procedure, Snapshot};
@@ -127,6 +128,15 @@ impl World for RealWorld<'_> {
         Ok(pods
             .filter_map(|pod| Some(probe::machine(pod.spec.as_ref()?.node_name.as_ref()?)))
             .collect())
+    }
+
+    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+        locate::pods(self.observers.balancer(), selector).await
+    }
+
+    async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {
+        let topology = &self.testbed.scenario.topology;
+        locate::holder(self.observers.balancer(), lease, topology).await
     }
 
     async fn inspections(&self) -> Vec<Inspection> {

@@ -205,10 +205,13 @@ fn every_choice_and_group_is_a_target() {
         Target::SchedulerLeader,
         Target::DnsMaster,
         Target::VipHolder,
+        Target::node_of("app=db in shop"),
+        Target::holder_of("operators/my-lease"),
+        Target::Masters.except(Target::EtcdLeader),
     ];
     assert_eq!(choices.len(), Part::WORDS.len());
     for (choice, (word, _)) in choices.into_iter().zip(Part::WORDS) {
-        assert_eq!(choice.to_string().split(' ').next(), Some(*word));
+        assert!(choice.to_string().split(' ').any(|it| it == *word));
         assert_valid(&Fault::kill(choice.named("victim")));
     }
     for (target, yaml) in [

@@ -9,6 +9,7 @@ pub(crate) mod duration;
 pub(crate) mod file;
 pub(crate) mod name;
 pub(crate) mod rate;
+pub(crate) mod selector;
 pub(crate) mod share;
 pub mod size;
 pub mod table;

@@ -35,12 +35,18 @@ pub(crate) fn decode_domain(node: &Node, problems: &mut Problems) -> Option<Stri
 
 /// Reads the name of a Kubernetes object: `NAME`, or `NAMESPACE/NAME` outside of `default`.
 pub(crate) fn decode_object(node: &Node, kind: &str, problems: &mut Problems) -> Option<String> {
-    let fix = "write `NAME`, or `NAMESPACE/NAME`, with lowercase letters, digits, hyphens and dots";
-    node.parse(&format!("the name of a {kind}"), fix, problems, |name| {
-        let (namespace, object) = name.split_once('/').unwrap_or(("default", name));
-        let valid = is_label(namespace) && is_domain(object);
-        valid.then(|| name.strip_prefix("default/").unwrap_or(name).to_owned())
-    })
+    node.parse(&format!("the name of a {kind}"), OBJECT, problems, object)
+}
+
+/// How to write the name of an object.
+pub(super) const OBJECT: &str =
+    "write `NAME`, or `NAMESPACE/NAME`, with lowercase letters, digits, hyphens and dots";
+
+/// The name of an object without `default/`, if it is valid.
+pub(super) fn object(name: &str) -> Option<String> {
+    let (namespace, object) = name.split_once('/').unwrap_or(("default", name));
+    let valid = is_label(namespace) && is_domain(object);
+    valid.then(|| name.strip_prefix("default/").unwrap_or(name).to_owned())
 }
 
 fn is_domain(name: &str) -> bool {

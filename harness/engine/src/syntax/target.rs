@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use indexmap::IndexMap;
 use serde_json::{Value as Json, json};
 
-use super::{Node, Place, Problems, Value, did_you_mean, listed, name, quoted};
+use super::{Node, Place, Problems, Value, did_you_mean, listed, name, quoted, selector};
 use crate::fault::Peers;
-use crate::model::{MachineName, Part, Role, Roles, Service, Target, Workload};
+use crate::model::{Except, MachineName, Of, Part, Role, Roles, Service, Target, Workload};
 
 /// What steps can refer to. Parts of the topology that could not be read are missing; errors about
 /// them were reported already.
@@ -142,6 +142,7 @@ impl Scope {
 const OWNERS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 /// The latest choice.
 const CHOSEN: &str = "chosen";
+const EXCEPT: &str = " except ";
 
 /// The roles of the machines in a group.
 fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
@@ -183,25 +184,8 @@ fn decode_word(
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Target> {
-    // Unlike the other groups, this is also a common name for a machine.
-    let is_balancer = word == "balancer" && !scope.has_machine(word);
-    let roles = if is_balancer {
-        Some(&[Role::Balancer][..])
-    } else {
-        group(word, scope.roles())
-    };
     let (choice, name) = with_name(word);
-    if let Some(roles) = roles {
-        let machines = scope.of(roles);
-        if machines.is_empty() && scope.knows_roles() {
-            let fix = match scope.attached {
-                true => "use another target",
-                false => "use another target, or a topology such as `stacked-3-workers`",
-            };
-            problems
-                .error(place, format!("the cluster has no {word}"))
-                .fix(fix);
-        }
+    if let Some(machines) = decode_group(word, place, scope, problems) {
         Some(Target::Machines(machines))
     } else if word == CHOSEN {
         Some(scope.choice(None))
@@ -209,16 +193,27 @@ fn decode_word(
         Some(Target::Machines(vec![MachineName(word.to_owned())]))
     } else if scope.has_choice(word) {
         Some(scope.choice(Some(word.to_owned())))
-    } else if let Some((part, of)) = part(choice) {
-        let valid = of
-            .iter()
-            .all(|of| scope.has_object(&OWNERS, of, place, problems))
-            && name.is_none_or(|name| is_free(name, place, scope, problems));
-        valid.then(|| Target::Part {
-            part,
-            of,
-            name: name.map(str::to_owned),
+    } else if let Some((part, about)) = part(choice) {
+        let of = match about {
+            Some(about) => Some(decode_of(part, about, place, scope, problems)?),
+            None => None,
+        };
+        if name.is_some_and(|name| !is_free(name, place, scope, problems)) {
+            return None;
+        }
+        Some(match (of, name) {
+            (Some(Of::Rest(rest)), None) => unnamed_rest(rest),
+            (of, name) => Target::Part {
+                part,
+                of,
+                name: name.map(str::to_owned),
+            },
         })
+    } else if let Some(part) = Part::of(choice) {
+        problems
+            .error(place, format!("`{part}` is incomplete"))
+            .fix(format!("write for example `{}`", example(part)));
+        None
     } else if name.is_some() {
         let problem = format!(
             "{} is not a choice, so it cannot have a name",
@@ -232,6 +227,107 @@ fn decode_word(
         let or_else = ", a group such as `masters`, or a choice such as `one-master`";
         scope.report_unknown(word, or_else, place, problems);
         None
+    }
+}
+
+/// The machines of a group, if the word is the name of one.
+fn decode_group(
+    word: &str,
+    place: &Place,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Vec<MachineName>> {
+    // Unlike the other groups, this is also a common name for a machine.
+    let is_balancer = word == "balancer" && !scope.has_machine(word);
+    let machines = scope.of(if is_balancer {
+        &[Role::Balancer]
+    } else {
+        group(word, scope.roles())?
+    });
+    if machines.is_empty() && scope.knows_roles() {
+        let fix = match scope.attached {
+            true => "use another target",
+            false => "use another target, or a topology such as `stacked-3-workers`",
+        };
+        problems
+            .error(place, format!("the cluster has no {word}"))
+            .fix(fix);
+    }
+    Some(machines)
+}
+
+/// Reads what a choice is about.
+fn decode_of(
+    part: Part,
+    about: &str,
+    place: &Place,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Of> {
+    match part {
+        Part::NodeOf => selector::parse(about, place, problems).map(Of::Pods),
+        Part::HolderOf => {
+            let lease = name::object(about);
+            if lease.is_none() {
+                let problem = format!("{} is not the name of a Lease", quoted(about));
+                problems.error(place, problem).fix(name::OBJECT);
+            }
+            lease.map(Of::Lease)
+        }
+        Part::Except => decode_except(about, place, scope, problems).map(Of::Rest),
+        _ => scope
+            .has_object(&OWNERS, about, place, problems)
+            .then(|| Of::Workload(about.to_owned())),
+    }
+}
+
+/// Reads `GROUP except TARGET`.
+fn decode_except(
+    text: &str,
+    place: &Place,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Except> {
+    let (group, without) = text.split_once(EXCEPT)?;
+    let group = group.trim();
+    let machines = decode_group(group, place, scope, problems);
+    let Some(machines) = machines.filter(|_| !without.contains(EXCEPT)) else {
+        problems
+            .error(
+                place,
+                "`except` needs a group before it, and one machine or choice after it",
+            )
+            .fix(format!("write for example `{}`", example(Part::Except)));
+        return None;
+    };
+    let without = decode_word(without.trim(), place, scope, problems)?;
+    let mut rest = Except {
+        group: group.to_owned(),
+        machines,
+        without: Box::new(without),
+    };
+    if let Target::Machines(without) = &*rest.without {
+        rest.machines.retain(|machine| !without.contains(machine));
+        if rest.machines.is_empty() && scope.knows_roles() {
+            problems
+                .error(place, format!("{} leaves no machine", quoted(text)))
+                .fix("use a larger group, such as `nodes`");
+            return None;
+        }
+    }
+    Some(rest)
+}
+
+/// Without a name, the rest of a group is a new choice only if what it leaves out is one.
+fn unnamed_rest(rest: Except) -> Target {
+    match *rest.without {
+        Target::Machines(_) => Target::Machines(rest.machines),
+        Target::Chosen(_) | Target::Except(_) => Target::Except(rest),
+        Target::Part { .. } => Target::Part {
+            part: Part::Except,
+            of: Some(Of::Rest(rest)),
+            name: None,
+        },
     }
 }
 
@@ -259,16 +355,22 @@ pub(crate) fn decode_node(
     None
 }
 
-/// Reads a choice, such as `one-master` or `worker-of web`.
-fn part(choice: &str) -> Option<(Part, Option<String>)> {
-    let (part, of) = choice
+/// The kind of a choice and what it is about: `one-master`, or `worker-of` and `web`.
+fn part(choice: &str) -> Option<(Part, Option<&str>)> {
+    if choice.contains(EXCEPT) {
+        return Some((Part::Except, Some(choice)));
+    }
+    let (part, about) = choice
         .split_once(' ')
-        .map_or((choice, None), |(part, of)| (part, Some(of)));
+        .map_or((choice, None), |(part, about)| (part, Some(about.trim())));
     let part = Part::of(part)?;
-    let valid = of.map_or(part != Part::WorkerOf, |of| {
-        part == Part::WorkerOf && !of.contains(' ')
-    });
-    valid.then(|| (part, of.map(str::to_owned)))
+    let valid = match part {
+        Part::Except => false,
+        Part::NodeOf | Part::HolderOf => about.is_some(),
+        Part::WorkerOf => about.is_some_and(|about| !about.contains(' ')),
+        _ => about.is_none(),
+    };
+    valid.then_some((part, about))
 }
 
 /// Separates a choice from its name: `one-master as victim`.
@@ -289,12 +391,20 @@ pub(crate) fn choices(steps: &Node) -> Vec<(String, Place)> {
             .collect(),
         Value::List(items) => items.iter().flat_map(choices).collect(),
         Value::Scalar(text) => match with_name(text) {
-            (choice, Some(name)) if part(choice).is_some() => {
+            (choice, Some(name)) if is_choice(choice) => {
                 vec![(name.to_owned(), steps.place.clone())]
             }
             _ => Vec::new(),
         },
         Value::Null => Vec::new(),
+    }
+}
+
+/// Whether a text is a choice, and not a command that happens to have the word `except`.
+fn is_choice(text: &str) -> bool {
+    match text.split_once(EXCEPT) {
+        Some((group, _)) => is_reserved(group.trim()) || group == "balancer",
+        None => part(text).is_some(),
     }
 }
 
@@ -357,16 +467,18 @@ pub(crate) fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) 
 }
 
 fn part_names() -> Vec<&'static str> {
-    Part::WORDS
-        .iter()
-        .map(|(name, part)| {
-            if *part == Part::WorkerOf {
-                "worker-of web"
-            } else {
-                name
-            }
-        })
-        .collect()
+    Part::WORDS.iter().map(|(_, part)| example(*part)).collect()
+}
+
+/// How a choice is written.
+fn example(part: Part) -> &'static str {
+    match part {
+        Part::WorkerOf => "worker-of web",
+        Part::NodeOf => "node-of app=db",
+        Part::HolderOf => "holder-of my-lease",
+        Part::Except => "masters except etcd-leader",
+        _ => part.as_str(),
+    }
 }
 
 pub(crate) fn schema() -> Json {

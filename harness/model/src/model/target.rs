@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::named::named;
-use super::{MachineName, Role, Roles};
+use super::{MachineName, Role, Roles, Selector, Topology};
 
 /// The machines that a step acts on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,13 +14,74 @@ pub enum Target {
     Part {
         /// The part that the machine plays.
         part: Part,
-        /// The workload, for [`Part::WorkerOf`].
-        of: Option<String>,
+        /// What the choice is about, if it needs that.
+        of: Option<Of>,
         /// The name of the choice.
         name: Option<String>,
     },
     /// Machines that an earlier step chose: by the name of the choice, or the latest choice.
     Chosen(Option<String>),
+    /// A group without the machines of an earlier choice. This is no new choice.
+    Except(Except),
+}
+
+/// What a choice is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Of {
+    /// The workload of [`Part::WorkerOf`].
+    Workload(String),
+    /// The pods of [`Part::NodeOf`].
+    Pods(Selector),
+    /// The Lease of [`Part::HolderOf`]: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    Lease(String),
+    /// The machines of [`Part::Except`].
+    Rest(Except),
+}
+
+/// A group without some of its machines: `workers except primary`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Except {
+    /// The name of the group.
+    pub group: String,
+    /// All machines of the group.
+    pub machines: Vec<MachineName>,
+    /// What is left out.
+    pub without: Box<Target>,
+}
+
+impl Except {
+    /// The machines of the group that are not among these.
+    pub fn rest(&self, without: &[&str]) -> impl Iterator<Item = &MachineName> {
+        let machines = self.machines.iter();
+        machines.filter(move |machine| !without.contains(&machine.as_str()))
+    }
+}
+
+impl fmt::Display for Except {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} except {}", self.group, self.without)
+    }
+}
+
+impl Target {
+    /// The machines that it can select, unless that depends on an earlier choice alone.
+    pub fn candidates(&self, topology: &Topology) -> Option<Vec<MachineName>> {
+        match self {
+            Self::Machines(machines)
+            | Self::Except(Except { machines, .. })
+            | Self::Part {
+                of: Some(Of::Rest(Except { machines, .. })),
+                ..
+            } => Some(machines.clone()),
+            Self::Part { part, .. } => {
+                let roles = part.roles(topology.roles());
+                let all = topology.machines.values();
+                let meant = all.filter(|machine| roles.contains(&machine.role));
+                Some(meant.map(|machine| machine.name.clone()).collect())
+            }
+            Self::Chosen(_) => None,
+        }
+    }
 }
 
 impl fmt::Display for Target {
@@ -28,18 +89,23 @@ impl fmt::Display for Target {
         match self {
             Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
             Self::Part { part, of, name } => {
-                f.write_str(part.as_str())?;
-                of.iter().try_for_each(|of| write!(f, " {of}"))?;
+                match of {
+                    None => write!(f, "{part}"),
+                    Some(Of::Workload(of) | Of::Lease(of)) => write!(f, "{part} {of}"),
+                    Some(Of::Pods(pods)) => write!(f, "{part} {pods}"),
+                    Some(Of::Rest(rest)) => write!(f, "{rest}"),
+                }?;
                 name.iter().try_for_each(|name| write!(f, " as {name}"))
             }
             Self::Chosen(None) => f.write_str("the chosen machines"),
             Self::Chosen(Some(name)) => f.write_str(name),
+            Self::Except(rest) => write!(f, "{rest}"),
         }
     }
 }
 
 named! {
-    /// A way to choose machines when a step runs. Only machines without an active fault are chosen. Choices that concern etcd are
+    /// A way to choose machines when a step runs. Random choices skip machines with an active fault. Choices that concern etcd are
     /// made among the etcd machines if the topology has any, and among the masters otherwise.
     #[derive(Hash)]
     pub enum Part {
@@ -67,18 +133,34 @@ named! {
         DnsMaster = "dns-master",
         /// The machine that has the virtual address.
         VipHolder = "vip-holder",
+        /// The nodes of the running pods with some labels.
+        NodeOf = "node-of",
+        /// The node of the holder of a Lease.
+        HolderOf = "holder-of",
+        /// A group without some of its machines.
+        Except = "except",
     }
 }
 
 impl Part {
-    /// The role of the machines that it chooses from.
-    pub fn role(self, roles: Roles) -> Role {
+    /// The roles of the machines that it chooses from.
+    pub fn roles(self, roles: Roles) -> Vec<Role> {
         match self {
-            Self::Minority | Self::Majority | Self::EtcdLeader | Self::NotEtcdLeader => roles.etcd,
-            Self::OneWorker | Self::WorkerOf => Role::Worker,
-            Self::VipHolder => roles.balancer,
-            _ => Role::Master,
+            Self::Minority | Self::Majority | Self::EtcdLeader | Self::NotEtcdLeader => {
+                vec![roles.etcd]
+            }
+            Self::OneWorker | Self::WorkerOf => vec![Role::Worker],
+            Self::VipHolder => vec![roles.balancer],
+            Self::NodeOf | Self::HolderOf => vec![Role::Master, Role::Worker],
+            Self::Except => Role::ALL.into(),
+            _ => vec![Role::Master],
         }
+    }
+
+    /// The machines that it chooses from, for messages: `masters and workers`.
+    pub fn among(self, roles: Roles) -> String {
+        let roles: Vec<_> = self.roles(roles).iter().map(|role| role.plural()).collect();
+        roles.join(" and ")
     }
 
     /// The choice with this name.
@@ -89,7 +171,7 @@ impl Part {
             .map(|(_, part)| *part)
     }
 
-    /// How many machines it chooses out of a number of candidates.
+    /// How many machines it chooses at least, out of a number of candidates.
     pub fn size(self, candidates: usize) -> usize {
         match self {
             Self::Minority => candidates.saturating_sub(1) / 2,

@@ -20,7 +20,8 @@ use crate::fault::VerbExt;
 use crate::fault::active::ActiveFaults;
 use crate::fault::{Ended, Verb};
 use crate::history::History;
-use crate::model::{App, MachineName, Service, State};
+use crate::model::{App, MachineName, Selector, Service, State};
+use crate::probe::locate::{Holder, RunningPod};
 use crate::record::Recorder;
 use crate::scenario::{Procedure, Scenario};
 
@@ -760,6 +761,34 @@ impl World for Script<'_> {
             Some(_) => Vec::new(),
             None => vec!["master2".to_owned()],
         })
+    }
+
+    /// `app=web` runs on the workers, and `role=primary` on the last of them.
+    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+        if !self.is_api_up() {
+            return Err(Doubt::new(Obstacle::Cluster, "connection refused"));
+        }
+        let machines = match selector.labels.as_str() {
+            "app=web" => self.workers().collect(),
+            "role=primary" => Vec::from_iter(self.workers().last()),
+            _ => Vec::new(),
+        };
+        let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
+            namespace: "default".to_owned(),
+            name: format!("pod-{index}"),
+            machine: machine.to_string(),
+        });
+        Ok(pods.collect())
+    }
+
+    /// The first worker that runs holds every Lease.
+    async fn holder(&self, _: &str) -> Result<Holder, Doubt> {
+        let worker = self.workers().find(|worker| !self.is_off(worker));
+        let holder = worker.map(|worker| Holder {
+            identity: format!("{worker}_5c1e"),
+            machine: worker.to_string(),
+        });
+        holder.ok_or_else(|| Doubt::new(Obstacle::Cluster, "nobody holds the Lease"))
     }
 
     async fn inspections(&self) -> Vec<Inspection> {

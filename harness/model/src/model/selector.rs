@@ -1,0 +1,24 @@
+//! Pods by their labels.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The pods with some labels: `app=db`, or `app=db in shop`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct Selector {
+    /// A label selector, as for `kubectl get --selector`.
+    pub labels: String,
+    /// Without it, the pods can be in any namespace, but must all be in the same one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+}
+
+impl fmt::Display for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.labels)?;
+        self.namespace
+            .iter()
+            .try_for_each(|namespace| write!(f, " in {namespace}"))
+    }
+}
