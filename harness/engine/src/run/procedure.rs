@@ -1,6 +1,5 @@
 //! Runs the user's procedures while the cluster is observed.
 
-use std::fmt::Write;
 use std::path::Path;
 
 use futures::future::join_all;
@@ -62,25 +61,14 @@ async fn run_on(
 ) -> Result<()> {
     let text = shell_text(procedure)?;
     let title = procedure.title();
-    let variables = variables(testbed)?;
     let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
     let (command, log) = match machine {
         None => {
-            let shell = bash(&text, folder, &variables).label(title);
+            let shell = bash(&text, folder, &variables(testbed)?).label(title);
             (shell, format!("logs/{name}.log"))
         }
         Some(machine) => {
-            let mut script = format!(
-                "export KUBECONFIG={}\n",
-                testbed.scenario.topology.layout.kubeconfig
-            );
-            for (name, value) in variables
-                .iter()
-                .filter(|(name, _)| name != "KUBECONFIG" && name != "SSH_CONFIG")
-            {
-                let value = shlex::try_quote(value).map_err(broken)?;
-                let _ = writeln!(script, "export {name}={value}");
-            }
+            let mut script = testbed.exports(machine);
             script += &format!(
                 "{}{text}",
                 script_function(folder, &procedure.command).map_err(broken)?
@@ -203,7 +191,7 @@ fn script_function(folder: &Path, command: &str) -> Result<String, Error> {
     ))
 }
 
-/// The environment variables of a procedure.
+/// The environment variables of a procedure on this host.
 fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
     let logins = testbed.fleet.logins();
     let config = logins.join("config");
@@ -212,39 +200,14 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
         format!("Include \"{}/*.conf\"\n", logins.display()),
     )
     .map_err(broken)?;
-    let machines: Vec<&str> = testbed
-        .fleet
-        .machines()
-        .map(|machine| machine.name.as_str())
-        .collect();
-    let masters: Vec<&str> = testbed
-        .scenario
-        .topology
-        .masters()
-        .map(|machine| machine.name.as_str())
-        .collect();
     let mut variables = vec![
         (
             "KUBECONFIG".to_owned(),
             testbed.access.kubeconfig().display().to_string(),
         ),
         ("SSH_CONFIG".to_owned(), config.display().to_string()),
-        ("MACHINES".to_owned(), machines.join(" ")),
-        ("MASTERS".to_owned(), masters.join(" ")),
     ];
-    let upper = |name: &str| name.to_uppercase().replace('-', "_");
-    variables.extend(testbed.fleet.machines().map(|machine| {
-        (
-            format!("IP_{}", upper(machine.name.as_str())),
-            machine.ip.to_string(),
-        )
-    }));
-    let history = testbed.monitor.history();
-    variables.push(("CHOSEN".to_owned(), history.chosen(None).join(" ")));
-    let named = history.named_choices.iter();
-    variables.extend(
-        named.map(|(name, machines)| (format!("CHOSEN_{}", upper(name)), machines.join(" "))),
-    );
+    variables.extend(testbed.variables());
     Ok(variables)
 }
 

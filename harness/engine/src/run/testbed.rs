@@ -17,6 +17,7 @@ use crate::machine::Fleet;
 use crate::model::{MachineName, Object};
 use crate::record::Recorder;
 use crate::scenario::Scenario;
+use crate::syntax::command::variable;
 
 /// The shared state of a run that has a cluster.
 pub(super) struct Testbed {
@@ -103,6 +104,42 @@ impl Testbed {
                 Err(Failure::Broken(problems.join("; ")))
             },
         )
+    }
+
+    /// The variables that the user's commands have wherever they run.
+    pub(super) fn variables(&self) -> Vec<(String, String)> {
+        let topology = &self.scenario.topology;
+        let machines: Vec<&str> = self.fleet.machines().map(|it| it.name.as_str()).collect();
+        let masters: Vec<&str> = topology.masters().map(|it| it.name.as_str()).collect();
+        let history = self.monitor.history();
+        let mut variables = vec![
+            ("MACHINES".to_owned(), machines.join(" ")),
+            ("MASTERS".to_owned(), masters.join(" ")),
+            ("CHOSEN".to_owned(), history.chosen(None).join(" ")),
+        ];
+        for machine in self.fleet.machines() {
+            let name = variable("IP", machine.name.as_str());
+            variables.push((name, machine.ip.to_string()));
+        }
+        for (name, machines) in &history.named_choices {
+            variables.push((variable("CHOSEN", name), machines.join(" ")));
+        }
+        variables
+    }
+
+    /// Bash that sets the variables of the user's commands on a machine.
+    pub(super) fn exports(&self, machine: &MachineName) -> String {
+        let topology = &self.scenario.topology;
+        let mut variables = self.variables();
+        variables.push(("KUBECONFIG".to_owned(), topology.layout.kubeconfig.into()));
+        let export = |(name, value): &(String, String)| {
+            let value = shlex::try_quote(value).unwrap_or_default();
+            format!("export {name}={value}\n")
+        };
+        let address = topology.machines[machine].ip;
+        let interface = format!("ip -o -4 address show to {address} | cut -d ' ' -f 2");
+        let exports: String = variables.iter().map(export).collect();
+        format!("{exports}export INTERFACE=\"$({interface})\"\n")
     }
 
     /// A machine by its name.

@@ -176,7 +176,7 @@ pub(super) fn decode_scenario(
         topology = found;
     }
     let own = fields.read("workload", problems, |node, problems| {
-        workload::decode_own(node, scope.workload.as_ref(), problems)
+        workload::decode_own(node, &scope, problems)
     });
     match (&mut scope.workload, &own) {
         (Some(all), Some(own)) => all.parts.extend(own.parts.iter().cloned()),

@@ -7,10 +7,11 @@ use serde_json::json;
 
 use crate::fault::Fault;
 use crate::model::{KubernetesVersion, Target};
+use crate::syntax::command::{self, Runs};
 use crate::syntax::table::Fields;
 use crate::syntax::{
-    Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, duration, quoted,
-    target, text, text_schema,
+    Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, duration, target,
+    text, text_schema,
 };
 use crate::{fault, written};
 
@@ -143,29 +144,15 @@ fn decode_lasting(node: &Node, scope: &Scope, problems: &mut Problems) -> Option
     lasts.then_some(fault)
 }
 
-/// Warns if the command is a script that does not exist.
-fn check_script(node: &Node, problems: &mut Problems) {
-    let script = node
-        .scalar()
-        .and_then(|command| command.split_whitespace().next())
-        .unwrap_or_default();
-    if script.starts_with("./") && !node.place.source.folder().join(script).exists() {
-        let problem = format!("there is no file {} next to this one", quoted(script));
-        problems
-            .warning(&node.place, problem)
-            .fix("create it, or correct its path, which is relative to this file");
-    }
-}
-
 pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Procedure> {
     let fields = PROCEDURE.open(node, problems)?;
-    let command = fields.read("command", problems, |n, p| text(n, p).map(str::to_owned));
     let within = fields.read("within", problems, duration::decode);
     let machines = fields.get("on").filter(|node| node.scalar() != Some(HOST));
     let on = machines.and_then(|node| target::decode(node, scope, problems));
-    if let Some(node) = fields.get("command") {
-        check_script(node, problems);
-    }
+    let runs = machines.map_or(Runs::OnHost, |_| Runs::OnMachines);
+    let command = fields.read("command", problems, |node, problems| {
+        command::decode(node, runs, &[], scope, problems)
+    });
     let repairs = fields.read("repairs", problems, |n, p| target::decode(n, scope, p));
     let snapshot = fields.read("snapshot", problems, |n, p| SNAPSHOTS.decode(n, p));
     let common = decode_common(&fields, scope, problems);

@@ -128,7 +128,7 @@ pub(super) fn decode(
     );
     let images = fields.read("images", problems, |n, p| images::decode(n, options, p));
     let workload = match fields.get("workload") {
-        Some(node) => workload::decode(node, problems),
+        Some(node) => workload::decode(node, scope, problems),
         None => workload::default(problems),
     };
     // A base that was not found may have another workload.

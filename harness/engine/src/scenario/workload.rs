@@ -9,10 +9,12 @@ use serde_json::{Value as Json, json};
 use super::manifest;
 use super::shipped::WORKLOADS;
 use crate::model::{Chart, DEFAULT_WORKLOAD, Manifest, Workload, WorkloadPart, WorkloadSource};
+use crate::syntax::command::{self, Runs};
 use crate::syntax::source::{self, MAX_MANIFEST_BYTES};
 use crate::syntax::table::Fields;
 use crate::syntax::{
-    Choice, Field, Node, Place, Problems, Source, Table, at_most, duration, name, text, text_schema,
+    Choice, Field, Node, Place, Problems, Scope, Source, Table, at_most, duration, name, text,
+    text_schema,
 };
 
 /// The time limit of a part that has no `within`.
@@ -120,17 +122,12 @@ pub(super) fn default(problems: &mut Problems) -> Option<Workload> {
 }
 
 /// Reads the workload of a topology.
-pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
-    decode_after(node, Some(Vec::new()), problems)
+pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Workload> {
+    decode_after(node, Some(Vec::new()), scope, problems)
 }
 
-/// Reads the workload of a scenario. `shared` is that of its topology, if Quorate builds the
-/// cluster.
-pub(super) fn decode_own(
-    node: &Node,
-    shared: Option<&Workload>,
-    problems: &mut Problems,
-) -> Option<Workload> {
+/// Reads the workload of a scenario, which comes after that of its topology.
+pub(super) fn decode_own(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Workload> {
     for command in one_or_many(node).iter().filter_map(|it| it.get("command")) {
         problems
             .error(
@@ -139,14 +136,16 @@ pub(super) fn decode_own(
             )
             .fix("move it to the `workload` of the topology, or use a `run` step and `finally`");
     }
+    let shared = scope.workload.as_ref();
     let definitions = shared.and_then(|shared| definitions(&shared.parts));
-    decode_after(node, definitions, problems)
+    decode_after(node, definitions, scope, problems)
 }
 
 /// Reads a workload for a cluster that has these custom kinds, if they are known.
 fn decode_after(
     node: &Node,
     earlier: Option<Vec<(String, String)>>,
+    scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Workload> {
     let items = one_or_many(node);
@@ -154,6 +153,7 @@ fn decode_after(
         at_most(node, MOST_PARTS, "parts", problems)?;
     }
     let mut reader = Reader {
+        scope,
         definitions: earlier,
         text: 0,
     };
@@ -179,14 +179,15 @@ fn definitions(parts: &[WorkloadPart]) -> Option<Vec<(String, String)>> {
 }
 
 /// Reads the parts of a workload in their order.
-struct Reader {
+struct Reader<'a> {
+    scope: &'a Scope,
     /// The custom kinds of the parts so far, while they are known.
     definitions: Option<Vec<(String, String)>>,
     /// The size of their manifests in bytes.
     text: usize,
 }
 
-impl Reader {
+impl Reader<'_> {
     fn part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
         let part = self.decode_part(node, problems);
         if part.as_ref().and_then(WorkloadPart::manifest).is_none() {
@@ -214,7 +215,7 @@ impl Reader {
             "apply" => self.locate(value, namespace.as_deref(), problems)?,
             "chart" => WorkloadSource::Chart(decode_chart(&fields, problems)?),
             _ => WorkloadSource::Command {
-                command: text(value, problems)?.to_owned(),
+                command: command::decode(value, Runs::OnHost, &[], self.scope, problems)?,
                 folder: Path::new(".").join(value.place.source.folder()),
             },
         };

@@ -1,0 +1,2 @@
+#!/usr/bin/env bash
+ping -c 1 "$IP_WORKER1"
