@@ -15,6 +15,8 @@ use std::ops::Not;
 use serde::{Serialize, Serializer};
 use serde_json::{Value as Json, json};
 
+use crate::syntax::known_failure;
+
 /// The machines that a fault, a check or a procedure is about: names, a group, or a choice.
 ///
 /// Strings and lists of strings convert into it. Choices are made when the step runs, among
@@ -306,6 +308,17 @@ impl Not for Check {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use = "an invariant does nothing until it is added to a test"]
 pub struct Invariant(pub(crate) Json);
+
+impl Invariant {
+    /// Says that the invariant is violated because of the open bug at this link. The test then
+    /// passes if it fails just here, and fails if the invariant holds.
+    ///
+    /// In a scenario file, this is `known-failure`.
+    pub fn known_failure(mut self, link: &str) -> Self {
+        self.0[known_failure::KEY] = json!(link);
+        self
+    }
+}
 
 /// The check must be true all the time. Checks that refer to a step, such as
 /// [`Check::api_balanced`], cannot be invariants.

@@ -50,6 +50,8 @@ pub struct Cluster {
     client: Client,
     ready: Arc<Ready>,
     requests: mpsc::UnboundedSender<TestRequest>,
+    /// The link to the open bug that makes its steps fail.
+    known_failure: Option<String>,
 }
 
 impl Cluster {
@@ -69,6 +71,7 @@ impl Cluster {
             client,
             ready: Arc::new(ready),
             requests,
+            known_failure: None,
         })
     }
 
@@ -99,6 +102,28 @@ impl Cluster {
         machines
             .find(|it| it.name.as_str() == machine)
             .map(|it| it.ip)
+    }
+
+    /// Says that the step that you take on the result fails because of the open bug at this link.
+    /// The test then passes if it fails just there, and fails if the step passes.
+    ///
+    /// For an invariant, use [`Invariant::known_failure`](crate::Invariant::known_failure).
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # async fn test(cluster: quorate::Cluster) -> quorate::Result {
+    /// cluster
+    ///     .known_failure("https://example.com/issues/1")
+    ///     .expect(quorate::Check::nodes_ready(), Duration::from_secs(60))
+    ///     .await
+    /// # }
+    /// ```
+    #[must_use = "this marks only the steps that you take on the result"]
+    pub fn known_failure(&self, link: &str) -> Self {
+        Self {
+            known_failure: Some(link.to_owned()),
+            ..self.clone()
+        }
     }
 
     /// Injects a fault, and confirms that it has taken effect.
@@ -300,6 +325,7 @@ impl Cluster {
             title: title.to_owned(),
             within,
             at: Location::caller().into(),
+            known_failure: self.known_failure.clone(),
             progress,
             ended,
         };
@@ -322,6 +348,10 @@ impl Cluster {
     }
 
     fn take(&self, step: Written) -> impl Future<Output = Result<Taken>> + Send + use<> {
+        let step = match &self.known_failure {
+            Some(link) => step.known_failure(link),
+            None => step,
+        };
         self.ask(move |reply| TestRequest::Take { step, reply })
     }
 

@@ -152,7 +152,7 @@ impl Job {
     /// Runs the scenario once, or as often as its baseline needs.
     async fn run_series(&mut self, cancel: &CancellationToken) -> Result {
         let mut series =
-            Series::new(&self.scenario.name, self.baseline.as_deref()).map_err(Error::broken)?;
+            Series::new(&self.scenario, self.baseline.as_deref()).map_err(Error::broken)?;
         for _ in 0..series.default_count().map_err(Error::broken)? {
             if cancel.is_cancelled() {
                 return Err(Error::new(Verdict::Interrupted, "before the run began"));

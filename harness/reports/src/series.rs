@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_engine::run::store::{EVENTS, PAGE};
 use quorate_engine::run::{Cluster, Session};
+use quorate_engine::scenario::Scenario;
 use quorate_model::record;
 
 use crate::compare::baseline::Baseline;
@@ -25,13 +26,13 @@ pub const REGRESSED: u8 = 3;
 /// How a series has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Conclusion {
-    /// All runs have passed.
+    /// All runs have passed, or have reproduced their known failure.
     Passed,
     /// All runs have passed, but are worse than the baseline allows.
     Regressed,
     /// A run has not passed. This is the worst one.
     NotPassed {
-        /// Its verdict.
+        /// The verdict that it counts as.
         verdict: Verdict,
         /// The reason for that.
         reason: String,
@@ -61,7 +62,13 @@ pub struct Series {
 
 impl Series {
     /// Reads the baseline before the first run, so that an invalid one is reported at once.
-    pub fn new(scenario: &str, file: Option<&Path>) -> Result<Self, String> {
+    pub fn new(scenario: &Scenario, mut file: Option<&Path>) -> Result<Self, String> {
+        if scenario.has_known_failure() && file.take().is_some() {
+            let _ = writeln!(
+                output::stderr(),
+                "warning: ignoring the baseline: the scenario has a known failure, and only runs that pass can be compared"
+            );
+        }
         let Some(file) = file else {
             return Ok(Self {
                 baseline: None,
@@ -69,7 +76,7 @@ impl Series {
             });
         };
         let baseline = Baseline::read(file)?;
-        judge::check_scenarios(&baseline.scenario, scenario)?;
+        judge::check_scenarios(&baseline.scenario, &scenario.name)?;
         Ok(Self {
             baseline: Some((file.to_owned(), baseline)),
             folders: Vec::new(),
@@ -158,11 +165,11 @@ impl Series {
         let worst = runs
             .iter()
             .zip(&self.folders)
-            .find(|(run, _)| run.verdict == verdict);
+            .find(|(run, _)| run.counts_as() == verdict);
         Ok(match worst {
             Some((run, folder)) if verdict != Verdict::Passed => Conclusion::NotPassed {
                 verdict,
-                reason: run.reason.clone(),
+                reason: run.counts_because(),
                 folder: folder.clone(),
             },
             _ if comparison.is_some_and(|it| it.regressed()) => Conclusion::Regressed,
@@ -180,7 +187,8 @@ impl Series {
             series::markdown(runs)
         };
         text.extend(comparison.filter(|_| !single).map(regression::markdown));
-        let reported = |log: &Log| single || Summary::of(&log.events).verdict != Verdict::Passed;
+        let reported =
+            |log: &Log| single || Summary::of(&log.events).headline() != Verdict::Passed.as_str();
         let logs = logs
             .iter()
             .zip(&self.folders)

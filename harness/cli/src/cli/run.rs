@@ -227,7 +227,7 @@ pub(crate) async fn run(mut args: Args) -> Exit {
         )
         .into());
     }
-    let mut series = Series::new(&scenarios[0].name, args.baseline.as_deref())?;
+    let mut series = Series::new(&scenarios[0], args.baseline.as_deref())?;
     let count = match args.count {
         Some(count) => count as usize,
         None if args.keep => 1,

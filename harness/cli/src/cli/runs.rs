@@ -66,7 +66,7 @@ fn row(run: &str, summary: &Summary) -> String {
     let verdict = if regressed {
         "regressed".to_owned()
     } else {
-        summary.verdict.to_string()
+        summary.headline().to_owned()
     };
     let outage = summary
         .api
@@ -86,7 +86,7 @@ fn row(run: &str, summary: &Summary) -> String {
 }
 
 fn line(run: &str, verdict: &str, time: &str, outage: &str, scenario: &str) -> String {
-    format!("{run:<20}  {verdict:<11}  {time:>8}  {outage:>8}  {scenario}")
+    format!("{run:<20}  {verdict:<15}  {time:>8}  {outage:>8}  {scenario}")
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! `limit` judges them.
 
 use std::fmt;
+use std::mem::discriminant;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
@@ -18,7 +19,7 @@ use crate::syntax::share::Share;
 use crate::syntax::table::{Field, Fields, Table, Words, list};
 use crate::syntax::target::{self, Scope};
 use crate::syntax::yaml::Node;
-use crate::syntax::{name, share};
+use crate::syntax::{known_failure, name, share};
 use crate::written;
 
 /// An invariant with its line in the scenario.
@@ -28,6 +29,8 @@ pub struct Always {
     pub invariant: Invariant,
     /// Its line, from 1.
     pub line: u32,
+    /// The link to the open bug that violates it.
+    pub known_failure: Option<String>,
 }
 
 /// A statement that must be true for the whole scenario.
@@ -269,16 +272,33 @@ pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     let items = list(node, problems)?.iter();
     Some(
         items
-            .filter_map(|item| decode_one(item, scope, problems))
+            .filter_map(|item| decode_entry(item, scope, problems))
             .flatten()
             .collect(),
     )
+}
+
+/// Reads an entry of `always`, with its known failure.
+fn decode_entry(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
+    let (node, link) = known_failure::split(node, problems);
+    let mut all = decode_one(&node, scope, problems)?;
+    let kind = |always: &Always| discriminant(&always.invariant);
+    if link.is_some() && all.iter().any(|always| kind(always) != kind(&all[0])) {
+        problems
+            .error(&node.place, "`known-failure` must be about one limit")
+            .fix("give the limit that fails an entry of its own");
+    }
+    for always in &mut all {
+        always.known_failure.clone_from(&link);
+    }
+    Some(all)
 }
 
 fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
     let always = |invariant, node: &Node| Always {
         invariant,
         line: node.place.line_number(),
+        known_failure: None,
     };
     // The words after `api` and `writes` that make them a check.
     let is_state =
@@ -403,7 +423,7 @@ fn decode_limit(
 pub(crate) fn schema() -> Json {
     let limits = LIMITS.iter().map(|key| mapping(key).schema());
     let all: Vec<_> = limits.chain([registry::INVARIANT.schema()]).collect();
-    json!({ "type": "array", "items": { "anyOf": all } })
+    json!({ "type": "array", "items": known_failure::allowed_in(json!({ "anyOf": all })) })
 }
 
 impl Invariant {

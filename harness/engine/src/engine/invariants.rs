@@ -179,13 +179,21 @@ impl Engine<'_> {
         Failure::Violated(message.clone())
     }
 
-    /// The failure for an invariant without evidence. It counts as violated if the cluster is why.
+    /// The failure for an invariant without evidence. It counts as violated if the cluster is why,
+    /// unless that would pass for its known failure.
     fn unproven(&self, invariant: &Invariant, problem: &str, doubt: Doubt) -> Failure {
         let began = doubt.since;
         match unseen(problem, doubt) {
-            Failure::Failed(message) => self.violate(invariant, Violation { message, began }),
+            Failure::Failed(message) if !self.is_known_to_fail(invariant) => {
+                self.violate(invariant, Violation { message, began })
+            }
             other => other,
         }
+    }
+
+    fn is_known_to_fail(&self, invariant: &Invariant) -> bool {
+        let mut always = self.scenario.always.iter();
+        always.any(|it| it.invariant == *invariant && it.known_failure.is_some())
     }
 
     /// Waits for the evidence that the invariants still need, and judges them over the whole run.
@@ -250,9 +258,12 @@ impl Engine<'_> {
             .iter()
             .map(|tracked| tracked.borrow())
             .filter(|it| it.subject.check().is_none());
-        limits
+        let mut limits: Vec<_> = limits
             .map(|tracker| (tracker.subject.clone(), tracker.since))
-            .collect()
+            .collect();
+        // A known failure must not hide a new one.
+        limits.sort_by_key(|(limit, _)| self.is_known_to_fail(limit));
+        limits
     }
 
     /// Waits until the limits have enough requests, and until an outage that is under way has ended

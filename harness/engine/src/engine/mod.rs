@@ -26,7 +26,7 @@ use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 
 use crate::check::{self, Check, Doubt, Invariant, Judgement, Obstacle, TOLERANCE};
-use crate::event::{Phase, What};
+use crate::event::{Marked, Phase, What};
 use crate::fault::{self, Ended, Fault, Peers, Verb};
 use crate::history::History;
 use crate::model::{MachineName, Target};
@@ -105,6 +105,7 @@ pub(crate) fn record_plan(scenario: &Scenario, recorder: &Recorder) {
             line: step.line(),
             expects: step.expects(),
         });
+        record_known_failure(Marked::Step(index), step.known_failure.as_deref(), recorder);
     }
     for always in &scenario.always {
         recorder.record(What::InvariantPlanned {
@@ -112,6 +113,14 @@ pub(crate) fn record_plan(scenario: &Scenario, recorder: &Recorder) {
             line: always.line,
             durability: always.invariant == Invariant::WritesNoneLost,
         });
+        let of = Marked::Invariant(always.invariant.to_string());
+        record_known_failure(of, always.known_failure.as_deref(), recorder);
+    }
+}
+
+fn record_known_failure(of: Marked, link: Option<&str>, recorder: &Recorder) {
+    if let Some(link) = link.map(str::to_owned) {
+        recorder.record(What::KnownFailure { of, link });
     }
 }
 

@@ -54,6 +54,8 @@ pub struct OwnStep {
     pub within: Duration,
     /// The code of the step.
     pub at: Line,
+    /// The link to the open bug that makes it fail.
+    pub known_failure: Option<String>,
     /// What is still missing.
     pub progress: watch::Receiver<String>,
     /// Whether the code has succeeded, or why not.

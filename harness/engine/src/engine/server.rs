@@ -15,8 +15,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::failure::{Failure, Result, broken};
 use super::request::{Line, OwnStep, Taken, TestRequest};
-use super::{Engine, Heading};
-use crate::event::{Verdict, What};
+use super::{Engine, Heading, record_known_failure};
+use crate::event::{Marked, Verdict, What};
 use crate::fault::{self, Fault};
 use crate::model::{MachineName, Target};
 use crate::plan;
@@ -193,6 +193,8 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
     /// Takes a step, unless it could not be the next one in a scenario file.
     async fn run(&self, step: &Step, at: &Location<'_>) -> Result<Taken> {
         let heading = self.plan(&step.to_string(), step.expects(), &at.into());
+        let link = step.known_failure.as_deref();
+        record_known_failure(Marked::Step(heading.index), link, self.engine.recorder);
         let work = async |span: &Span| {
             let topology = &self.engine.scenario.topology;
             plan::check_next(topology, self.changes.borrow().values(), step).map_err(broken)?;
@@ -243,6 +245,7 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
         let step = Step {
             action: Action::Fault(inverse),
             place: place(at),
+            known_failure: None,
         };
         self.change(step, at).await
     }
@@ -252,6 +255,8 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
         let engine = self.engine;
         let expects = format!("{} within {}", step.title, format_duration(step.within));
         let heading = self.plan(&step.title, Some(expects), &step.at);
+        let link = step.known_failure.as_deref();
+        record_known_failure(Marked::Step(heading.index), link, engine.recorder);
         let within = step.within.saturating_mul(slowness());
         let deadline = engine.recorder.now() + within.as_secs_f64();
         let work = async |span: &Span| {

@@ -410,7 +410,10 @@ impl<'a> Walk<'a> {
 
     /// Warns about invariants that cannot hold from this step on.
     pub(super) fn check_invariants(&mut self, always: &[Always], step: &Step) {
-        for Always { invariant, line } in always {
+        for Always {
+            invariant, line, ..
+        } in always
+        {
             if let Some(check) = invariant.check()
                 && !self.broken.contains(line)
                 && self.can_succeed(check).is_err()

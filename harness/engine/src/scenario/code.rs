@@ -10,7 +10,9 @@ use serde_json::{Value as Json, json};
 
 use super::file::decode_scenario;
 use super::{LoadOptions, Loaded, Step, format_duration, step};
-use crate::syntax::{MapEntry, Node, Place, Problems, Scope, Source, Value, finish, target};
+use crate::syntax::{
+    MapEntry, Node, Place, Problems, Scope, Source, Value, finish, known_failure, target,
+};
 use crate::written::{Check, merged};
 
 /// A part of a scenario, and the code that has written it.
@@ -112,6 +114,13 @@ impl Written {
     #[track_caller]
     pub fn wait(time: Duration) -> Self {
         Self::here(json!({ "hold": format_duration(time) }))
+    }
+
+    /// Says that the step fails because of the open bug at this link.
+    #[must_use]
+    pub fn known_failure(mut self, link: &str) -> Self {
+        self.value[known_failure::KEY] = json!(link);
+        self
     }
 
     /// Reads it as the next step of a test. `scope` learns the names of its choices.

@@ -115,6 +115,12 @@ impl Scenario {
             .collect()
     }
 
+    /// Whether it says that a step or an invariant fails because of an open bug.
+    pub fn has_known_failure(&self) -> bool {
+        self.steps.iter().any(|it| it.known_failure.is_some())
+            || self.always.iter().any(|it| it.known_failure.is_some())
+    }
+
     /// All checks, each with its step. Invariants belong to the first one.
     pub(crate) fn checks(&self) -> impl Iterator<Item = (&Step, &Check)> {
         let in_steps = self
@@ -241,6 +247,8 @@ pub struct Step {
     pub action: Action,
     /// Its position in the file.
     pub place: Place,
+    /// The link to the open bug that makes it fail.
+    pub known_failure: Option<String>,
 }
 
 impl Step {

@@ -9,7 +9,9 @@ use super::{Action, Load, Procedure, Step, format_duration, format_size, procedu
 use crate::check::registry as check;
 use crate::fault;
 use crate::model::Target;
-use crate::syntax::{Choice, Field, Node, Problems, Scope, Table, at_most, duration, list};
+use crate::syntax::{
+    Choice, Field, Node, Problems, Scope, Table, at_most, duration, known_failure, list,
+};
 
 const MOST_STEPS: usize = 1000;
 
@@ -111,11 +113,13 @@ fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<St
             ..procedure
         }),
         place: node.place.clone(),
+        known_failure: None,
     })
 }
 
 pub(super) fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
-    let (key, fields) = STEPS.open(node, problems)?;
+    let (node, known_failure) = known_failure::split(node, problems);
+    let (key, fields) = STEPS.open(&node, problems)?;
     let value = fields.get(key)?;
     let action = match key {
         "expect" => {
@@ -138,9 +142,18 @@ pub(super) fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) ->
         "upgrade" => Action::Run(upgrade::decode(value, scope, problems)?),
         _ => Action::Fault(fault::decode(key, value, scope, problems)?),
     };
+    if known_failure.is_some() && matches!(action, Action::Hold { check: None, .. }) {
+        problems
+            .error(
+                &node.place,
+                "`hold` without a check cannot be a known failure",
+            )
+            .fix("move it to the invariant that is violated meanwhile");
+    }
     Some(Step {
         action,
         place: node.place.clone(),
+        known_failure,
     })
 }
 
@@ -149,7 +162,7 @@ fn hold_schema() -> Json {
 }
 
 pub(super) fn schema() -> Json {
-    json!({ "type": "array", "minItems": 1, "items": STEPS.schema() })
+    json!({ "type": "array", "minItems": 1, "items": known_failure::allowed_in(STEPS.schema()) })
 }
 
 pub(super) fn finally_schema() -> Json {

@@ -69,7 +69,8 @@ fn rows(mapping: &Json, several: bool) -> String {
     let optional = properties
         .keys()
         .map(String::as_str)
-        .filter(|key| !required.contains(key));
+        // Every step and invariant can have this one, which has a section of its own.
+        .filter(|key| !required.contains(key) && *key != "known-failure");
     let keys = required.iter().copied().chain(optional);
     let row = |(at, key): (usize, &str)| {
         let arrow = if several && at > 0 { "↳ " } else { "" };

@@ -178,9 +178,13 @@ fn every_key_and_word_of_the_language_has_a_constructor() {
         &keys["always"]["items"],
         &keys["load"],
     ];
+    let link = "https://example.com/1";
+    assert_valid(&Invariant::no_write_lost().known_failure(link));
     let found: Vec<String> = schemas
         .into_iter()
         .flat_map(|schema| missing(schema, &values, ""))
+        // One method adds this key to any invariant, and another one to any step.
+        .filter(|key| key != "known-failure")
         .collect();
     // These two are methods of the cluster under test.
     assert_eq!(

@@ -8,6 +8,7 @@ pub(crate) mod command;
 pub mod diagnostic;
 pub(crate) mod duration;
 pub(crate) mod file;
+pub(crate) mod known_failure;
 pub(crate) mod name;
 pub(crate) mod rate;
 pub(crate) mod selector;

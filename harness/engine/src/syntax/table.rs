@@ -4,7 +4,7 @@
 use serde_json::{Map, Value as Json, json};
 
 use super::diagnostic::{nearest, suggest};
-use super::{MapEntry, Node, Problems, Value, listed, quoted};
+use super::{MapEntry, Node, Problems, Value, known_failure, listed, quoted};
 
 /// How many keys of an unknown mapping are searched for a typo. No step or check has more.
 const MOST_KEYS: usize = 10;
@@ -178,6 +178,9 @@ fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Pro
     let nearest = nearest(&entry.key, names.clone());
     let fix = match known.iter().find(|field| Some(field.name) == nearest) {
         _ if entry.key.contains(':') => "put a space after the colon".to_owned(),
+        _ if entry.key.replace('_', "-") == known_failure::KEY => {
+            "write `known-failure: LINK` below the step or invariant that fails, indented like its first key".to_owned()
+        }
         Some(Field { name, example, .. }) => {
             format!("did you mean `{name}`? For example, write `{example}`")
         }

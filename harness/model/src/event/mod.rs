@@ -131,6 +131,16 @@ pub enum Phase {
     CleanUp,
 }
 
+/// The part of a scenario that a known failure is about.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Marked {
+    /// The step with this index, from 0.
+    Step(usize),
+    /// The invariant with this title.
+    Invariant(String),
+}
+
 /// The status of a node's Ready condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Ready {
@@ -423,6 +433,13 @@ pub enum What {
         /// Whether it says that no write to the API is lost.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         durability: bool,
+    },
+    /// The scenario says that a step or an invariant fails because of an open bug.
+    KnownFailure {
+        /// What fails.
+        of: Marked,
+        /// The address of the bug report.
+        link: String,
     },
     /// A span of work starts.
     SpanStarted {

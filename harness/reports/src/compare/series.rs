@@ -7,10 +7,10 @@ use crate::report::table::{aligned, block};
 use crate::report::text::time;
 use crate::report::{Summary, regression};
 
-/// The worst verdict of all runs.
+/// The worst verdict that a run counts as.
 pub fn verdict(runs: &[Summary]) -> Verdict {
     runs.iter()
-        .map(|run| run.verdict)
+        .map(Summary::counts_as)
         .max_by_key(|verdict| verdict.exit_code())
         .unwrap_or(Verdict::Passed)
 }
@@ -19,7 +19,7 @@ pub fn verdict(runs: &[Summary]) -> Verdict {
 pub fn lines(runs: &[Summary]) -> Vec<String> {
     let mut lines = vec![title(runs)];
     lines.extend(aligned(runs.iter().map(|summary| {
-        let verdict = summary.verdict;
+        let verdict = summary.headline();
         let why = summary.why();
         let separator = if why.is_empty() { "" } else { ": " };
         let name = format!("{}  {}", summary.run.id, summary.run.scenario);
@@ -55,11 +55,15 @@ pub fn markdown(runs: &[Summary]) -> String {
 }
 
 fn title(runs: &[Summary]) -> String {
-    let count = |(name, verdict): &(&str, Verdict)| {
-        let count = runs.iter().filter(|run| run.verdict == *verdict).count();
-        (count > 0).then(|| format!("{count} {name}"))
-    };
-    let counts: Vec<String> = Verdict::WORDS.iter().filter_map(count).collect();
+    let mut results: Vec<_> = runs
+        .iter()
+        .map(|run| (run.counts_as().exit_code(), run.headline()))
+        .collect();
+    results.sort_unstable();
+    let counts: Vec<String> = results
+        .chunk_by(PartialEq::eq)
+        .map(|same| format!("{} {}", same.len(), same[0].1))
+        .collect();
     format!("{} runs: {}", runs.len(), counts.join(", "))
 }
 

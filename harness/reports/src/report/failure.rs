@@ -17,6 +17,8 @@ use crate::paths;
 
 /// How many problems that Kubernetes reported are shown.
 const WARNINGS: usize = 5;
+/// The label of the line about a known failure.
+pub(super) const KNOWN_BUG: &str = "known bug";
 
 impl Failure {
     /// Why the run did not pass, if it did not.
@@ -125,6 +127,9 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
     let mut add = |label, texts: &[String]| {
         parts.extend(texts.iter().map(|text| (label, text.clone())));
     };
+    if let Some(known) = &summary.known_failure {
+        add(KNOWN_BUG, &[known.explanation()]);
+    }
     if let Some(failure) = &summary.failure {
         let (expected, instead) = match summary.verdict {
             Verdict::Failed => ("expected", "instead"),

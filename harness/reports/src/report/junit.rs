@@ -52,7 +52,9 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     }
     // A run can fail outside of its steps, for example during the bring-up.
     let is_fine = |step: &Step| matches!(step.outcome, Outcome::Passed | Outcome::NotReached);
-    if summary.verdict != Verdict::Passed && summary.steps.iter().all(is_fine) {
+    if (summary.verdict != Verdict::Passed || summary.known_failure.is_some())
+        && summary.steps.iter().all(is_fine)
+    {
         add("the run", failure(summary, evidence), None);
     }
     for comparison in &summary.comparisons {
@@ -69,20 +71,24 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
 
 /// The status of the test case in which a run stopped.
 fn failure(summary: &Summary, evidence: &Path) -> TestCaseStatus {
-    let kind = match summary.verdict {
-        Verdict::Failed => NonSuccessKind::Failure,
-        _ => NonSuccessKind::Error,
-    };
-    let message = match &summary.failure {
-        Some(failure) => &failure.instead,
-        None => &summary.reason,
-    };
     // Some CI systems only show this text, so it contains everything. Colors are removed.
     let text = verdict(summary, Some(evidence), None).join("\n");
-    let mut status = TestCaseStatus::non_success(kind);
+    // JUnit has no status for an expected failure. pytest reports it as skipped, too.
+    let mut status = match summary.counts_as() {
+        Verdict::Passed => TestCaseStatus::skipped(),
+        Verdict::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
+        _ => TestCaseStatus::non_success(NonSuccessKind::Error),
+    };
+    let message = match &summary.failure {
+        _ if summary.counts_as() != summary.verdict => {
+            format!("{}: {}", summary.headline(), summary.counts_because())
+        }
+        Some(failure) => failure.instead.clone(),
+        None => summary.reason.clone(),
+    };
     status
-        .set_message(message.as_str())
-        .set_type(summary.verdict.to_string())
+        .set_message(message)
+        .set_type(summary.headline())
         .set_description(text);
     status
 }

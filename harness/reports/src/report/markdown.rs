@@ -12,7 +12,7 @@ use crate::report::Summary;
 /// The report of a run. `evidence` is its folder.
 pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
     let summary = Summary::of(&log.events);
-    let sign = match summary.verdict {
+    let sign = match summary.counts_as() {
         Verdict::Passed => "✅",
         Verdict::Failed => "❌",
         Verdict::Broken => "⚠️",
@@ -21,7 +21,7 @@ pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
     let mut text = format!(
         "## {sign} {}: {}\n\n",
         escape(&summary.run.scenario),
-        summary.verdict
+        summary.headline()
     );
     let explained = explanation(&summary)
         .into_iter()

@@ -11,6 +11,7 @@ mod failure;
 pub mod html;
 pub mod json;
 pub mod junit;
+mod known_failure;
 pub mod logs;
 pub mod markdown;
 pub mod numbers;

@@ -24,8 +24,8 @@ pub(super) fn mark(outcome: Outcome) -> String {
     with(color(outcome), symbol)
 }
 
-pub(super) fn verdict(outcome: Outcome) -> String {
-    with(color(outcome).bold(), &outcome.as_str().to_uppercase())
+pub(super) fn verdict(outcome: Outcome, headline: &str) -> String {
+    with(color(outcome).bold(), &headline.to_uppercase())
 }
 
 fn color(outcome: Outcome) -> Style {

@@ -1,12 +1,12 @@
 //! Computes the summary of a run from its events.
 
-use super::durability;
 use super::numbers::numbers;
 use super::observed::observed;
 use super::requests::{App, Requests};
 use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
+use super::{durability, known_failure};
 use crate::event::{CHECK_INVARIANTS, Event, Phase, What, rounded};
 use crate::history::{History, Request};
 
@@ -31,6 +31,7 @@ impl Summary {
         summary.caveats = caveats(&summary);
         summary.caveats.extend(durability::note(events, &summary));
         summary.failure = Failure::of(events, &summary);
+        summary.known_failure = known_failure::of(events, &summary);
         summary
     }
 

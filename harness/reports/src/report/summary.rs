@@ -27,6 +27,9 @@ pub struct Summary {
     pub reason: String,
     /// Why it did not pass, if it did not.
     pub failure: Option<Failure>,
+    /// What became of the scenario's known failure, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known_failure: Option<KnownFailure>,
     /// What else a reader should know.
     pub caveats: Vec<String>,
     /// The provider of the machines.
@@ -86,6 +89,32 @@ pub struct Failure {
     pub machine: Option<String>,
     /// The time from which they are worth reading.
     pub logs_from: f64,
+}
+
+/// A step or an invariant that fails because of an open bug, according to the scenario.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct KnownFailure {
+    /// The step or the invariant, in words.
+    pub of: String,
+    /// The address of the bug report.
+    pub link: String,
+    /// What the run has shown.
+    pub outcome: Reproduction,
+}
+
+/// What a run has shown about a known failure. Of several outcomes, the first one here counts.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reproduction {
+    /// The step or the invariant has passed. The run counts as failed.
+    Gone,
+    /// The run has failed there and nowhere else. It counts as passed.
+    Reproduced,
+    /// Something else went wrong. The verdict counts.
+    Undecided,
 }
 
 /// A run.

@@ -5,7 +5,7 @@ use std::path::Path;
 use console::truncate_str;
 
 use super::describe::highlights;
-use super::failure::{explanation, next_steps};
+use super::failure::{KNOWN_BUG, explanation, next_steps};
 use super::rows::{about, numbers, restarts};
 use super::table::aligned;
 use super::words::moment;
@@ -31,7 +31,7 @@ pub(super) fn verdict(
     evidence: Option<&Path>,
     width: Option<usize>,
 ) -> Vec<String> {
-    let name = paint::verdict(summary.verdict.into());
+    let name = paint::verdict(summary.counts_as().into(), summary.headline());
     let mut lines = vec![format!(
         "{name}  {} in {}",
         summary.run.scenario,
@@ -92,9 +92,16 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
 fn wrapped(text: &str, label: &str, width: Option<usize>) -> Vec<String> {
     let width = width.map_or(usize::MAX, |width| width.max(40));
     let indent = " ".repeat(label.len());
-    let options = textwrap::Options::new(width)
+    let mut options = textwrap::Options::new(width)
         .initial_indent(label)
         .subsequent_indent(&indent);
+    // A link must stay whole, so that it can be opened.
+    if label.contains(KNOWN_BUG) {
+        options = options
+            .break_words(false)
+            .word_separator(textwrap::WordSeparator::AsciiSpace)
+            .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    }
     textwrap::wrap(text, options)
         .into_iter()
         .map(|line| line.into_owned())

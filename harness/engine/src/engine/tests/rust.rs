@@ -53,6 +53,7 @@ impl Code {
             title: "a widget".to_owned(),
             within: MINUTE,
             at: line(7),
+            known_failure: None,
             progress,
             ended,
         };
@@ -114,6 +115,18 @@ fn assert_verdict<T>(
         summary.reason
     );
     summary
+}
+
+#[test]
+fn a_step_can_be_a_known_failure() {
+    for (check, verdict, counts_as) in [
+        (Check::node_not_ready("master1"), Failed, Passed),
+        (Check::node_ready("master1"), Passed, Failed),
+    ] {
+        let step = Written::expect(check, MINUTE).known_failure("https://example.com/1");
+        let summary = assert_verdict(async |test| test.take(step).await, &[], verdict, "");
+        assert_eq!(summary.counts_as(), counts_as);
+    }
 }
 
 #[test]

@@ -58,6 +58,8 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let ticks: Vec<f64> = (0..10).map(|tick| end * f64::from(tick) / 10.0).collect();
     let variables = context! {
         summary => value(&summary),
+        headline => summary.headline(),
+        counts_as => summary.counts_as().as_str(),
         explanation => value(&explanation(&summary)),
         // The page may be read somewhere else, so it names no folders.
         next_steps => value(&next_steps(&summary, None)),

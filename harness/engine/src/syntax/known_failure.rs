@@ -1,0 +1,51 @@
+//! `known-failure: LINK`, which stands beside a step or an invariant that fails because of an open
+//! bug. The run records it, and the reports decide what it means for the result.
+
+use serde_json::{Value as Json, json};
+
+use super::{Node, Problems, Value};
+
+/// The key.
+pub(crate) const KEY: &str = "known-failure";
+
+/// Splits a step or an invariant into the rest of it, and the link of its known failure.
+pub(crate) fn split(node: &Node, problems: &mut Problems) -> (Node, Option<String>) {
+    let link = node.get(KEY).and_then(|link| decode(link, problems));
+    let mut rest = node.clone();
+    // The key alone stays, so that it is reported as misplaced.
+    if let Value::Map(entries) = &mut rest.value
+        && entries.len() > 1
+    {
+        entries.retain(|entry| entry.key != KEY);
+    }
+    (rest, link)
+}
+
+fn decode(node: &Node, problems: &mut Problems) -> Option<String> {
+    let fix = "write the address of the bug report, such as `https://example.com/issues/1`";
+    node.parse("a link", fix, problems, |text| {
+        let rest = text
+            .strip_prefix("https://")
+            .or(text.strip_prefix("http://"))?;
+        let is_unusual = |c: char| c.is_whitespace() || c.is_control();
+        (!rest.is_empty() && !rest.contains(is_unusual)).then(|| text.to_owned())
+    })
+}
+
+/// Adds the key to each mapping that the schema of a step or an invariant allows.
+pub(crate) fn allowed_in(mut schema: Json) -> Json {
+    for key in ["oneOf", "anyOf"] {
+        let alternatives = schema.get_mut(key).and_then(Json::as_array_mut);
+        for alternative in alternatives.into_iter().flatten() {
+            *alternative = allowed_in(alternative.take());
+        }
+    }
+    if let Some(properties) = schema.get_mut("properties") {
+        properties[KEY] = json!({
+            "type": "string",
+            "pattern": r"^https?://\S+$",
+            "description": "Link to the open bug that makes this fail",
+        });
+    }
+    schema
+}

@@ -1,0 +1,226 @@
+//! Whether a run has failed where its scenario said it would.
+//!
+//! The verdict is about the cluster, and stays what it is. A known failure changes only what the
+//! run counts as: for the exit code, for a test, and in JUnit.
+
+use super::span::{Outcome, Span};
+use super::summary::{KnownFailure, Reproduction, Summary};
+use crate::event::{Event, Marked, Phase, Verdict, What};
+
+/// The known failure that matters most to the result, if the scenario has any.
+pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
+    let mut marks = Vec::new();
+    let mut violated = false;
+    for event in events {
+        match &event.what {
+            What::KnownFailure { of, link } => marks.push((of, link)),
+            What::RunEnded { violated: it, .. } => violated = *it,
+            _ => {}
+        }
+    }
+    let failures = failures(summary, violated);
+    let is_marked =
+        |failure: &Option<Marked>| marks.iter().any(|it| Some(it.0) == failure.as_ref());
+    let is_all_known = failures.iter().all(is_marked);
+    let judge = |of: &Marked| match summary.verdict {
+        Verdict::Passed => Reproduction::Gone,
+        Verdict::Failed if has_passed(of, summary) => Reproduction::Gone,
+        Verdict::Failed if is_all_known && failures.contains(&Some(of.clone())) => {
+            Reproduction::Reproduced
+        }
+        _ => Reproduction::Undecided,
+    };
+    let judged = marks.iter().map(|(of, link)| KnownFailure {
+        of: describe(of, summary),
+        link: (*link).clone(),
+        outcome: judge(of),
+    });
+    judged.min_by_key(|known| known.outcome)
+}
+
+/// Everything that went wrong. `None` is neither a step nor an invariant, such as the cleanup.
+fn failures(summary: &Summary, violated: bool) -> Vec<Option<Marked>> {
+    // A violation also ends the work that was under way.
+    let counts = |span: &&Span| match span.outcome {
+        Outcome::Failed => !violated || span.phase == Phase::CleanUp,
+        Outcome::Broken => true,
+        _ => false,
+    };
+    // An old cluster that could not be reused has been replaced by then.
+    let since_first_step = summary.spans.iter().skip_while(|span| span.step.is_none());
+    let spans = since_first_step.filter(counts).map(|span| {
+        let step = span.step.filter(|_| span.phase == Phase::Scenario);
+        step.map(Marked::Step)
+    });
+    let violations = summary.always.iter().filter(|it| it.violation.is_some());
+    let violations = violations.map(|it| Some(Marked::Invariant(it.invariant.clone())));
+    spans.chain(violations).collect()
+}
+
+fn has_passed(of: &Marked, summary: &Summary) -> bool {
+    let mut passed = summary
+        .steps
+        .iter()
+        .filter(|it| it.outcome == Outcome::Passed);
+    passed.any(|step| *of == Marked::Step(step.step))
+}
+
+fn describe(of: &Marked, summary: &Summary) -> String {
+    match of {
+        Marked::Step(index) => match summary.steps.iter().find(|it| it.step == *index) {
+            Some(step) => format!("step {} (line {})", index + 1, step.line),
+            None => format!("step {}", index + 1),
+        },
+        Marked::Invariant(invariant) => format!("\"{invariant}\""),
+    }
+}
+
+impl KnownFailure {
+    /// What became of it, with its link.
+    pub fn explanation(&self) -> String {
+        let Self { of, link, outcome } = self;
+        match outcome {
+            Reproduction::Reproduced => format!("{of} still fails: {link}"),
+            Reproduction::Gone => {
+                format!("{of} has passed; remove its `known-failure` if this is fixed: {link}")
+            }
+            Reproduction::Undecided => {
+                format!("does not explain this result, because it covers only {of}: {link}")
+            }
+        }
+    }
+}
+
+impl Summary {
+    /// The verdict that the exit code and the result of a test follow.
+    pub fn counts_as(&self) -> Verdict {
+        match self.reproduction() {
+            Some(Reproduction::Reproduced) => Verdict::Passed,
+            Some(Reproduction::Gone) => Verdict::Failed,
+            Some(Reproduction::Undecided) | None => self.verdict,
+        }
+    }
+
+    /// The result in a word or two: the verdict, unless the run counts as something else.
+    pub fn headline(&self) -> &'static str {
+        match (self.verdict, self.counts_as()) {
+            (Verdict::Failed, Verdict::Passed) => "known failure",
+            (Verdict::Passed, Verdict::Failed) => "unexpected pass",
+            (verdict, _) => verdict.as_str(),
+        }
+    }
+
+    /// Why the run counts as it does.
+    pub fn counts_because(&self) -> String {
+        match &self.known_failure {
+            Some(known) if self.counts_as() != self.verdict => known.explanation(),
+            _ => self.reason.clone(),
+        }
+    }
+
+    fn reproduction(&self) -> Option<Reproduction> {
+        self.known_failure.as_ref().map(|known| known.outcome)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use console::strip_ansi_codes;
+
+    use super::*;
+    use crate::compare::series;
+    use crate::history::Log;
+    use crate::report::{html, json, junit, markdown, testing, text};
+
+    const LINK: &str = "https://example.com/issues/1";
+
+    fn marked(mut events: Vec<Event>, step: usize) -> Vec<Event> {
+        let what = What::KnownFailure {
+            of: Marked::Step(step),
+            link: LINK.to_owned(),
+        };
+        let first = events[0].clone();
+        events.insert(1, Event { what, ..first });
+        events
+    }
+
+    fn reproduced() -> Vec<Event> {
+        let failure = Summary::of(&testing::failed()).failure.unwrap();
+        marked(testing::failed(), failure.step.unwrap())
+    }
+
+    fn junit(summary: &Summary) -> String {
+        let mut xml = Vec::new();
+        junit::write(&[(summary, Path::new("runs/x"))], &mut xml).unwrap();
+        String::from_utf8(xml).unwrap()
+    }
+
+    #[test]
+    fn every_report_has_the_result_and_the_link() {
+        for (events, headline) in [
+            (reproduced(), "known failure"),
+            (marked(testing::passed(), 0), "unexpected pass"),
+        ] {
+            let summary = Summary::of(&events);
+            let log = Log { events };
+            let terminal = text::report(&log, None, None).join("\n");
+            for report in [
+                strip_ansi_codes(&terminal).into_owned(),
+                markdown::markdown(&log, None),
+                html::html(&log).unwrap().replace("&#x2f;", "/"),
+                junit(&summary),
+            ] {
+                let report = report.to_lowercase();
+                assert!(report.contains(headline), "{report}");
+                assert!(report.contains(LINK), "{report}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_verdict_of_the_cluster_stays() {
+        let mut text = Vec::new();
+        json::write(&Summary::of(&reproduced()), &mut text).unwrap();
+        let report: serde_json::Value = serde_json::from_slice(&text).unwrap();
+        let summary = &report["summary"];
+        assert_eq!(summary["verdict"], "failed");
+        assert_eq!(summary["known-failure"]["outcome"], "reproduced");
+        assert_eq!(summary["known-failure"]["link"], LINK);
+    }
+
+    #[test]
+    fn junit_is_red_unless_the_failure_is_reproduced() {
+        for (events, counts) in [
+            (reproduced(), r#"errors="0" failures="0""#),
+            (marked(testing::passed(), 0), r#"errors="0" failures="1""#),
+            (marked(testing::failed(), 0), r#"errors="0" failures="1""#),
+            (marked(testing::broken(), 0), r#"errors="1" failures="0""#),
+        ] {
+            let xml = junit(&Summary::of(&events));
+            assert!(xml.contains(counts), "{xml}");
+        }
+    }
+
+    #[test]
+    fn a_known_failure_does_not_hide_a_cleanup_that_went_wrong() {
+        let mut events = reproduced();
+        let last = events.iter_mut().rev().find_map(|it| match &mut it.what {
+            What::SpanEnded { verdict, .. } => Some(verdict),
+            _ => None,
+        });
+        *last.unwrap() = Verdict::Broken;
+        assert_eq!(Summary::of(&events).counts_as(), Verdict::Failed);
+    }
+
+    #[test]
+    fn every_repetition_must_fail_there() {
+        let mut runs = vec![Summary::of(&reproduced()); 2];
+        assert_eq!(series::verdict(&runs), Verdict::Passed);
+        runs.push(Summary::of(&marked(testing::passed(), 0)));
+        assert_eq!(series::verdict(&runs), Verdict::Failed);
+        let title = &series::lines(&runs)[0];
+        assert_eq!(title, "3 runs: 2 known failure, 1 unexpected pass");
+    }
+}
