@@ -1,8 +1,8 @@
-//! Reads steps, runs them on a access, and decides the verdict.
+//! Reads steps, runs them on a cluster, and decides the verdict.
 //!
 //! [`scenario`] reads the steps, and [`plan`] refuses those that cannot work. [`run`] gets a
 //! cluster and cleans up. In between, [`engine`] takes the steps: [`fault`] injects faults, `probe`
-//! observes the access, and [`check`] judges it.
+//! observes the cluster, [`client`] writes to its applications, and [`check`] judges it.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -13,6 +13,7 @@
 
 pub mod attach;
 pub mod check;
+pub mod client;
 pub mod engine;
 pub mod fault;
 pub mod plan;

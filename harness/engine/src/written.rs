@@ -16,6 +16,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value as Json, json};
 
 use crate::syntax::known_failure;
+use crate::client::Factory;
 
 /// The machines that a fault, a check or a procedure is about: names, a group, or a choice.
 ///
@@ -362,6 +363,28 @@ pub struct Procedure(pub(crate) Json);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use]
 pub struct Load(pub(crate) Json);
+
+/// The clients of one application. They write numbers to it during the whole test, and read them
+/// back at the end.
+///
+/// ```
+/// # use quorate_engine::written as quorate;
+/// use quorate::{Clients, Invariant, Target};
+///
+/// let db = Clients::postgres("postgres://app@db-rw.default.svc/app")
+///     .password_from("db-app", "password")
+///     .on(Target::Workers);
+/// let none_lost = Invariant::no_write_lost().of("db");
+/// ```
+#[derive(Debug, Clone, Serialize)]
+#[serde(transparent)]
+#[must_use = "clients do nothing until they are added to a test"]
+pub struct Clients {
+    pub(crate) settings: Json,
+    /// Present if they are written in Rust.
+    #[serde(skip)]
+    pub(crate) factory: Option<Factory>,
+}
 
 /// Adds the keys of the second mapping to the first. It replaces keys that both have.
 pub(crate) fn merged(mut mapping: Json, more: Json) -> Json {

@@ -74,8 +74,9 @@ mod turn;
 
 pub use cluster::{Cluster, Injected};
 pub use error::{Error, Result};
+pub use quorate_engine::client::{Client, Endpoint, Outcome, ReadError};
 pub use quorate_engine::written::{
-    Check, Fault, Invariant, Load, Peers, Procedure, Slowdown, Target, Traffic,
+    Check, Clients, Fault, Invariant, Load, Peers, Procedure, Slowdown, Target, Traffic,
 };
 pub use quorate_model::event::Verdict;
 pub use quorate_model::model::{Certificate, Service};

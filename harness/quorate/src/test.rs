@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use quorate_engine::engine::TestRequest;
 use quorate_engine::run::{Link, Ready};
-use quorate_engine::scenario::{Declaration, Written};
-use quorate_engine::written::{Fault, Invariant, Load, Procedure};
+use quorate_engine::scenario::{Declaration, Written, WrittenClients};
+use quorate_engine::written::{Clients, Fault, Invariant, Load, Procedure};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::cluster::Cluster;
@@ -26,6 +26,7 @@ pub fn test(topology: &str) -> Test {
     let declaration = Declaration {
         topology: Written::here(topology),
         workload: Vec::new(),
+        clients: Vec::new(),
         always: Vec::new(),
         announced: Vec::new(),
         finally: Vec::new(),
@@ -85,6 +86,25 @@ impl Test {
     #[track_caller]
     pub fn workload(mut self, path: &str) -> Self {
         self.declaration.workload.push(Written::here(path));
+        self
+    }
+
+    /// Adds clients that write to an application during the whole test. They start when the
+    /// [workload](Self::workload) is ready. Invariants and checks refer to them by `name`.
+    ///
+    /// ```no_run
+    /// use quorate::{Clients, Invariant, Target};
+    ///
+    /// let test = quorate::test("stacked-3-workers")
+    ///     .workload("redis.yaml")
+    ///     .clients("cache", Clients::redis("redis://cache.default.svc").on(Target::Workers))
+    ///     .always(Invariant::no_write_lost().of("cache"));
+    /// ```
+    #[track_caller]
+    pub fn clients(mut self, name: &str, clients: Clients) -> Self {
+        self.declaration
+            .clients
+            .push(WrittenClients::here(name, clients));
         self
     }
 

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::evidence;
 use crate::access::Access;
+use crate::client::Application;
 use crate::history::History;
 use crate::machine::Fleet;
 use crate::model::{Doubt, Judgement, MachineName, Obstacle, Role, Service, Target, Topology};
@@ -93,6 +94,8 @@ pub(crate) struct TestContext<'a> {
     /// The credentials of the cluster.
     pub access: &'a Access,
     pub(crate) observers: &'a Observers,
+    /// The applications that have clients.
+    pub(crate) applications: &'a [Application],
     /// What was known when the test began.
     pub history: History,
     pub cancel: &'a CancellationToken,

@@ -52,17 +52,28 @@ pub(super) fn requests<'a>(
     ),
     Doubt,
 > {
-    let sent = between(all, since, f64::INFINITY);
-    match sent.clone().next_back() {
+    let last = last_request(what, all, ANSWER, history, since)?;
+    Ok((last, between(all, since, f64::INFINITY)))
+}
+
+/// The last of these requests, for a client whose answers count for `lifetime` seconds.
+pub(super) fn last_request<'a>(
+    what: &str,
+    all: &'a [Request],
+    lifetime: f64,
+    history: &History,
+    since: f64,
+) -> Result<&'a Request, Doubt> {
+    match between(all, since, f64::INFINITY).next_back() {
         None => Err(Doubt::new(
             Obstacle::TooEarly,
             format!("no {what} has finished since the step began"),
         )),
-        Some(last) if is_older(last.done, ANSWER, history) => {
+        Some(last) if is_older(last.done, lifetime, history) => {
             let reason = format!("no {what} has finished since {:.1} s", last.done);
             Err(Doubt::new(Obstacle::Quorate, reason).since(last.done))
         }
-        Some(last) => Ok((last, sent)),
+        Some(last) => Ok(last),
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::statement::Check;
-use super::{api, app, registry, writes};
+use super::{api, app, clients, registry, writes};
 use crate::event::names;
 use crate::history::SHORTEST_OUTAGE;
 use crate::model::{App, Role};
@@ -42,8 +42,11 @@ pub enum Invariant {
     ErrorShareBelow(Traffic, Share),
     /// The p99 latency is lower than this.
     LatencyBelow(Traffic, Duration),
-    /// No acknowledged write is missing or out of order at the end.
-    WritesNoneLost,
+    /// No acknowledged write to this application, or to the API, is missing at the end. Those to
+    /// the API are in order too.
+    WritesNoneLost(Option<String>),
+    /// This application has stored no write that it has refused.
+    RefusedAbsent(String),
     /// The watch through the balancer delivers every acknowledged write.
     WatchNoneMissed,
     /// The watch through the balancer delivers nothing twice.
@@ -150,6 +153,32 @@ static WRITES: Table = Table {
         ),
     ],
 };
+static WRITES_OF: Table = Table {
+    what: "`writes` with `of`",
+    fields: &[
+        Field::required(
+            "of: db",
+            "Application in `clients` that the writes go to",
+            name::label_schema,
+        ),
+        Field::optional(
+            "none-lost: true",
+            "All acknowledged writes can be read back",
+            true_schema,
+        ),
+        Field::optional(
+            "refused-absent: true",
+            "No write that was refused can be read back",
+            true_schema,
+        ),
+        Field::optional(
+            "pause-below: 2m",
+            "Every time in which a client cannot write is shorter than this. A client on a node that \
+             is off or cut off does not count, if there is another one",
+            duration::schema,
+        ),
+    ],
+};
 static WATCH: Table = Table {
     what: "`watch`",
     fields: &[
@@ -180,8 +209,8 @@ static LIMITS: [Field; 6] = [
     ),
     Field::required(
         "writes: { none-lost: true }",
-        "Guarantees for writes to the API",
-        || limits_schema(&WRITES),
+        "Guarantees for writes to the API, or with `of` to an application",
+        || json!({ "anyOf": [limits_schema(&WRITES), limits_schema(&WRITES_OF)] }),
     ),
     Field::required(
         "watch: { none-missed: true }",
@@ -316,9 +345,14 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         return Some(vec![always(Invariant::Stays(check), node)]);
     };
     let value = mapping(key).open(node, problems)?.get(key.name)?;
-    let table = table(key);
+    let has_of = key.name == "writes" && value.get("of").is_some();
+    let table = if has_of { &WRITES_OF } else { table(key) };
     let fields = table.open(value, problems)?;
     let on = match key.name {
+        "writes" if has_of => {
+            let (of, _) = clients::decode_of(fields.get("of")?, scope, problems)?;
+            Traffic::App(App::Client(of, None))
+        }
         "writes" => Traffic::Writes,
         "watch" => Traffic::Watch,
         // If the application is invalid, the file is rejected, but errors in its limits are still
@@ -341,6 +375,8 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         for on in clients(&on, scope) {
             each.push(always(decode_limit(on, name, node, problems)?, node));
         }
+        // What is stored is a matter of the application, not of each client.
+        each.dedup_by(|one, other| one.invariant == other.invariant);
         Some(each)
     };
     Some(given.filter_map(decode).flatten().collect())
@@ -349,6 +385,9 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
 /// The clients that a limit applies to. If each worker has its own balancer, there is no one
 /// address of the API, so its limits apply to each worker.
 fn clients(on: &Traffic, scope: &Scope) -> Vec<Traffic> {
+    if let Some(clients) = on.application().and_then(|of| scope.clients.get(of)) {
+        return clients.all.iter().cloned().map(Traffic::App).collect();
+    }
     if *on != Traffic::Api || !scope.balancers_on_workers {
         return vec![on.clone()];
     }
@@ -410,7 +449,11 @@ fn decode_limit(
         }
         "none-lost" => TRUE
             .decode(node, problems)
-            .map(|()| Invariant::WritesNoneLost)?,
+            .map(|()| Invariant::WritesNoneLost(on.application().map(str::to_owned)))?,
+        "refused-absent" => {
+            TRUE.decode(node, problems)?;
+            Invariant::RefusedAbsent(on.application()?.to_owned())
+        }
         "none-missed" => TRUE
             .decode(node, problems)
             .map(|()| Invariant::WatchNoneMissed)?,
@@ -436,15 +479,24 @@ impl Invariant {
         }
     }
 
-    /// The client that it is about, unless it is a check.
+    /// The client that it is about, if it is about one.
     pub(crate) fn traffic(&self) -> Option<&Traffic> {
         match self {
             Self::OutageBelow(on, _) | Self::ErrorShareBelow(on, _) | Self::LatencyBelow(on, _) => {
                 Some(on)
             }
-            Self::WritesNoneLost => Some(&Traffic::Writes),
+            Self::WritesNoneLost(None) => Some(&Traffic::Writes),
             Self::WatchNoneMissed | Self::WatchNoneRepeated => Some(&Traffic::Watch),
-            Self::Stays(_) => None,
+            Self::WritesNoneLost(Some(_)) | Self::RefusedAbsent(_) | Self::Stays(_) => None,
+        }
+    }
+
+    /// Whether it needs the writes to this application, or to the API, to be read back.
+    pub(crate) fn needs_audit(&self, of: Option<&str>) -> bool {
+        match self {
+            Self::WritesNoneLost(own) => own.as_deref() == of,
+            Self::RefusedAbsent(own) => Some(own.as_str()) == of,
+            _ => false,
         }
     }
 
@@ -459,6 +511,14 @@ impl Invariant {
 }
 
 impl Traffic {
+    /// The name of the application, if this is one of its clients.
+    fn application(&self) -> Option<&str> {
+        match self {
+            Self::App(App::Client(application, _)) => Some(application),
+            _ => None,
+        }
+    }
+
     /// The shortest outage that cannot go unnoticed. The reused connection carries one request a
     /// second, and the watch counts as late after a second.
     fn shortest_outage(&self) -> Duration {
@@ -489,6 +549,7 @@ impl fmt::Display for Invariant {
                     Traffic::Api => "API outages".to_owned(),
                     Traffic::Writes => "pauses between writes to the API".to_owned(),
                     Traffic::Watch => "gaps in a watch".to_owned(),
+                    Traffic::App(client @ App::Client(..)) => format!("pauses of {client}"),
                     Traffic::App(app) => format!("outages of {app}"),
                 };
                 write!(f, "{outages} stay below {}", format_duration(*bound))
@@ -506,7 +567,9 @@ impl fmt::Display for Invariant {
                     format_duration(*bound)
                 )
             }
-            Self::WritesNoneLost => write!(
+            Self::WritesNoneLost(Some(of)) => write!(f, "no acknowledged write to {of} is lost"),
+            Self::RefusedAbsent(of) => write!(f, "no refused write to {of} is stored"),
+            Self::WritesNoneLost(None) => write!(
                 f,
                 "no acknowledged write to the API is lost or out of order"
             ),

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use super::evidence::{ANSWER, is_older};
 use super::invariant::{Invariant, Traffic, Violation};
-use super::{api, app, stream, writes};
+use super::{api, app, clients, stream, writes};
+use crate::event::names;
 use crate::history::{BlindSpot, History, Outage, Request, between, percentile};
-use crate::model::{Doubt, Obstacle};
+use crate::model::{App, Doubt, Obstacle};
 use crate::process::slowness;
 use crate::syntax::duration::format_duration;
 use crate::syntax::share::Share;
@@ -38,13 +39,23 @@ impl Invariant {
 
     /// How the limit has been violated so far, if it has.
     pub fn violation(&self, history: &History, since: f64) -> Option<Violation> {
-        let since = self.traffic()?.watched_since(history, since)?;
+        let since = match self.traffic() {
+            Some(on) => on.watched_since(history, since)?,
+            None => since,
+        };
         match self {
             Self::OutageBelow(Traffic::Watch, bound) => stream::gap(*bound, history, since),
             Self::OutageBelow(on, bound) => outage(on, *bound, history, since),
             Self::ErrorShareBelow(on, bound) => error_share(on, *bound, history, since),
             Self::LatencyBelow(on, bound) => latency(on, *bound, history, since),
-            Self::WritesNoneLost => writes::lost(history).map(Violation::from),
+            Self::WritesNoneLost(of) => {
+                let losses = &history.audit(of.as_deref())?.losses;
+                Some(Violation {
+                    message: writes::lost(history, of.as_deref())?,
+                    began: losses.iter().map(|it| it.start).reduce(f64::min),
+                })
+            }
+            Self::RefusedAbsent(of) => writes::refused_present(history, of).map(Violation::from),
             Self::WatchNoneMissed => stream::missed(history).map(Violation::from),
             Self::WatchNoneRepeated => stream::repeated(history).map(Violation::from),
             Self::Stays(_) => None,
@@ -93,6 +104,14 @@ impl Invariant {
                 Ok(())
             };
         }
+        let is_excused = |app| {
+            clients::excused(app, history)
+                .iter()
+                .any(|it| it.1 > history.now)
+        };
+        if matches!(on, Traffic::App(app) if is_excused(app)) {
+            return Ok(());
+        }
         let is_off = history
             .power_faults(&on.to_string())
             .any(|fault| fault.over.is_none());
@@ -102,7 +121,7 @@ impl Invariant {
             .next_back()
             .filter(|last| !is_older(last.done, ANSWER, history))
         else {
-            return if is_off {
+            return if is_off && !matches!(on, Traffic::App(App::Client(..))) {
                 self.has_samples(on, history, since)
             } else {
                 Err(on.why_unsent(history, ended, history.now))
@@ -152,6 +171,12 @@ impl Invariant {
         since: f64,
         stopped: f64,
     ) -> Result<(), Doubt> {
+        if let Self::WritesNoneLost(Some(of)) | Self::RefusedAbsent(of) = self {
+            was_audited(history, Some(of), stopped)?;
+            return history.clients(of).try_for_each(|client| {
+                self.was_watching(&Traffic::App(client.clone()), history, since, stopped)
+            });
+        }
         let Some(on) = self.traffic() else {
             return Ok(());
         };
@@ -161,11 +186,8 @@ impl Invariant {
                 "the watch has not reported what it delivered",
             ));
         }
-        if *self == Self::WritesNoneLost && !writes::is_audited(history) {
-            return Err(Doubt::new(
-                Obstacle::Quorate,
-                "the writes to the API were not read back",
-            ));
+        if self.needs_audit(None) {
+            was_audited(history, None, stopped)?;
         }
         // Only writes show whether the watch delivers.
         let client = if *on == Traffic::Watch {
@@ -173,6 +195,17 @@ impl Invariant {
         } else {
             on
         };
+        self.was_watching(client, history, since, stopped)
+    }
+
+    /// Fails if a client has sent no requests for too long.
+    fn was_watching(
+        &self,
+        client: &Traffic,
+        history: &History,
+        since: f64,
+        stopped: f64,
+    ) -> Result<(), Doubt> {
         let since = client.watched_since(history, since).unwrap_or(since);
         let is_too_long = |spot: &BlindSpot| {
             let hides_outage = matches!(self, Self::OutageBelow(_, bound) if spot.could_hide >= bound.as_secs_f64());
@@ -196,7 +229,14 @@ impl Invariant {
                     .map_or(due, |first| first.sent),
             )
         });
-        let mut spots = BlindSpot::among(requests, since, &off.collect::<Vec<_>>()).into_iter();
+        let excused = match (client, self) {
+            (Traffic::App(app @ App::Client(..)), Self::OutageBelow(..)) => {
+                clients::excused(app, history)
+            }
+            (Traffic::App(app @ App::Client(..)), _) => clients::absences(app, history),
+            _ => off.collect(),
+        };
+        let mut spots = BlindSpot::among(requests, since, &excused).into_iter();
         match spots.find(|spot| is_too_long(spot) && (spot.is_unusual() || has_cause(spot))) {
             Some(BlindSpot { start, end, .. }) => {
                 let Doubt {
@@ -210,6 +250,18 @@ impl Invariant {
             None => Ok(()),
         }
     }
+}
+
+/// Fails unless the writes to an application, or to the API, were read back at the end.
+fn was_audited(history: &History, of: Option<&str>, stopped: f64) -> Result<(), Doubt> {
+    if writes::is_audited(history, of, stopped) {
+        return Ok(());
+    }
+    let reason = format!(
+        "the writes to {} were not read back",
+        of.unwrap_or(names::API)
+    );
+    Err(Doubt::new(Obstacle::Quorate, reason))
 }
 
 impl Traffic {
@@ -250,11 +302,17 @@ impl Traffic {
 /// The first outage that is too long, if there is one.
 fn outage(on: &Traffic, bound: Duration, history: &History, since: f64) -> Option<Violation> {
     let requests = on.requests(history);
-    let mut outages = Outage::among(requests, since, history.now).into_iter();
+    let excused = match on {
+        Traffic::App(app) => clients::excused(app, history),
+        _ => Vec::new(),
+    };
+    let outages = Outage::among(requests, since, history.now).into_iter();
+    let mut outages = outages.flat_map(|outage| clients::unexcused(outage, &excused));
     let outage = outages.find(|outage| outage.seconds() >= bound.as_secs_f64())?;
     let what = match on {
         Traffic::Api => "the API did not answer through the balancer".to_owned(),
         Traffic::Writes => "no write to the API was acknowledged".to_owned(),
+        Traffic::App(client @ App::Client(..)) => format!("{client} could not write"),
         other => format!("{other} did not work"),
     };
     let failed =

@@ -8,6 +8,7 @@
 mod api;
 mod app;
 mod certificates;
+mod clients;
 mod controllers;
 mod daemonset;
 mod definition;

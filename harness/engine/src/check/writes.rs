@@ -1,17 +1,19 @@
-//! Whether writes through the balancer are acknowledged, and whether acknowledged writes are still
-//! there.
+//! Whether writes to the API or to an application are acknowledged, and whether acknowledged writes
+//! are still there.
 
 use async_trait::async_trait;
 use serde_json::{Value as Json, json};
 
+use super::clients;
 use super::definition::{CheckSpec, Definition, IN_A_STEP, TestContext, Tested, latest_test};
-use super::evidence;
+use super::evidence::{self, ANSWER};
 use super::key::Key;
 use super::statement::Check;
 use crate::event::WritesAudit;
-use crate::history::History;
-use crate::model::{Doubt, Judgement, Obstacle, Service, Topology};
+use crate::history::{History, Request, between};
+use crate::model::{App, Doubt, Judgement, Obstacle, Service, Topology};
 use crate::syntax::table::{Field, Words};
+use crate::syntax::target::ClientsInScope;
 use crate::written;
 
 /// After this many seconds without an acknowledgement, writes count as stopped.
@@ -29,13 +31,27 @@ pub(super) static STATES: Words<WritesAre> = Words {
 };
 
 pub(super) static KEY: Key = Key {
-    fields: &[Field::required(
-        "writes: acknowledged",
-        "`acknowledged`: the latest write to the API succeeded. `stopped`: no write has succeeded \
+    fields: &[
+        Field::required(
+            "writes: acknowledged",
+            "`acknowledged`: the latest write succeeded. `stopped`: no write has succeeded \
              since the step began. `present`: all acknowledged writes can be read back",
-        || STATES.schema(),
-    )],
-    decode: |given, problems| given.word("writes", &STATES, problems).map(Check::new),
+            || STATES.schema(),
+        ),
+        clients::OF,
+    ],
+    decode: |given, problems| {
+        let state = given.word("writes", &STATES, problems);
+        let Some(of) = given.get("of") else {
+            return state.map(Check::new);
+        };
+        let (of, clients) = clients::decode_of(of, given.scope, problems)?;
+        Some(Check::new(WritesTo {
+            state: state?,
+            of,
+            clients: clients.clone(),
+        }))
+    },
 };
 
 /// The state of the writes through the balancer.
@@ -74,11 +90,13 @@ impl Definition for WritesAre {
     }
 
     fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
-        match self {
-            Self::Acknowledged => acknowledged(history, since),
-            Self::Stopped => stopped(history, since),
-            Self::Present => latest_test(&self.spec().words, history, since),
-        }
+        let judge: Judge = match self {
+            Self::Acknowledged => acknowledged,
+            Self::Stopped => stopped,
+            Self::Present => return latest_test(&self.spec().words, history, since),
+        };
+        let (last, _) = evidence::requests(WRITE, &history.writes, history, since)?;
+        Ok(judge(WRITE, &history.writes, last, since))
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
@@ -93,56 +111,137 @@ impl Definition for WritesAre {
     }
 }
 
+/// The state of the writes to an application.
+#[derive(Debug, Clone)]
+struct WritesTo {
+    state: WritesAre,
+    of: String,
+    clients: ClientsInScope,
+}
+
+#[async_trait(?Send)]
+impl Definition for WritesTo {
+    fn spec(&self) -> CheckSpec<'_> {
+        let of = &self.of;
+        match self.state {
+            WritesAre::Acknowledged => CheckSpec::new(format!("writes to {of} acknowledged")),
+            WritesAre::Stopped => CheckSpec {
+                instead_of_always: Some(IN_A_STEP),
+                ..CheckSpec::new(format!("writes to {of} stopped"))
+            },
+            WritesAre::Present => CheckSpec {
+                instead_of_always: Some("write `writes: { of: NAME, none-lost: true }`"),
+                is_tested: true,
+                ..CheckSpec::new(format!("all acknowledged writes to {of} present"))
+            },
+        }
+    }
+
+    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+        // A client behind a cut may still be acknowledged, which is the point of `stopped`.
+        let (judge, counts): (Judge, fn(&App, &History) -> bool) = match self.state {
+            WritesAre::Acknowledged => (acknowledged, |it, history| {
+                !clients::is_cut_off(it, history)
+            }),
+            WritesAre::Stopped => (stopped, |it, history| !clients::is_off(it, history)),
+            WritesAre::Present => return latest_test(&self.spec().words, history, since),
+        };
+        let lifetime = ANSWER + self.clients.timeout.as_secs_f64();
+        let clients = self.clients.all.iter().filter(|it| counts(it, history));
+        let each = clients.map(|client| {
+            let what = format!("write of {client}");
+            let all = history.app(client);
+            evidence::last_request(&what, all, lifetime, history, since)
+                .map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since))
+        });
+        let each: Vec<Judgement> = each.collect();
+        if each.is_empty() {
+            let reason = format!("all clients of {} are on nodes with a fault", self.of);
+            return Err(Doubt::new(Obstacle::Quorate, reason));
+        }
+        Ok(Judgement::all(each))
+    }
+
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        let history = &context.history;
+        let judgement = match context.applications.iter().find(|it| it.name == self.of) {
+            Some(application) => {
+                let audit = application.audit(|node| history.is_cut_off(node.as_str()));
+                let audit = audit.await;
+                audit.map_or_else(Judgement::Unknown, |audit| present(&audit))
+            }
+            None => Judgement::unknown(Obstacle::Quorate, "its clients have not started"),
+        };
+        (judgement, Json::Null)
+    }
+}
+
 /// Whether an audit has found all acknowledged writes.
 fn present(audit: &WritesAudit) -> Judgement {
     if audit.acknowledged == 0 {
         return Judgement::unknown(
             Obstacle::TooEarly,
-            "no write to the API has been acknowledged yet",
+            format!("no write to {} has been acknowledged yet", audit.subject()),
         );
     }
     Judgement::unless(wrong(audit))
 }
 
+/// Judges the writes of one client since the step began: from what to call one of them, all that it
+/// has sent, the last of them, and the time at which the step began.
+type Judge = fn(&str, &[Request], &Request, f64) -> Judgement;
+
 /// Whether the latest write was acknowledged.
-fn acknowledged(history: &History, since: f64) -> Result<Judgement, Doubt> {
-    let (last, _) = evidence::requests(WRITE, &history.writes, history, since)?;
-    Ok(Judgement::unless((!last.ok).then(|| {
-        format!("the last {WRITE} was not acknowledged: {}", last.why())
-    })))
+fn acknowledged(what: &str, _: &[Request], last: &Request, _: f64) -> Judgement {
+    let failure = || format!("the last {what} was not acknowledged: {}", last.why());
+    Judgement::unless((!last.ok).then(failure))
 }
 
 /// Whether writes were tried since the step began and none was acknowledged.
-fn stopped(history: &History, since: f64) -> Result<Judgement, Doubt> {
-    let (last, mut writes) = evidence::requests(WRITE, &history.writes, history, since)?;
+fn stopped(what: &str, all: &[Request], last: &Request, since: f64) -> Judgement {
+    let mut writes = between(all, since, f64::INFINITY);
     if let Some(write) = writes.clone().rfind(|write| write.ok) {
-        return Ok(Judgement::False(format!(
-            "a {WRITE} that was sent at {:.1} s was acknowledged",
+        return Judgement::False(format!(
+            "a {what} that was sent at {:.1} s was acknowledged",
             write.sent
-        )));
+        ));
     }
     let tried = last.done - writes.next().unwrap_or(last).sent;
     if tried >= STOPPED {
-        return Ok(Judgement::True);
+        return Judgement::True;
     }
     let reason = format!(
         "writes have been tried for only {tried:.1} s since the step began; it takes {STOPPED} s to tell"
     );
-    Err(Doubt::new(Obstacle::TooEarly, reason))
+    Judgement::unknown(Obstacle::TooEarly, reason)
 }
 
-/// What is wrong with the acknowledged writes, if anything.
-pub(super) fn lost(history: &History) -> Option<String> {
-    history.audit.as_ref().and_then(|audit| wrong(audit))
+/// What is wrong with the acknowledged writes to an application or the API, if anything.
+pub(super) fn lost(history: &History, of: Option<&str>) -> Option<String> {
+    wrong(history.audit(of)?)
 }
 
-/// Whether all acknowledged writes have been read back.
-pub(super) fn is_audited(history: &History) -> bool {
+/// The refused writes that an application has stored, if there are any.
+pub(super) fn refused_present(history: &History, of: &str) -> Option<String> {
+    let audit = history
+        .audit(Some(of))
+        .filter(|it| it.refused_present > 0)?;
+    Some(format!(
+        "{of} has stored {} of the writes that it has refused ({})",
+        audit.refused_present,
+        audit.refused_examples.join(", ")
+    ))
+}
+
+/// Whether all acknowledged writes have been read back. The clients of an application go on writing
+/// until the end, so for them these are the writes before the steps had `ended`.
+pub(super) fn is_audited(history: &History, of: Option<&str>, ended: f64) -> bool {
     let acknowledged = history.writes.iter().filter(|write| write.ok).count();
-    history
-        .audit
-        .as_ref()
-        .is_some_and(|audit| audit.acknowledged > 0 && audit.acknowledged >= acknowledged)
+    let audit = history.audit(of).filter(|audit| audit.acknowledged > 0);
+    audit.is_some_and(|audit| match of {
+        None => audit.acknowledged >= acknowledged,
+        Some(_) => audit.at >= ended,
+    })
 }
 
 fn wrong(audit: &WritesAudit) -> Option<String> {
@@ -160,7 +259,9 @@ fn wrong(audit: &WritesAudit) -> Option<String> {
         (0, disordered) => Some(format!("{disordered} out of order")),
         (lost, disordered) => Some(format!("{lost} lost, {disordered} out of order")),
     };
-    let what = what.map(|what| format!("{what} of {acknowledged} acknowledged writes to the API"));
+    let subject = audit.subject();
+    let what =
+        what.map(|what| format!("{what} of {acknowledged} acknowledged writes to {subject}"));
     let writes = if *leftover == 1 {
         "write from after the snapshot is"
     } else {
@@ -207,11 +308,8 @@ mod tests {
             present(&WritesAudit {
                 server,
                 acknowledged,
-                last: 0,
                 lost,
-                disordered: 0,
-                leftover: 0,
-                examples: Vec::new(),
+                ..WritesAudit::default()
             })
         };
         assert!(matches!(judged(0, 0), Judgement::Unknown(_)));

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
+
 use super::Engine;
 use super::failure::{Failure, Result, end, unseen};
 use super::monitor::Tracked;
@@ -19,8 +21,11 @@ const GLANCE: Duration = Duration::from_secs(5);
 /// How long the end of a run waits for more requests. The slowest client sends enough of them in 40
 /// s.
 const SAMPLING: Duration = Duration::from_secs(60);
-/// How long the end of a run tries to read back all writes.
+/// How long the end of a run tries to read back all writes to the API.
 const AUDIT: Duration = Duration::from_secs(45);
+/// The same for an application. It must become whole first, and an old primary may take minutes to
+/// step down.
+const AUDIT_APPLICATION: Duration = Duration::from_secs(300);
 /// The pause between two attempts at that.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -76,7 +81,10 @@ impl Engine<'_> {
             (None, app) => app.is_some_and(|app| {
                 !matches!(
                     app,
-                    App::ReusedConnection | App::ApiFromPod(_) | App::ApiFromWorker(_)
+                    App::ReusedConnection
+                        | App::ApiFromPod(_)
+                        | App::ApiFromWorker(_)
+                        | App::Client(..)
                 )
             }),
         };
@@ -205,8 +213,14 @@ impl Engine<'_> {
             self.await_requests(&span).await?;
             let stopped = self.recorder.now();
             self.world.stop_writing().await?;
-            let audited = self.audit(&span).await;
-            self.judge_limits(stopped, &audited)
+            let applications = self
+                .scenario
+                .clients
+                .iter()
+                .map(|it| Some(it.name.as_str()));
+            let each = [None].into_iter().chain(applications);
+            let audits = join_all(each.map(async |of| (of, self.audit(of, &span).await))).await;
+            self.judge_limits(stopped, &audits)
         };
         end(
             &span,
@@ -300,15 +314,19 @@ impl Engine<'_> {
         Ok(())
     }
 
-    /// Reads back all writes. Tries again for a while if an invariant needs that.
-    async fn audit(&self, span: &Span) -> Result<(), Doubt> {
-        let is_needed = self
-            .scenario
-            .invariants()
-            .contains(&Invariant::WritesNoneLost);
-        let end = self.recorder.now() + (AUDIT * slowness()).as_secs_f64();
+    /// Reads back all writes to an application, or to the API. Tries again for a while if an
+    /// invariant needs that.
+    async fn audit(&self, of: Option<&str>, span: &Span) -> Result<(), Doubt> {
+        let mut all = self.scenario.always.iter();
+        let is_needed = all.any(|always| always.invariant.needs_audit(of));
+        let limit = if of.is_some() {
+            AUDIT_APPLICATION
+        } else {
+            AUDIT
+        };
+        let end = self.recorder.now() + (limit * slowness()).as_secs_f64();
         loop {
-            match self.world.audit().await {
+            match self.world.audit(of).await {
                 Err(doubt) if is_needed && self.recorder.now() < end => span.progress(doubt.reason),
                 audited => return audited,
             }
@@ -318,7 +336,11 @@ impl Engine<'_> {
 
     /// Judges the limits over the whole run. What was seen to be wrong comes before what nobody
     /// could see.
-    fn judge_limits(&self, stopped: f64, audited: &Result<(), Doubt>) -> Result<()> {
+    fn judge_limits(
+        &self,
+        stopped: f64,
+        audits: &[(Option<&str>, Result<(), Doubt>)],
+    ) -> Result<()> {
         let history = self.monitor.history();
         self.no_breach()?;
         let limits = self.limits();
@@ -328,11 +350,8 @@ impl Engine<'_> {
             }
         }
         for (limit, since) in &limits {
-            let audited = if *limit == Invariant::WritesNoneLost {
-                audited.clone()
-            } else {
-                Ok(())
-            };
+            let audit = audits.iter().find(|(of, _)| limit.needs_audit(*of));
+            let audited = audit.map_or(Ok(()), |(_, audited)| audited.clone());
             let observed = audited.and_then(|()| limit.was_observed(&history, *since, stopped));
             observed.map_err(|doubt| self.unjudged(limit, doubt))?;
         }

@@ -111,7 +111,7 @@ pub(crate) fn record_plan(scenario: &Scenario, recorder: &Recorder) {
         recorder.record(What::InvariantPlanned {
             invariant: always.invariant.to_string(),
             line: always.line,
-            durability: always.invariant == Invariant::WritesNoneLost,
+            durability: matches!(always.invariant, Invariant::WritesNoneLost(_)),
         });
         let of = Marked::Invariant(always.invariant.to_string());
         record_known_failure(of, always.known_failure.as_deref(), recorder);

@@ -55,8 +55,8 @@ pub trait World {
     /// up.
     async fn stop_writing(&self) -> Result<()>;
 
-    /// Reads back all writes, and records what is missing.
-    async fn audit(&self) -> Result<(), Doubt>;
+    /// Reads back all writes to an application, or to the API, and records what is missing.
+    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt>;
 }
 
 /// A part of the gate that the observers do not see.

@@ -45,6 +45,7 @@ pub(super) async fn read(
         disordered: disordered.len(),
         leftover: leftover.len(),
         examples: [name(&lost), name(&disordered), name(&leftover)].concat(),
+        ..WritesAudit::default()
     })
 }
 

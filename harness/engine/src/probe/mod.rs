@@ -213,6 +213,8 @@ impl Observers {
                     tasks.spawn(pod::sample(name, address, machine.clone(), fleet, context));
                     continue;
                 }
+                // They start when the workload is ready.
+                App::Client(..) => continue,
                 App::ReusedConnection => Endpoint::Reused(ReusedConnection::new(connector.clone())),
                 App::Http(_) => Endpoint::http(&address)?,
                 App::Tcp(_) => Endpoint::Tcp(address),

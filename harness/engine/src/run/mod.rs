@@ -6,6 +6,7 @@
 mod attach;
 mod balancer;
 mod build;
+mod clients;
 mod cluster;
 mod code;
 mod diagnosis;

@@ -1,6 +1,6 @@
 //! The stages of a run: getting a cluster, running the scenario on it, and reverting all faults.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::Arc;
 
 use super::balancer;
@@ -13,11 +13,12 @@ use super::testbed::Testbed;
 use super::workload;
 use super::world::RealWorld;
 use super::{
-    Ending, Link, attach, build, code, diagnosis, evidence, finally, images, reuse, settings,
-    watchdog,
+    Ending, Link, attach, build, clients, code, diagnosis, evidence, finally, images, reuse,
+    settings, watchdog,
 };
 use crate::access::Access;
 use crate::artifact::{self, NodeImage, Programs};
+use crate::client::Application;
 use crate::engine::failure::{Failure, Result, broken, end, stopped};
 use crate::engine::{Engine, Monitor};
 use crate::event::{self, FileRole, Phase, REMOVE_MACHINES, What};
@@ -331,11 +332,14 @@ impl Session {
             has_run_command: Cell::default(),
         };
         let registry = images::serve(&self.images, &testbed, folder);
-        let ended = on_cluster(&testbed, &self.link, get).await;
+        let applications = OnceCell::new();
+        let ended = on_cluster(&testbed, &self.link, &applications, get).await;
+        let applications = applications.into_inner().unwrap_or_default();
         let ended = images::blame(ended, registry.problem());
         diagnosis::record(&testbed, &ended).await;
         let reverted = testbed.revert_faults().await;
         evidence::collect(&testbed).await;
+        clients::clean_up(&testbed, applications).await;
         let finished = finally::run(&testbed).await;
         let finished = finished.and(code::clean_up(&testbed).await);
         registry.stop().await;
@@ -369,6 +373,7 @@ fn is_as_built(testbed: &Testbed, ended: &Result<()>) -> bool {
 async fn on_cluster(
     testbed: &Testbed,
     link: &RefCell<Option<Link>>,
+    applications: &OnceCell<Vec<Application>>,
     get: impl AsyncFnOnce(&Testbed) -> Result<()>,
 ) -> Result<()> {
     get(testbed).await?;
@@ -386,6 +391,7 @@ async fn on_cluster(
     let world = RealWorld {
         testbed,
         observers: &observers,
+        applications,
         saved: Cell::default(),
     };
     let engine = Engine::new(
@@ -404,14 +410,22 @@ async fn on_cluster(
             .follow(workload::install_own(testbed))
             .await?;
         build::flush(testbed).await?;
-        match link.take().zip(testbed.scenario.test.clone()) {
-            Some((link, test)) => {
-                code::run(testbed, &engine, observers.balancer(), test, link).await
+        let start = clients::start(testbed, observers.balancer(), applications);
+        testbed.monitor.follow(start).await?;
+        let steps = async {
+            match link.take().zip(testbed.scenario.test.clone()) {
+                Some((link, test)) => {
+                    code::run(testbed, &engine, observers.balancer(), test, link).await
+                }
+                None => engine.run(engine.take_all()).await,
             }
-            None => engine.run(engine.take_all()).await,
-        }
+        };
+        clients::guard(world.applications(), steps).await
     });
     let ended = ended.await;
+    for application in world.applications() {
+        application.stop().await;
+    }
     match observers.stop().await {
         // Whatever the verdict was, it may rest on what this observer no longer saw.
         Err(panic) => Err(broken(format!("an observer failed: {panic}"))),

@@ -1,6 +1,6 @@
 //! The real world for the engine: machines, faults and observers.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;
@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::testbed::Testbed;
 use super::{inspect, pod_network, procedure};
 use crate::check::{Check, Doubt, TestContext, Tested};
+use crate::client::Application;
 use crate::engine::failure::{Result, broken};
 use crate::engine::{Inspection, World};
 use crate::fault::{Ended, Verb};
@@ -26,9 +27,17 @@ use crate::scenario::{Procedure, Snapshot};
 pub(super) struct RealWorld<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) observers: &'a Observers,
+    /// The applications that have clients, once those have started.
+    pub(super) applications: &'a OnceCell<Vec<Application>>,
     /// How many writes had been acknowledged before and after the latest snapshot of etcd was
     /// saved.
     pub(super) saved: Cell<(usize, usize)>,
+}
+
+impl RealWorld<'_> {
+    pub(super) fn applications(&self) -> &[Application] {
+        self.applications.get().map_or(&[], Vec::as_slice)
+    }
 }
 
 #[async_trait(?Send)]
@@ -101,6 +110,7 @@ impl World for RealWorld<'_> {
                 fleet,
                 access,
                 observers: self.observers,
+                applications: self.applications(),
                 history,
                 cancel,
             })
@@ -189,7 +199,13 @@ impl World for RealWorld<'_> {
             .map_err(|panic| broken(format!("an observer failed: {panic}")))
     }
 
-    async fn audit(&self) -> Result<(), Doubt> {
-        self.observers.audit().await.map(drop)
+    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt> {
+        let mut applications = self.applications().iter();
+        let Some(application) = applications.find(|it| Some(it.name.as_str()) == of) else {
+            return self.observers.audit().await.map(drop);
+        };
+        let history = || self.testbed.monitor.history();
+        let audit = application.audit(|node| history().is_cut_off(node.as_str()));
+        audit.await.map(drop)
     }
 }

@@ -10,10 +10,11 @@ use serde_json::{Value as Json, json};
 
 use super::file::decode_scenario;
 use super::{LoadOptions, Loaded, Step, format_duration, step};
+use crate::client::{Factory, Kind};
 use crate::syntax::{
     MapEntry, Node, Place, Problems, Scope, Source, Value, finish, known_failure, target,
 };
-use crate::written::{Check, merged};
+use crate::written::{Check, Clients, merged};
 
 /// A part of a scenario, and the code that has written it.
 #[derive(Debug, Clone)]
@@ -31,6 +32,8 @@ pub struct Declaration {
     pub topology: Written,
     /// The paths of the parts of its workload.
     pub workload: Vec<Written>,
+    /// The clients of each application, with its name.
+    pub clients: Vec<WrittenClients>,
     /// Its invariants.
     pub always: Vec<Written>,
     /// Steps that the cluster must be built for.
@@ -39,6 +42,26 @@ pub struct Declaration {
     pub finally: Vec<Written>,
     /// What keeps the cluster busy.
     pub load: Option<Written>,
+}
+
+/// The clients of an application in a test.
+#[derive(Debug, Clone)]
+pub struct WrittenClients {
+    name: String,
+    settings: Written,
+    factory: Option<Factory>,
+}
+
+impl WrittenClients {
+    /// Clients that the caller has written.
+    #[track_caller]
+    pub fn here(name: &str, clients: Clients) -> Self {
+        Self {
+            name: name.to_owned(),
+            settings: Written::here(clients.settings),
+            factory: clients.factory,
+        }
+    }
 }
 
 impl Declaration {
@@ -51,6 +74,11 @@ impl Declaration {
         let decode = |problems: &mut Problems| decode_scenario(&node, true, options, problems);
         let (mut scenario, warnings) = finish(decode)?;
         name.clone_into(&mut scenario.name);
+        for (spec, written) in scenario.clients.iter_mut().zip(&self.clients) {
+            if let Some(factory) = &written.factory {
+                spec.kind = Kind::Rust(factory.clone());
+            }
+        }
         Ok(Loaded { scenario, warnings })
     }
 
@@ -72,6 +100,13 @@ impl Declaration {
         ];
         if !self.workload.is_empty() {
             entries.push(entry("workload", list(&self.workload)));
+        }
+        if !self.clients.is_empty() {
+            let each = self
+                .clients
+                .iter()
+                .map(|it| entry(&it.name, it.settings.node()));
+            entries.push(entry("clients", here(Value::Map(each.collect()))));
         }
         if !self.always.is_empty() {
             entries.push(entry("always", list(&self.always)));

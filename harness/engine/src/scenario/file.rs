@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::{
-    Action, LoadOptions, Procedure, RustTest, Scenario, background, cluster, library, shipped,
-    step, topology, upgrade, workload,
+    Action, LoadOptions, Procedure, RustTest, Scenario, background, clients, cluster, library,
+    shipped, step, topology, upgrade, workload,
 };
 use crate::check::invariant;
 use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, relocate};
@@ -42,6 +42,11 @@ pub static SCENARIO: Table = Table {
             "workload: shop.yaml",
             "What to install before the first step and remove at the end, on your own cluster too: manifests, Kustomize folders and Helm charts",
             workload::schema,
+        ),
+        Field::optional(
+            "clients: { db: { postgres: \"postgres://app@db-rw.default.svc/app\", from: workers } }",
+            "Clients that write to your applications all the time, by the name of the application",
+            clients::schema,
         ),
         Field::optional(
             "always: [{ api: { outage-below: 15s } }]",
@@ -189,6 +194,10 @@ pub(super) fn decode_scenario(
         .unwrap_or_default();
     scope.choices = steps.iter().flat_map(target::choices).collect();
     scope.runs = is_test || steps.iter().any(|step| step.get("run").is_some());
+    let mut own = own.unwrap_or_default();
+    let clients = fields.read("clients", problems, |node, problems| {
+        clients::decode(node, &mut scope, &mut own.parts, problems)
+    });
     let load = fields.read("load", problems, |n, p| background::decode(n, &scope, p));
     let always = fields.read("always", problems, |node, problems| {
         at_most(node, MOST_INVARIANTS, "invariants", problems)?;
@@ -204,7 +213,8 @@ pub(super) fn decode_scenario(
         path: shipped::as_written(&source.path),
         text: source.text.clone(),
         topology: topology?,
-        workload: own.unwrap_or_default(),
+        workload: own,
+        clients: clients.unwrap_or_default(),
         load: load.unwrap_or_default(),
         always: always.unwrap_or_default(),
         steps: steps?,

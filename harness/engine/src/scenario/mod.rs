@@ -4,6 +4,7 @@
 //! [`crate::plan`] checks afterwards whether the steps make sense in their order.
 
 mod background;
+mod clients;
 mod cluster;
 mod code;
 mod file;
@@ -32,6 +33,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::check::{Always, Check, DnsResolves, Invariant};
+use crate::client::ClientSpec;
 use crate::fault::Fault;
 use crate::fault::VerbExt;
 use crate::machine::capability::Capability;
@@ -50,7 +52,7 @@ pub use cluster::CLUSTER;
 pub(crate) use cluster::MASTERS;
 pub(crate) use cluster::load as load_cluster;
 pub(crate) use code::place;
-pub use code::{Declaration, Written};
+pub use code::{Declaration, Written, WrittenClients};
 pub use file::Loaded;
 pub use file::SCENARIO;
 pub use file::{load, load_topology, validate};
@@ -75,6 +77,8 @@ pub struct Scenario {
     pub topology: Topology,
     /// What it installs before the first step, and removes at its end.
     pub workload: Workload,
+    /// Who writes to its applications meanwhile.
+    pub clients: Vec<ClientSpec>,
     /// What keeps the cluster busy meanwhile.
     pub load: Load,
     /// The invariants, which must hold from the first step to the end.
@@ -193,6 +197,7 @@ impl Scenario {
         };
         self.checks().any(|(_, check)| check.is::<DnsResolves>())
             || self.steps.iter().any(is_chosen)
+            || self.clients.iter().any(ClientSpec::needs_dns)
             || self
                 .apps()
                 .iter()

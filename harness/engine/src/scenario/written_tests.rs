@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 
 use crate::model::Part;
 use crate::scenario::{LoadOptions, Rendering, SCENARIO, load};
-use crate::written::{Check, Fault, Invariant, Load, Procedure, Target, Traffic};
+use crate::written::{Check, Clients, Fault, Invariant, Load, Procedure, Target, Traffic};
 
 /// What comes before the YAML in the docs of a constructor.
 const YAML: &str = "/// YAML: `";
@@ -51,6 +51,12 @@ impl Written for Invariant {
     }
 }
 
+impl Written for Clients {
+    fn in_scenario(&self) -> (&'static str, Json) {
+        ("clients", json!({ "db": self }))
+    }
+}
+
 impl Written for Load {
     fn in_scenario(&self) -> (&'static str, Json) {
         ("load", json!(self))
@@ -78,6 +84,7 @@ fn assert_valid(value: &impl Written) {
     let mut scenario = json!({
         "name": "written",
         "topology": "stacked-3-workers",
+        "clients": { "db": { "command": "cat" } },
         "steps": [{ "hold": "1s" }],
     });
     let (key, value) = value.in_scenario();
@@ -121,6 +128,20 @@ fn combinations() -> Vec<Json> {
     let negated = !Check::etcd_healthy();
     assert_valid(&negated);
     let mut all = vec![json!(upgrade), json!(negated)];
+    let pause = Invariant::write_pause_below(Duration::from_secs(10)).of("db");
+    assert_valid(&pause);
+    all.push(json!(pause));
+    for clients in [
+        Clients::postgres("postgres://app@master1/app"),
+        Clients::redis("redis://master1"),
+        Clients::command("cat", "master1:80"),
+        Clients::image("client:dev", "master1:80", Target::Masters),
+    ] {
+        let clients = clients.on(Target::Workers).password_from("db", "password");
+        let clients = clients.writes_per_second(1).timeout(Duration::from_secs(1));
+        assert_valid(&clients);
+        all.push(json!(clients));
+    }
     for traffic in [
         Traffic::http("http://master1/"),
         Traffic::tcp("master1:80"),
@@ -177,6 +198,7 @@ fn every_key_and_word_of_the_language_has_a_constructor() {
         &keys["steps"]["items"],
         &keys["always"]["items"],
         &keys["load"],
+        &keys["clients"]["additionalProperties"],
     ];
     let link = "https://example.com/1";
     assert_valid(&Invariant::no_write_lost().known_failure(link));

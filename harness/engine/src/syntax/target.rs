@@ -1,13 +1,14 @@
 //! Targets: the machines that a step acts on.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use indexmap::IndexMap;
 use serde_json::{Value as Json, json};
 
 use super::{Node, Place, Problems, Value, did_you_mean, listed, name, quoted, selector};
 use crate::fault::Peers;
-use crate::model::{Except, MachineName, Of, Part, Role, Roles, Service, Target, Workload};
+use crate::model::{App, Except, MachineName, Of, Part, Role, Roles, Service, Target, Workload};
 
 /// What steps can refer to. Parts of the topology that could not be read are missing; errors about
 /// them were reported already.
@@ -27,11 +28,21 @@ pub(crate) struct Scope {
     pub workload: Option<Workload>,
     /// Whether the scenario runs commands, which can create more than the workload.
     pub runs: bool,
+    /// The clients of each application, by its name.
+    pub(crate) clients: BTreeMap<String, ClientsInScope>,
     /// The names that steps give to choices with `as`.
     pub(crate) choices: Vec<(String, Place)>,
     /// The machines of choices that were made already, by their name. `None` is the latest one.
     /// Only a Rust test reads steps that late.
     pub(crate) chosen: BTreeMap<Option<String>, Vec<MachineName>>,
+}
+
+/// The clients of an application.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ClientsInScope {
+    pub(crate) all: Vec<App>,
+    /// How long one of their writes can take.
+    pub(crate) timeout: Duration,
 }
 
 impl Scope {

@@ -17,7 +17,7 @@ use crate::comparison::Comparison;
 use crate::model::Verb;
 use crate::model::named::named;
 use crate::model::{Adaptation, Doubt, Judgement};
-use crate::model::{Part, Service, State};
+use crate::model::{MachineName, Part, Service, State};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;
@@ -277,10 +277,39 @@ pub enum Silence {
     Unreached,
 }
 
-/// A comparison of all writes in the cluster with the acknowledged ones.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+named! {
+    /// How a write to an application has ended.
+    pub enum WriteOutcome {
+        /// It must never be lost.
+        Acknowledged = "acknowledged",
+        /// It has certainly not happened.
+        Refused = "refused",
+        /// It may have happened or not.
+        Unknown = "unknown",
+    }
+}
+
+/// Acknowledged writes of one client that are missing.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Loss {
+    /// The client that has written them.
+    pub client: String,
+    /// When the first was acknowledged, in seconds since the run started.
+    pub start: f64,
+    /// When the last was.
+    pub end: f64,
+    /// How many they are.
+    pub writes: usize,
+}
+
+/// A comparison of what the API or an application has stored with the writes to it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub struct WritesAudit {
-    /// The machine of the API server that was asked.
+    /// The application, unless it is the API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of: Option<String>,
+    /// The machine of the API server that was asked. Empty for an application.
     pub server: String,
     /// The number of acknowledged writes.
     pub acknowledged: usize,
@@ -296,6 +325,22 @@ pub struct WritesAudit {
     pub leftover: usize,
     /// Some of the lost, disordered and leftover ones.
     pub examples: Vec<String>,
+    /// When the lost writes to an application were acknowledged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<Loss>,
+    /// How many writes an application has stored although it has refused them.
+    #[serde(default)]
+    pub refused_present: usize,
+    /// Some of those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused_examples: Vec<String>,
+}
+
+impl WritesAudit {
+    /// What was written to, in words.
+    pub fn subject(&self) -> &str {
+        self.of.as_deref().unwrap_or(names::API)
+    }
 }
 
 /// A comparison of the data of the etcd members, at the same revision.
@@ -430,7 +475,7 @@ pub enum What {
         invariant: String,
         /// Its line in the scenario file, from 1.
         line: u32,
-        /// Whether it says that no write to the API is lost.
+        /// Whether it says that no write is lost.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         durability: bool,
     },
@@ -649,6 +694,22 @@ pub enum What {
         revision: Option<u64>,
         /// Milliseconds until it was acknowledged or failed.
         latency_ms: f64,
+        /// What went wrong, if anything.
+        error: Option<String>,
+    },
+    /// One write to an application. Of those that were acknowledged, about four a second are
+    /// recorded.
+    ClientWrite {
+        /// The name of the application.
+        of: String,
+        /// The node of the client, unless it is this host.
+        from: Option<MachineName>,
+        /// How it has ended.
+        outcome: WriteOutcome,
+        /// Milliseconds until then.
+        latency_ms: f64,
+        /// The primary that has acknowledged it, if the client can tell.
+        server: Option<String>,
         /// What went wrong, if anything.
         error: Option<String>,
     },

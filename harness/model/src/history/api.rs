@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::event::{Event, What, rounded};
+use crate::event::{Event, What, WriteOutcome, rounded};
 use crate::slowness::slowness;
 
 /// Clients send four requests a second. A shorter time without an answer is one failed or slow
@@ -30,7 +30,7 @@ pub struct Request {
     pub latency_ms: f64,
     /// Whether it succeeded.
     pub ok: bool,
-    /// The machine whose API server it reached, if it reached one.
+    /// The machine whose API server it reached, or the primary that has acknowledged it.
     pub server: Option<String>,
     /// What went wrong.
     pub error: Option<String>,
@@ -59,6 +59,18 @@ impl Request {
                 error,
                 ..
             } => (ok, latency_ms, &None, error),
+            What::ClientWrite {
+                outcome,
+                latency_ms,
+                server,
+                error,
+                ..
+            } => (
+                &(*outcome == WriteOutcome::Acknowledged),
+                latency_ms,
+                server,
+                error,
+            ),
             _ => return None,
         };
         let sent = rounded(event.at - latency_ms / 1e3);

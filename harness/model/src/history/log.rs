@@ -86,6 +86,9 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
         | What::AppSample {
             latency_ms: time, ..
         }
+        | What::ClientWrite {
+            latency_ms: time, ..
+        }
         | What::Write {
             latency_ms: time, ..
         }

@@ -56,8 +56,11 @@ pub struct History {
     pub faults: Vec<ActiveFault>,
     /// All writes through the balancer, in the order in which they ended.
     pub writes: Vec<Request>,
-    /// The latest comparison of all writes in the cluster with the acknowledged ones.
-    pub audit: Option<Seen<WritesAudit>>,
+    /// The latest comparison of the stored writes with the acknowledged ones, by application.
+    /// `None` stands for the API.
+    audits: BTreeMap<Option<String>, Seen<WritesAudit>>,
+    /// The clients that have written to each application.
+    clients: BTreeMap<String, BTreeSet<App>>,
     /// The long watch of these writes.
     pub stream: WatchDeliveries,
     /// The latest test for each check that needs one.
@@ -242,6 +245,26 @@ impl History {
         self.apps.get(&app.to_string()).map_or(&[], Vec::as_slice)
     }
 
+    /// The latest audit of the writes to an application, or to the API.
+    pub fn audit(&self, of: Option<&str>) -> Option<&Seen<WritesAudit>> {
+        self.audits.get(&of.map(str::to_owned))
+    }
+
+    /// The names of the applications that clients have written to.
+    pub fn applications(&self) -> impl Iterator<Item = &str> {
+        self.clients.keys().map(String::as_str)
+    }
+
+    /// The clients that have written to an application.
+    pub fn clients(&self, application: &str) -> impl Iterator<Item = &App> + use<'_> {
+        self.clients.get(application).into_iter().flatten()
+    }
+
+    /// Whether an active fault keeps a machine from reaching others.
+    pub fn is_cut_off(&self, machine: &str) -> bool {
+        self.active_faults(machine).any(|it| it.verb.cuts_off())
+    }
+
     /// Whether Quorate did not run for a part of this time.
     pub fn has_stalled(&self, from: f64, to: f64) -> bool {
         self.stalls
@@ -370,7 +393,15 @@ impl History {
                 Seen::new(event.at, server).replace(&server.machine, &mut self.servers);
             }
             What::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
-            What::WritesAudit(audit) => self.audit = Some(Seen::new(event.at, audit)),
+            What::ClientWrite { of, from, .. } => {
+                let client = App::Client(of.clone(), from.clone());
+                self.app_request(event, &client.to_string());
+                self.clients.entry(of.clone()).or_default().insert(client);
+            }
+            What::WritesAudit(audit) => {
+                self.audits
+                    .insert(audit.of.clone(), Seen::new(event.at, audit));
+            }
             What::Stream { .. } => self.stream(event.at, &event.what),
             What::Test(test) if !self.has_stalled(test.began, event.at) => {
                 Seen::new(event.at, test).replace(&test.check, &mut self.tests);

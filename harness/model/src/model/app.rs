@@ -23,6 +23,8 @@ pub enum App {
     ApiFromWorker(MachineName),
     /// Uses an application from a pod on this machine.
     FromPod(Box<App>, MachineName),
+    /// Writes to the application with this name, from a node or from this host.
+    Client(String, Option<MachineName>),
 }
 
 impl App {
@@ -40,14 +42,16 @@ impl App {
     pub(crate) fn sender(text: &str) -> Option<&str> {
         text.rsplit_once(" from a pod on ")
             .or_else(|| text.rsplit_once(" through the balancer on "))
+            .or_else(|| text.strip_prefix("the client of ")?.rsplit_once(" on "))
             .map(|(_, machine)| machine)
     }
 
-    /// The URL, `HOST:PORT` or name. Empty for the API.
+    /// The URL, `HOST:PORT` or name. Empty for the API, and for clients that write.
     pub fn address(&self) -> &str {
         match self {
             Self::Http(address) | Self::Tcp(address) | Self::Lookup(address) => address,
             Self::ReusedConnection | Self::ApiFromPod(_) | Self::ApiFromWorker(_) => "",
+            Self::Client(..) => "",
             Self::FromPod(app, _) => app.address(),
         }
     }
@@ -61,6 +65,8 @@ impl fmt::Display for App {
             Self::ReusedConnection => f.write_str("the API over a reused connection"),
             Self::ApiFromPod(machine) => write!(f, "the API from a pod on {machine}"),
             Self::ApiFromWorker(machine) => write!(f, "the API through the balancer on {machine}"),
+            Self::Client(name, None) => write!(f, "the client of {name}"),
+            Self::Client(name, Some(node)) => write!(f, "the client of {name} on {node}"),
             Self::FromPod(app, machine) => write!(f, "{app} from a pod on {machine}"),
         }
     }

@@ -137,7 +137,8 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     if let Some(watch) = &summary.observed.watch {
         add("watch.longest-gap", watch.longest_gap, GAP);
     }
-    for app in &summary.apps {
+    let clients = summary.applications.iter().flat_map(|it| &it.clients);
+    for app in summary.apps.iter().chain(clients) {
         let id = format!("{}.longest-outage", app.name);
         add(&id, app.requests.longest_outage, OUTAGE);
     }

@@ -1,7 +1,8 @@
 //! What clients felt, in a sentence for each: the lines under the verdict.
 
 use super::Summary;
-use super::requests::{NOTABLE, Requests, Spell};
+use super::applications::Application;
+use super::requests::{self, NOTABLE, Requests, Spell};
 use super::words::time;
 use crate::model::App;
 
@@ -35,6 +36,49 @@ pub(super) fn felt(summary: &Summary) -> Vec<String> {
         .iter()
         .filter(|app| app.name != reused || is_worse(app.requests.longest_outage));
     lines.extend(apps.map(|app| sentence(&app.name, &app.requests)));
+    lines.extend(summary.applications.iter().flat_map(written));
+    lines
+}
+
+/// The longest pause of each client of an application, and what became of their writes.
+fn written(application: &Application) -> Vec<String> {
+    let name = &application.name;
+    let pause = |client: &requests::App| match client.requests.longest_outage {
+        pause if pause >= NOTABLE => format!("{} could not write for {}", client.name, time(pause)),
+        _ => format!("{} wrote without a pause", client.name),
+    };
+    let mut lines: Vec<String> = application.clients.iter().map(pause).collect();
+    let splits = &application.split_brains;
+    let longest = splits
+        .iter()
+        .max_by(|one, other| one.seconds().total_cmp(&other.seconds()));
+    lines.extend(longest.map(|split| {
+        format!(
+            "two primaries of {name} acknowledged writes at once for {}{}: {}",
+            time(split.seconds()),
+            worst_of("longest", splits.len()),
+            split.primaries.join(" and ")
+        )
+    }));
+    lines.push(match &application.read_back {
+        None => format!("the writes to {name} were not read back"),
+        Some(it) if it.lost == 0 => {
+            format!("{name} has all {} acknowledged writes", it.acknowledged)
+        }
+        Some(it) => {
+            let start = it
+                .losses
+                .iter()
+                .map(|it| it.start)
+                .fold(f64::INFINITY, f64::min);
+            let end = it.losses.iter().map(|it| it.end).fold(start, f64::max);
+            let during = time(end - start);
+            format!(
+                "{name} has lost {} of {} acknowledged writes, made during {during}",
+                it.lost, it.acknowledged
+            )
+        }
+    });
     lines
 }
 

@@ -312,6 +312,12 @@ fn describe_stream(state: StreamState, gap: f64, error: &Option<String>) -> Opti
 }
 
 fn describe_audit(audit: &WritesAudit) -> String {
+    if let Some(of) = &audit.of {
+        return format!(
+            "{} acknowledged writes to {of} read back: {} lost",
+            audit.acknowledged, audit.lost
+        );
+    }
     let leftover = match audit.leftover {
         0 => String::new(),
         leftover => format!(", {leftover} left over from after the snapshot"),

@@ -6,9 +6,9 @@ use super::Summary;
 use crate::event::{Event, Verdict, What};
 use crate::fault::Verb;
 
-const NOTE: &str = "no write to the API was lost, but a killed container keeps data that was never synced. Use virtual machines to test that";
+const NOTE: &str = "no write was lost, but a killed container keeps data that was never synced. Use virtual machines to test that";
 
-/// The note for a run on containers that lost no write to the API in a power cut.
+/// The note for a run on containers that lost no write in a power cut.
 pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
     let in_containers = summary
         .provider

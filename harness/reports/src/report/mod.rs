@@ -3,6 +3,7 @@
 //! `summarize` turns the events into a [`Summary`]. The other modules write it as text, Markdown,
 //! HTML, JSON or JUnit XML.
 
+mod applications;
 mod cause;
 mod clients;
 mod describe;

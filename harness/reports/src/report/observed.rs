@@ -70,8 +70,7 @@ pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
         .skip(1)
         .filter(|election| during.contains(&election.at));
     let audit = history
-        .audit
-        .as_ref()
+        .audit(None)
         .filter(|audit| during.contains(&audit.at));
     Observed {
         writes: writes(&history.writes, from, to).map(|writes| Writes {
@@ -156,6 +155,7 @@ mod tests {
             disordered: 0,
             leftover: 2,
             examples,
+            ..WritesAudit::default()
         };
         log.add(15.0, What::WritesAudit(audit));
         let observed = observed(&History::of(&log.finish()), 10.0, 20.0);

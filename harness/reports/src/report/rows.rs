@@ -1,5 +1,6 @@
 //! Facts and numbers of a run as rows of tables.
 
+use super::applications::Application;
 use super::numbers::Number;
 use super::observed::{Watch, Writes};
 use super::requests::Requests;
@@ -76,6 +77,7 @@ pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
             more,
         )
     }));
+    rows.extend(summary.applications.iter().flat_map(application));
     rows.extend(summary.observed.writes.iter().flat_map(writes));
     rows.extend(summary.observed.watch.iter().flat_map(watch));
     for (name, count) in [
@@ -175,6 +177,23 @@ fn api(api: &Requests) -> Vec<[String; 3]> {
         row("API: median latency", format!("{:.0} ms", it.median), more)
     }));
     rows
+}
+
+fn application(application: &Application) -> Vec<[String; 3]> {
+    let read_back = application.read_back.iter().map(|it| {
+        let name = format!("writes to {}: acknowledged", application.name);
+        let more = format!(
+            "{} lost, {} refused but stored",
+            it.lost, it.refused_present
+        );
+        row(&name, it.acknowledged.to_string(), more)
+    });
+    let pauses = application.clients.iter().map(|client| {
+        let name = format!("{}: longest pause", client.name);
+        let more = format!("{} writes not acknowledged", client.requests.failed);
+        row(&name, time(client.requests.longest_outage), more)
+    });
+    read_back.chain(pauses).collect()
 }
 
 fn writes(writes: &Writes) -> [[String; 3]; 2] {

@@ -1,5 +1,6 @@
 //! Computes the summary of a run from its events.
 
+use super::applications::applications;
 use super::numbers::numbers;
 use super::observed::observed;
 use super::requests::{App, Requests};
@@ -23,6 +24,7 @@ impl Summary {
         let (from, to) = summary.measured_time();
         summary.api = Requests::among(&history.requests, from, to);
         summary.apps = apps(&history, from, to);
+        summary.applications = applications(&history, from, to);
         summary.observed = observed(&history, from, to);
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);
@@ -210,7 +212,9 @@ impl Summary {
 /// bring it up.
 fn apps(history: &History, from: f64, to: f64) -> Vec<App> {
     let mut apps = Vec::new();
-    for (name, all) in &history.apps {
+    let clients = history.applications().flat_map(|it| history.clients(it));
+    let clients: Vec<String> = clients.map(ToString::to_string).collect();
+    for (name, all) in history.apps.iter().filter(|it| !clients.contains(it.0)) {
         let since = Request::first_answered(all).map_or(from, |sent| sent.max(from));
         if let Some(requests) = Requests::among(all, since, to) {
             let name = name.clone();

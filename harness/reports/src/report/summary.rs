@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::applications::Application;
 use super::numbers::Number;
 use super::observed::Observed;
 use super::requests::{App, Requests};
@@ -54,6 +55,9 @@ pub struct Summary {
     /// The applications that the scenario watches, and the API as other clients use it.
     #[serde(default)]
     pub apps: Vec<App>,
+    /// The applications that the scenario's clients write to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub applications: Vec<Application>,
     /// Writes to the API, their watch, and elections during the steps.
     pub observed: Observed,
     /// How often watches through the balancer were cut, in the whole run.

@@ -144,7 +144,7 @@ fn the_watch_must_report_after_the_writer_has_stopped() {
 fn an_audit_without_any_write_proves_nothing() {
     let story = Story::default().audit(1.0, 0, [0; 3]);
     assert_eq!(
-        obstacle(Invariant::WritesNoneLost.was_observed(&story.0, 0.0, 0.0)),
+        obstacle(Invariant::WritesNoneLost(None).was_observed(&story.0, 0.0, 0.0)),
         Some(Quorate)
     );
 }

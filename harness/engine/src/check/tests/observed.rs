@@ -48,6 +48,7 @@ impl Story {
             disordered,
             leftover,
             examples,
+            ..WritesAudit::default()
         };
         self.add(at, What::WritesAudit(audit))
     }
@@ -338,7 +339,7 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
 
 #[test]
 fn no_write_is_lost_if_an_audit_of_all_found_them() {
-    let none_lost = Invariant::WritesNoneLost;
+    let none_lost = Invariant::WritesNoneLost(None);
     let judged = |story: &Story| none_lost.was_observed(&story.0, 0.0, 0.0).is_ok();
     let story = Story::default()
         .write(1, 9.0, 9.1, true)
@@ -622,7 +623,7 @@ fn a_violation_began_with_the_first_request_that_counts() {
             Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2)),
             None,
         ),
-        (Invariant::WritesNoneLost, None),
+        (Invariant::WritesNoneLost(None), None),
     ] {
         assert_eq!(when(&invariant).as_deref(), expected, "{invariant}");
     }

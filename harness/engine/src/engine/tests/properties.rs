@@ -221,10 +221,12 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
             };
             latency.is_some_and(|it| it.p99 >= bound.as_secs_f64() * 1e3)
         }
-        Invariant::WritesNoneLost => writes.lost > Some(0),
+        Invariant::WritesNoneLost(None) => writes.lost > Some(0),
         Invariant::WatchNoneMissed => watch.missed > 0,
         Invariant::WatchNoneRepeated => watch.repeated > 0,
-        Invariant::Stays(_) => false,
+        Invariant::WritesNoneLost(Some(_)) | Invariant::RefusedAbsent(_) | Invariant::Stays(_) => {
+            false
+        }
     }
 }
 

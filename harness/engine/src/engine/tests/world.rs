@@ -814,7 +814,7 @@ impl World for Script<'_> {
         Ok(())
     }
 
-    async fn audit(&self) -> Result<(), Doubt> {
+    async fn audit(&self, _: Option<&str>) -> Result<(), Doubt> {
         if self.leader().is_none() || self.has(Trouble::WritesUnlisted) {
             return Err(Doubt::new(
                 Obstacle::Cluster,
@@ -831,6 +831,7 @@ impl World for Script<'_> {
             disordered: 0,
             leftover: 0,
             examples: Vec::new(),
+            ..WritesAudit::default()
         };
         if !self.has(Trouble::Silent) {
             self.recorder.record(What::WritesAudit(audit));

@@ -10,6 +10,7 @@ use crate::fault::Verb;
 use crate::history::History;
 use crate::model::State;
 use crate::report::Summary;
+use crate::report::applications::Application;
 use crate::report::describe::shorten;
 use crate::report::requests::Requests;
 use crate::report::span::Span;
@@ -97,6 +98,48 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
             bars,
         }
     }));
+    rows.extend(summary.applications.iter().flat_map(application));
+    rows
+}
+
+/// A row for the pauses of each client, one for its lost writes, and one for two primaries at once.
+fn application(application: &Application) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for client in &application.clients {
+        rows.push(Row {
+            name: client.name.clone(),
+            class: "app",
+            bars: outages(&client.requests, "paused", "no writes"),
+        });
+        let losses = application.read_back.iter().flat_map(|it| &it.losses);
+        let losses = losses
+            .filter(|loss| loss.client == client.name)
+            .map(|loss| {
+                let title = format!(
+                    "acknowledged writes of {} that are lost: {}",
+                    loss.client, loss.writes
+                );
+                Bar {
+                    from: loss.start,
+                    to: loss.end,
+                    ..bar("failed", &format!("{} lost", loss.writes), title)
+                }
+            });
+        rows.extend(stack("its lost writes", "app", losses));
+    }
+    let splits = application.split_brains.iter().map(|split| {
+        let title = format!("{} both acknowledged writes", split.primaries.join(" and "));
+        Bar {
+            from: split.start,
+            to: split.end,
+            ..bar("failed", "two primaries", title)
+        }
+    });
+    rows.extend(stack(
+        &format!("primaries of {}", application.name),
+        "app",
+        splits,
+    ));
     rows
 }
 

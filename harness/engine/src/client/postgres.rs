@@ -1,0 +1,134 @@
+//! The client of PostgreSQL: each number is a row in a table of its own.
+
+use kube::client::ConfigExt;
+use tokio::net::TcpStream;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::tls::MakeTlsConnect;
+use tokio_postgres::{Config, Error, SimpleQueryMessage};
+use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Client, Endpoint, Outcome, ReadError};
+use crate::probe::chain;
+
+/// The errors that come before a row is inserted. After any other, it may have been committed: for
+/// example, a server that shuts down ends the wait for its standby with an error.
+const REFUSALS: [SqlState; 3] = [
+    SqlState::READ_ONLY_SQL_TRANSACTION,
+    SqlState::INSUFFICIENT_PRIVILEGE,
+    SqlState::UNDEFINED_TABLE,
+];
+
+pub(super) struct Postgres {
+    config: Config,
+    endpoint: Endpoint,
+    table: String,
+    connection: Option<Connection>,
+}
+
+struct Connection {
+    client: tokio_postgres::Client,
+    /// Without this, a connection that hangs would stay open until its server answers.
+    _task: AbortOnDropHandle<Result<(), Error>>,
+}
+
+impl Postgres {
+    pub(super) fn new(mut config: Config, endpoint: Endpoint, table: String) -> Self {
+        if let Some(password) = &endpoint.password {
+            config.password(password);
+        }
+        Self {
+            config,
+            endpoint,
+            table,
+            connection: None,
+        }
+    }
+
+    async fn connect(&self) -> Result<Connection, ReadError> {
+        let Endpoint { host, port, .. } = &self.endpoint;
+        let stream = TcpStream::connect((host.as_str(), *port)).await?;
+        stream.set_nodelay(true)?;
+        // Like libpq by default, this encrypts but accepts any certificate.
+        let mut tls = kube::Config::new(http::Uri::default());
+        tls.accept_invalid_certs = true;
+        tls.root_cert = Some(Vec::new());
+        let mut tls = MakeRustlsConnect::new(tls.rustls_client_config()?);
+        let tls = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut tls, host)?;
+        let (client, connection) = self.config.connect_raw(stream, tls).await?;
+        Ok(Connection {
+            client,
+            _task: AbortOnDropHandle::new(tokio::spawn(connection)),
+        })
+    }
+
+    async fn insert(&self, connection: &Connection, number: u64) -> Result<Option<String>, Error> {
+        let table = &self.table;
+        let insert =
+            format!("INSERT INTO {table} VALUES ({number}) RETURNING host(inet_server_addr())");
+        match connection.value(&insert).await {
+            // This is the first write, or a failover has lost the table.
+            Err(error) if is_without_table(&error) => {
+                let create =
+                    format!("CREATE TABLE IF NOT EXISTS {table} (number bigint PRIMARY KEY)");
+                connection.value(&create).await?;
+                connection.value(&insert).await
+            }
+            inserted => inserted,
+        }
+    }
+}
+
+impl Connection {
+    /// The first value that a statement returns. It is not prepared, which poolers may not allow.
+    async fn value(&self, statement: &str) -> Result<Option<String>, Error> {
+        let messages = self.client.simple_query(statement).await?;
+        Ok(messages.iter().find_map(|message| match message {
+            SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
+            _ => None,
+        }))
+    }
+}
+
+fn is_without_table(error: &Error) -> bool {
+    error.code() == Some(&SqlState::UNDEFINED_TABLE)
+}
+
+impl Client for Postgres {
+    async fn write(&mut self, number: u64) -> Outcome {
+        let connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => match self.connect().await {
+                Ok(connection) => connection,
+                Err(error) => return Outcome::Refused(chain(&*error)),
+            },
+        };
+        match self.insert(&connection, number).await {
+            Ok(primary) => {
+                self.connection = Some(connection);
+                Outcome::Acknowledged { primary }
+            }
+            Err(error) if error.code().is_some_and(|code| REFUSALS.contains(code)) => {
+                Outcome::Refused(chain(&error))
+            }
+            Err(error) => Outcome::Unknown(chain(&error)),
+        }
+    }
+
+    async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
+        let select = format!("SELECT string_agg(number::text, ' ') FROM {}", self.table);
+        let numbers = match self.connect().await?.value(&select).await {
+            Err(error) if is_without_table(&error) => None,
+            numbers => numbers?,
+        };
+        let numbers = numbers.unwrap_or_default();
+        let numbers = numbers.split_whitespace().map(str::parse);
+        Ok(numbers.collect::<Result<_, _>>()?)
+    }
+
+    async fn clean_up(&mut self) -> Result<(), ReadError> {
+        let drop = format!("DROP TABLE IF EXISTS {}", self.table);
+        self.connect().await?.value(&drop).await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,101 @@
+//! The client of Redis and Valkey: each number is appended to one key.
+
+use redis::aio::MultiplexedConnection;
+use redis::{AsyncConnectionConfig, ConnectionAddr, ConnectionInfo, RedisResult, cmd};
+
+use super::{Client, Endpoint, Outcome, ReadError};
+
+/// The errors with which a server rejects a command without running it.
+const REFUSALS: [&str; 7] = [
+    "READONLY",
+    "LOADING",
+    "MASTERDOWN",
+    "NOREPLICAS",
+    "MISCONF",
+    "NOAUTH",
+    "OOM",
+];
+
+pub(super) struct Redis {
+    info: ConnectionInfo,
+    key: String,
+    connection: Option<Connection>,
+}
+
+struct Connection {
+    commands: MultiplexedConnection,
+    /// The address of the server, as it sees itself.
+    server: Option<String>,
+}
+
+impl Redis {
+    pub(super) fn new(info: ConnectionInfo, endpoint: Endpoint, key: String) -> Self {
+        let mut login = info.redis_settings().clone();
+        if let Some(password) = endpoint.password {
+            login = login.set_password(password);
+        }
+        let address = ConnectionAddr::Tcp(endpoint.host, endpoint.port);
+        Self {
+            info: info.set_addr(address).set_redis_settings(login),
+            key,
+            connection: None,
+        }
+    }
+
+    async fn connect(&self) -> RedisResult<Connection> {
+        // The caller has the time limit.
+        let config = AsyncConnectionConfig::new()
+            .set_connection_timeout(None)
+            .set_response_timeout(None);
+        let client = redis::Client::open(self.info.clone())?;
+        let mut commands = client
+            .get_multiplexed_async_connection_with_config(&config)
+            .await?;
+        // Proxies and old servers lack this command.
+        let about: RedisResult<String> = cmd("CLIENT").arg("INFO").query_async(&mut commands).await;
+        let about = about.unwrap_or_default();
+        let server = about.split(' ').find_map(|it| it.strip_prefix("laddr="));
+        Ok(Connection {
+            commands,
+            server: server.map(str::to_owned),
+        })
+    }
+}
+
+impl Client for Redis {
+    async fn write(&mut self, number: u64) -> Outcome {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => match self.connect().await {
+                Ok(connection) => connection,
+                Err(error) => return Outcome::Refused(error.to_string()),
+            },
+        };
+        let mut append = cmd("APPEND");
+        append.arg(&self.key).arg(format!("{number} "));
+        match append.exec_async(&mut connection.commands).await {
+            Ok(()) => {
+                let primary = connection.server.clone();
+                self.connection = Some(connection);
+                Outcome::Acknowledged { primary }
+            }
+            Err(error) if error.code().is_some_and(|code| REFUSALS.contains(&code)) => {
+                Outcome::Refused(error.to_string())
+            }
+            Err(error) => Outcome::Unknown(error.to_string()),
+        }
+    }
+
+    async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
+        let mut commands = self.connect().await?.commands;
+        let numbers: Option<String> = cmd("GET").arg(&self.key).query_async(&mut commands).await?;
+        let numbers = numbers.unwrap_or_default();
+        let numbers = numbers.split_whitespace().map(str::parse);
+        Ok(numbers.collect::<Result<_, _>>()?)
+    }
+
+    async fn clean_up(&mut self) -> Result<(), ReadError> {
+        let mut commands = self.connect().await?.commands;
+        Ok(cmd("DEL").arg(&self.key).exec_async(&mut commands).await?)
+    }
+}

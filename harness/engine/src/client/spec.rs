@@ -1,0 +1,107 @@
+//! What a scenario says about the clients of an application.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::Factory;
+use super::postgres::Postgres;
+use super::redis::Redis;
+use crate::model::{App, MachineName};
+
+/// The clients of one application.
+#[derive(Debug, Clone)]
+pub struct ClientSpec {
+    /// The name of the application in limits and reports.
+    pub name: String,
+    pub(crate) kind: Kind,
+    pub(crate) address: Option<Address>,
+    /// The nodes that have a client. Without any, this host has one.
+    pub(crate) from: Vec<MachineName>,
+    /// The most writes that each client sends in a second.
+    pub(crate) rate: u32,
+    /// How long a client may take for a write.
+    pub(crate) timeout: Duration,
+    pub(crate) password: Option<SecretKey>,
+}
+
+/// What talks to the application.
+#[derive(Debug, Clone)]
+pub(crate) enum Kind {
+    Postgres(Box<tokio_postgres::Config>),
+    Redis(redis::ConnectionInfo),
+    /// Bash commands on this host, and their working directory.
+    Command(String, PathBuf),
+    /// A pod on each node, which the scenario's workload has.
+    Image,
+    Rust(Factory),
+}
+
+/// A host and a port, as the scenario has them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Address {
+    pub(crate) host: String,
+    pub(crate) port: u16,
+}
+
+/// A value in a Secret.
+#[derive(Debug, Clone)]
+pub(crate) struct SecretKey {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    pub(crate) key: String,
+}
+
+impl ClientSpec {
+    /// The node of each client. `None` stands for this host.
+    pub(crate) fn places(&self) -> Vec<Option<MachineName>> {
+        if self.from.is_empty() {
+            return vec![None];
+        }
+        self.from.iter().cloned().map(Some).collect()
+    }
+
+    /// Its clients, as limits and events know them.
+    pub(crate) fn clients(&self) -> Vec<App> {
+        let client = |node| App::Client(self.name.clone(), node);
+        self.places().into_iter().map(client).collect()
+    }
+
+    /// Whether its clients look up names in the cluster's DNS.
+    pub(crate) fn needs_dns(&self) -> bool {
+        matches!(self.kind, Kind::Image) && self.address.iter().any(Address::is_in_cluster)
+    }
+
+    /// The name of the table or the key that a run writes to.
+    fn store(&self, run: &str) -> String {
+        format!("quorate_{run}_{}", self.name).replace('-', "_")
+    }
+
+    /// The clients for a run that talk to a PostgreSQL with these settings.
+    pub(crate) fn postgres(&self, config: &tokio_postgres::Config, run: &str) -> Factory {
+        let config = config.clone();
+        let table = self.store(run);
+        Factory::new(move |endpoint| Postgres::new(config.clone(), endpoint, table.clone()))
+    }
+
+    /// The same for Redis.
+    pub(crate) fn redis(&self, info: &redis::ConnectionInfo, run: &str) -> Factory {
+        let info = info.clone();
+        let key = self.store(run);
+        Factory::new(move |endpoint| Redis::new(info.clone(), endpoint, key.clone()))
+    }
+}
+
+impl Address {
+    /// Whether only the cluster's DNS knows the host.
+    pub(crate) fn is_in_cluster(&self) -> bool {
+        self.host.split('.').any(|label| label == "svc")
+    }
+
+    /// The namespace and the name of the Service, if the host is one.
+    pub(crate) fn service(&self) -> Option<(&str, &str)> {
+        match self.host.split('.').collect::<Vec<_>>()[..] {
+            [name, namespace, "svc", ..] => Some((namespace, name)),
+            _ => None,
+        }
+    }
+}

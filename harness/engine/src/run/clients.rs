@@ -1,0 +1,196 @@
+//! Connects the clients of the scenario to their applications in the cluster.
+
+use std::cell::OnceCell;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use futures::future::select_all;
+use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::{Api, Client};
+
+use super::procedure;
+use super::testbed::Testbed;
+use crate::client::{
+    self, Address, Application, ClientSpec, Endpoint, Factory, Kind, SecretKey, Tunnel, Writer,
+};
+use crate::engine::failure::{Failure, Result, broken, end, within};
+use crate::event::Phase;
+use crate::model::MachineName;
+use crate::problem::Problem;
+use crate::record::Span;
+
+/// How long the clients may take for their first read and write.
+const START: Duration = Duration::from_secs(120);
+/// The pause before the API is asked again.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Starts all clients, and waits until each has written. `started` gets their applications even if
+/// that fails, so that they can be cleaned up.
+pub(super) async fn start(
+    testbed: &Testbed,
+    api: &Client,
+    started: &OnceCell<Vec<Application>>,
+) -> Result<()> {
+    if testbed.scenario.clients.is_empty() {
+        return Ok(());
+    }
+    let span = testbed.recorder.span(Phase::BringUp, "start the clients");
+    let work = async {
+        let next = Arc::new(AtomicU64::new(1));
+        let mut applications = Vec::new();
+        for spec in &testbed.scenario.clients {
+            let writers = writers(testbed, api, spec, &span).await?;
+            applications.push(Application::new(
+                &spec.name,
+                writers,
+                &next,
+                &testbed.recorder,
+            ));
+        }
+        for application in started.get_or_init(|| applications) {
+            let start = application.start(testbed.folder.path(), &span);
+            start.await.map_err(broken)?;
+        }
+        Ok(())
+    };
+    let ended = within(testbed.fleet.timeout(START), &span, &testbed.cancel, work).await;
+    end(&span, ended).map_err(|it| it.map(|reason| format!("cannot start the clients: {reason}")))
+}
+
+/// Awaits `work`, but fails as soon as a client crashes.
+pub(super) async fn guard(
+    applications: &[Application],
+    work: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    if applications.is_empty() {
+        return work.await;
+    }
+    let crashes = applications.iter().map(|it| Box::pin(it.crashed()));
+    tokio::select! {
+        biased;
+        (why, ..) = select_all(crashes) => Err(Failure::Broken(why)),
+        ended = work => ended,
+    }
+}
+
+/// Deletes what the clients have written to a cluster that somebody else built.
+pub(super) async fn clean_up(testbed: &Testbed, applications: Vec<Application>) {
+    for application in applications
+        .into_iter()
+        .filter(|_| !testbed.fleet.is_built())
+    {
+        let title = format!("delete the writes to {}", application.name);
+        let span = testbed.recorder.span(Phase::CleanUp, title);
+        // Reports mention a failure, but it says nothing about the scenario.
+        let _ = end(&span, application.clean_up().await.map_err(broken));
+    }
+}
+
+async fn writers(
+    testbed: &Testbed,
+    api: &Client,
+    spec: &ClientSpec,
+    span: &Span,
+) -> Result<Vec<Writer>> {
+    let is_image = matches!(spec.kind, Kind::Image);
+    let mut endpoint = Endpoint::default();
+    if let Some(address) = &spec.address {
+        endpoint.port = address.port;
+        endpoint.host = match address.service().filter(|_| !is_image) {
+            Some((namespace, name)) => cluster_ip(api, namespace, name, span).await?,
+            None => host(testbed, address),
+        };
+    }
+    if let Some(secret) = spec.password.as_ref().filter(|_| !is_image) {
+        endpoint.password = Some(password(api, secret, span).await?);
+    }
+    let mut writers = Vec::new();
+    for node in spec.places() {
+        let mut tunnel = None;
+        if let Some(node) = node.clone().filter(|_| !is_image) {
+            let fleet = Arc::clone(&testbed.fleet);
+            let timeout = fleet.timeout(spec.timeout);
+            tunnel = Some(
+                Tunnel::open(&endpoint, timeout, node, fleet)
+                    .await
+                    .map_err(broken)?,
+            );
+        }
+        let factory = factory(testbed, spec, node.as_ref())?;
+        let endpoint = endpoint.clone();
+        writers.push(Writer::new(
+            spec,
+            node,
+            factory,
+            endpoint,
+            tunnel,
+            &testbed.recorder,
+        ));
+    }
+    Ok(writers)
+}
+
+fn factory(testbed: &Testbed, spec: &ClientSpec, node: Option<&MachineName>) -> Result<Factory> {
+    let run = testbed.folder.run();
+    Ok(match &spec.kind {
+        Kind::Postgres(config) => spec.postgres(config, run),
+        Kind::Redis(info) => spec.redis(info, run),
+        Kind::Rust(factory) => factory.clone(),
+        Kind::Command(command, folder) => {
+            client::on_host(procedure::strict_on_host(testbed, command, folder)?)
+        }
+        Kind::Image => {
+            let node = node.ok_or_else(|| broken("an image runs only on nodes"))?;
+            client::in_pod(&spec.name, node.clone(), Arc::clone(&testbed.fleet))
+        }
+    })
+}
+
+/// The host in an address. The name of a machine stands for its IP address.
+fn host(testbed: &Testbed, address: &Address) -> String {
+    let mut machines = testbed.scenario.topology.machines.values();
+    let machine = machines.find(|it| it.name.as_str() == address.host);
+    machine.map_or_else(|| address.host.clone(), |it| it.ip.to_string())
+}
+
+async fn cluster_ip(api: &Client, namespace: &str, name: &str, span: &Span) -> Result<String> {
+    let service: Service = await_object(Api::namespaced(api.clone(), namespace), name, span).await;
+    let ip = service.spec.and_then(|spec| spec.cluster_ip);
+    ip.filter(|ip| ip != "None" && !ip.is_empty())
+        .ok_or_else(|| {
+            broken(Problem::new(
+                format!("the Service {name} has no cluster IP"),
+                "name one that is not headless, or put your client into an `image`",
+            ))
+        })
+}
+
+async fn password(api: &Client, of: &SecretKey, span: &Span) -> Result<String> {
+    let secrets: Api<Secret> = Api::namespaced(api.clone(), &of.namespace);
+    let data = await_object(secrets, &of.name, span).await.data;
+    let data = data.unwrap_or_default();
+    let password = data.get(&of.key).ok_or_else(|| {
+        let keys: Vec<&str> = data.keys().map(String::as_str).collect();
+        broken(Problem::new(
+            format!("the Secret {} has no key `{}`", of.name, of.key),
+            format!("set `key` to one of its keys: {}", keys.join(", ")),
+        ))
+    })?;
+    Ok(String::from_utf8_lossy(&password.0).into_owned())
+}
+
+/// Waits for an object. An operator may still have to create it.
+async fn await_object<K>(api: Api<K>, name: &str, span: &Span) -> K
+where
+    K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,
+{
+    loop {
+        match api.get(name).await {
+            Ok(object) => return object,
+            Err(kube::Error::Api(status)) => span.progress(status.message),
+            Err(error) => span.progress(error.to_string()),
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}

@@ -1,0 +1,190 @@
+//! What the clients of the user's applications have written, and what became of it.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::requests::{App, Requests};
+use crate::event::{Loss, rounded};
+use crate::history::{History, Request, between};
+
+/// Acknowledgements that are further apart than this many seconds do not show that the server
+/// accepted writes in between.
+const STEADY: f64 = 2.0;
+/// A shorter overlap, in seconds, can come from the time that answers take.
+const OVERLAP: f64 = 1.0;
+
+/// An application that has clients.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Application {
+    /// Its name in the scenario.
+    pub name: String,
+    /// The writes of each client during the steps. Of those that were acknowledged, these are about
+    /// four a second.
+    pub clients: Vec<App>,
+    /// What was found when all writes were read back. Absent if they were not.
+    pub read_back: Option<ReadBack>,
+    /// The times in which two primaries acknowledged writes, in order.
+    pub split_brains: Vec<SplitBrain>,
+}
+
+/// The comparison of what an application has stored with what its clients have written.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct ReadBack {
+    /// Number of acknowledged writes.
+    pub acknowledged: usize,
+    /// How many of them were missing.
+    pub lost: usize,
+    /// When those were acknowledged.
+    pub losses: Vec<Loss>,
+    /// Number of writes that were stored although they were refused.
+    pub refused_present: usize,
+}
+
+/// A time in which two clients were acknowledged by different primaries.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct SplitBrain {
+    /// When it began, in seconds since the start of the run.
+    pub start: f64,
+    /// When it ended.
+    pub end: f64,
+    /// The primaries, as the clients name them.
+    pub primaries: [String; 2],
+}
+
+impl SplitBrain {
+    pub(super) fn seconds(&self) -> f64 {
+        rounded(self.end - self.start)
+    }
+}
+
+/// All applications that have clients, with their writes between `from` and `to`.
+pub(super) fn applications(history: &History, from: f64, to: f64) -> Vec<Application> {
+    let application = |name: &str| {
+        let client = |client: &crate::model::App| {
+            Some(App {
+                name: client.to_string(),
+                requests: Requests::among(history.app(client), from, to)?,
+            })
+        };
+        let terms = history
+            .clients(name)
+            .map(|it| terms(history.app(it), from, to));
+        Application {
+            name: name.to_owned(),
+            clients: history.clients(name).filter_map(client).collect(),
+            read_back: history.audit(Some(name)).map(|audit| ReadBack {
+                acknowledged: audit.acknowledged,
+                lost: audit.lost,
+                losses: audit.losses.clone(),
+                refused_present: audit.refused_present,
+            }),
+            split_brains: split_brains(&terms.collect::<Vec<_>>()),
+        }
+    };
+    history.applications().map(application).collect()
+}
+
+/// A time in which one server has acknowledged all writes of a client.
+struct Term<'a> {
+    server: &'a str,
+    start: f64,
+    end: f64,
+}
+
+fn terms<'a>(writes: &'a [Request], from: f64, to: f64) -> Vec<Term<'a>> {
+    let writes: Vec<&Request> = between(writes, from, to).collect();
+    let continues = |one: &&Request, next: &&Request| {
+        one.server == next.server && next.done - one.done <= STEADY
+    };
+    let term = |writes: &[&'a Request]| {
+        Some(Term {
+            server: writes.first()?.server.as_deref()?,
+            start: writes.first()?.done,
+            end: writes.last()?.sent,
+        })
+    };
+    writes.chunk_by(continues).filter_map(term).collect()
+}
+
+fn split_brains(clients: &[Vec<Term<'_>>]) -> Vec<SplitBrain> {
+    let mut overlaps = Vec::new();
+    for (index, terms) in clients.iter().enumerate() {
+        for one in terms {
+            let others = clients[..index].iter().flatten();
+            overlaps.extend(others.filter_map(|other| overlap(one, other)));
+        }
+    }
+    overlaps.sort_by(|one, other| one.start.total_cmp(&other.start));
+    // With more than two clients, several pairs see the same.
+    overlaps.dedup_by(|later, earlier| {
+        let is_same = later.primaries == earlier.primaries && later.start <= earlier.end;
+        if is_same {
+            earlier.end = earlier.end.max(later.end);
+        }
+        is_same
+    });
+    overlaps
+}
+
+fn overlap(one: &Term<'_>, other: &Term<'_>) -> Option<SplitBrain> {
+    let mut primaries = [one.server, other.server].map(str::to_owned);
+    primaries.sort();
+    let both = SplitBrain {
+        start: one.start.max(other.start),
+        end: one.end.min(other.end),
+        primaries,
+    };
+    (one.server != other.server && both.seconds() >= OVERLAP).then_some(both)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::{What, WriteOutcome};
+    use crate::model::MachineName;
+    use crate::report::testing::LogBuilder;
+
+    /// The split brains of clients that write once a second. A letter names the primary that has
+    /// acknowledged a write, and `-` is a write that has failed.
+    fn split_brains(clients: &[&str]) -> Vec<(f64, f64)> {
+        let mut log = LogBuilder::new("primaries");
+        for (index, writes) in clients.iter().enumerate() {
+            for (second, server) in (1..).zip(writes.chars()) {
+                let is_acknowledged = server != '-';
+                let write = What::ClientWrite {
+                    of: "db".to_owned(),
+                    from: Some(MachineName(format!("worker{index}"))),
+                    outcome: match is_acknowledged {
+                        true => WriteOutcome::Acknowledged,
+                        false => WriteOutcome::Unknown,
+                    },
+                    latency_ms: 0.0,
+                    server: is_acknowledged.then(|| server.to_string()),
+                    error: None,
+                };
+                log.add(f64::from(second), write);
+            }
+        }
+        let all = applications(&History::of(&log.finish()), 0.0, 99.0);
+        all[0]
+            .split_brains
+            .iter()
+            .map(|it| (it.start, it.end))
+            .collect()
+    }
+
+    #[test]
+    fn only_different_primaries_at_the_same_time_are_a_split_brain() {
+        assert_eq!(split_brains(&["aaaaaaab", "aa--bbbb"]), [(5.0, 7.0)]);
+        assert_eq!(
+            split_brains(&["aaaaaaab", "aa--bbbb", "aa-bbbbb"]),
+            [(4.0, 7.0)]
+        );
+        assert_eq!(split_brains(&["aaa--bbb", "aa--bbbb"]), []);
+        assert_eq!(split_brains(&["aaaabbbb", "aaabbbbb"]), []);
+        assert_eq!(split_brains(&["aa----aa", "a-bbbb-a"]), []);
+    }
+}
