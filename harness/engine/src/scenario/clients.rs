@@ -15,6 +15,7 @@ use crate::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, Secret
 use crate::model::{
     DEFAULT_NAMESPACE, ImageName, MachineName, Role, Target, WorkloadPart, WorkloadSource,
 };
+use crate::syntax::command::{self, Runs};
 use crate::syntax::table::{Choice, Fields};
 use crate::syntax::target::ClientsInScope;
 use crate::syntax::{
@@ -32,6 +33,9 @@ const DEFAULT_WRITES: u32 = 4;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for the pods of an `image` to start.
 const PODS: Duration = Duration::from_secs(300);
+
+/// What a `command` has besides the variables of all commands.
+const VARIABLES: [&str; 3] = ["HOST", "PORT", "PASSWORD"];
 
 const ADDRESS: Field = Field::optional(
     "address: kv.default.svc:7000",
@@ -179,7 +183,7 @@ fn decode_one(
     let password = fields.read("password", problems, decode_password);
     let rate = fields.read("writes", problems, |n, p| number(n, 1, MOST_WRITES, p));
     let timeout = fields.read("timeout", problems, duration::decode);
-    let (kind, address) = decode_kind(key, &fields, problems)?;
+    let (kind, address) = decode_kind(key, &fields, scope, problems)?;
     let spec = ClientSpec {
         name: name.to_owned(),
         kind,
@@ -199,6 +203,7 @@ fn decode_one(
 fn decode_kind(
     key: &'static str,
     fields: &Fields<'_>,
+    scope: &Scope,
     problems: &mut Problems,
 ) -> Option<(Kind, Option<Address>)> {
     let node = fields.get(key)?;
@@ -209,7 +214,10 @@ fn decode_kind(
         _ => {
             let kind = match key {
                 "image" => Kind::Image,
-                _ => Kind::Command(value.to_owned(), node.place.source.folder().to_owned()),
+                _ => Kind::Command(
+                    command::decode(node, Runs::OnHost, &VARIABLES, scope, problems)?,
+                    node.place.source.folder().to_owned(),
+                ),
             };
             return match fields.get("address") {
                 Some(address) => Some((kind, Some(decode_address(address, problems)?))),
@@ -357,7 +365,7 @@ fn pods(
     let values = context! {
         name => spec.name.as_str(),
         namespace => password.map_or(DEFAULT_NAMESPACE, |it| it.namespace.as_str()),
-        nodes => nodes.map(MachineName::as_str).collect::<Vec<_>>(),
+        nodes => nodes.map(ToString::to_string).collect::<Vec<_>>(),
         image => written,
         host => spec.address.as_ref().map_or("", |it| it.host.as_str()),
         port => spec.address.as_ref().map_or(0, |it| it.port),

@@ -1,0 +1,15 @@
+apiVersion: postgresql.cnpg.io/v1
+kind: Cluster
+metadata: { name: db }
+spec:
+  instances: 2
+  storage: { size: 1Gi }
+  # With these two lines, no commit is lost:
+  # postgresql:
+  #   synchronous: { method: any, number: 1 }
+  affinity:
+    podAntiAffinityType: required
+    nodeAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        nodeSelectorTerms:
+          - matchExpressions: [{ key: node-role.kubernetes.io/control-plane, operator: DoesNotExist }]

@@ -1,0 +1,9 @@
+# The operator as its project ships it, but on a master: it cannot promote a standby while its own node is cut off.
+resources:
+  - https://github.com/cloudnative-pg/cloudnative-pg/releases/download/v1.30.0/cnpg-1.30.0.yaml
+patches:
+  - patch: |
+      apiVersion: apps/v1
+      kind: Deployment
+      metadata: { name: cnpg-controller-manager, namespace: cnpg-system }
+      spec: { template: { spec: { nodeSelector: { node-role.kubernetes.io/control-plane: "" } } } }
