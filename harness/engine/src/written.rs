@@ -15,8 +15,8 @@ use std::ops::Not;
 use serde::{Serialize, Serializer};
 use serde_json::{Value as Json, json};
 
-use crate::syntax::known_failure;
 use crate::client::Factory;
+use crate::syntax::known_failure;
 
 /// The machines that a fault, a check or a procedure is about: names, a group, or a choice.
 ///

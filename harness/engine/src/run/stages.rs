@@ -333,7 +333,7 @@ impl Session {
         };
         let registry = images::serve(&self.images, &testbed, folder);
         let applications = OnceCell::new();
-        let ended = on_cluster(&testbed, &self.link, &applications, get).await;
+        let ended = Box::pin(on_cluster(&testbed, &self.link, &applications, get)).await;
         let applications = applications.into_inner().unwrap_or_default();
         let ended = images::blame(ended, registry.problem());
         diagnosis::record(&testbed, &ended).await;
@@ -402,7 +402,8 @@ async fn on_cluster(
         &testbed.cancel,
         testbed.seed,
     );
-    let ended = watchdog::guard(testbed, async {
+    // Without optimization, futures of this size would overflow the stack as they are passed on.
+    let work = Box::pin(async {
         engine.prove().await?;
         testbed.proven.set(true);
         testbed
@@ -420,9 +421,9 @@ async fn on_cluster(
                 None => engine.run(engine.take_all()).await,
             }
         };
-        clients::guard(world.applications(), steps).await
+        clients::guard(world.applications(), Box::pin(steps)).await
     });
-    let ended = ended.await;
+    let ended = watchdog::guard(testbed, work).await;
     for application in world.applications() {
         application.stop().await;
     }
