@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Builds an image from Debian's busybox, in the format of `docker save`: busybox.sh ARCHIVE NAME PAGE
-# It answers HTTP on port 8080 with the text PAGE.
+# Builds an image from Debian's busybox, in the format of `docker save`: busybox.sh ARCHIVE NAME PAGE COMMAND [NAME=PROGRAM...]
+# It has the text PAGE in /www, and these programs of this host. COMMAND is what it runs.
 set -euo pipefail
-archive=$(realpath "$1") name=$2 page=$3
+archive=$(realpath "$1") name=$2 page=$3 command=$4
+shift 4
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
@@ -10,15 +11,17 @@ umask 022
 
 mkdir -p root/{bin,www}
 install -d -m 1777 root/tmp
-cp "$(command -v busybox)" root/bin/
-# Debian's package busybox needs libraries, and busybox-static does not.
-ldd root/bin/busybox 2> /dev/null | grep -o '/[^ ]*' | xargs --no-run-if-empty cp --parents --target-directory root || true
+for program in busybox=busybox "$@"; do
+  cp "$(command -v "${program#*=}")" "root/bin/${program%%=*}"
+  # Scripts and static programs need no libraries.
+  ldd "root/bin/${program%%=*}" 2> /dev/null | grep -o '/[^ ]*' | xargs --no-run-if-empty cp --parents --target-directory root || true
+done
 for program in $(busybox --list | grep -vx busybox); do ln -s busybox "root/bin/$program"; done
 echo "$page" > root/www/index.html
 tar -c --numeric-owner --owner=0 --group=0 --sort=name --mtime=@0 -C root -f layer.tar .
 
-jq --null-input --arg architecture "$(dpkg --print-architecture)" --arg layer "sha256:$(sha256sum layer.tar | cut -d' ' -f1)" \
+jq --null-input --arg command "$command" --arg architecture "$(dpkg --print-architecture)" --arg layer "sha256:$(sha256sum layer.tar | cut -d' ' -f1)" \
   '{architecture: $architecture, os: "linux", rootfs: {type: "layers", diff_ids: [$layer]},
-    config: {Env: ["PATH=/bin"], Cmd: ["httpd", "-f", "-p", "8080", "-h", "/www"]}}' > config.json
+    config: {Env: ["PATH=/bin"], Cmd: ($command | split(" "))}}' > config.json
 jq --null-input --arg name "$name" '[{Config: "config.json", RepoTags: [$name], Layers: ["layer.tar"]}]' > manifest.json
 tar -c -f "$archive" manifest.json config.json layer.tar

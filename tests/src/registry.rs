@@ -120,10 +120,19 @@ impl Drop for Registry {
 /// Writes `busybox.tar` to a folder, in the format of `docker save`. The image has all programs of
 /// busybox, and answers HTTP on port 8080 with `page`.
 pub fn busybox(folder: &Path, name: &str, page: &str) -> PathBuf {
+    build(folder, &[name, page, "httpd -f -p 8080 -h /www"])
+}
+
+/// The same for an image that runs `command`, and has more programs of this host. Each is written
+/// as `NAME-IN-THE-IMAGE=PROGRAM`.
+pub fn image(folder: &Path, name: &str, command: &str, programs: &[&str]) -> PathBuf {
+    build(folder, &[&[name, "", command], programs].concat())
+}
+
+fn build(folder: &Path, args: &[&str]) -> PathBuf {
     let archive = folder.join("busybox.tar");
-    let script = include_str!("busybox.sh");
-    cmd!("bash", "-c", script, "busybox.sh", &archive, name, page)
-        .run()
-        .unwrap();
+    let path = archive.display().to_string();
+    let script = ["-c", include_str!("busybox.sh"), "busybox.sh", &path];
+    cmd("bash", [&script, args].concat()).run().unwrap();
     archive
 }

@@ -209,8 +209,8 @@ static LIMITS: [Field; 6] = [
     ),
     Field::required(
         "writes: { none-lost: true }",
-        "Guarantees for writes to the API, or with `of` to an application",
-        || json!({ "anyOf": [limits_schema(&WRITES), limits_schema(&WRITES_OF)] }),
+        "Guarantees for writes to the API",
+        || limits_schema(&WRITES),
     ),
     Field::required(
         "watch: { none-missed: true }",
@@ -233,6 +233,13 @@ static LIMITS: [Field; 6] = [
         || limits_schema(&app::LOOKUP),
     ),
 ];
+
+/// The same key for the writes to an application.
+static APPLICATION: Field = Field::required(
+    "writes: { of: db, none-lost: true }",
+    "Guarantees for the writes of `clients`",
+    || limits_schema(&WRITES_OF),
+);
 
 /// The limits that one of these keys can have.
 fn table(key: &Field) -> &'static Table {
@@ -464,7 +471,8 @@ fn decode_limit(
 }
 
 pub(crate) fn schema() -> Json {
-    let limits = LIMITS.iter().map(|key| mapping(key).schema());
+    let keys = LIMITS.iter().chain([&APPLICATION]);
+    let limits = keys.map(|key| mapping(key).schema());
     let all: Vec<_> = limits.chain([registry::INVARIANT.schema()]).collect();
     json!({ "type": "array", "items": known_failure::allowed_in(json!({ "anyOf": all })) })
 }

@@ -115,6 +115,8 @@ fn value(key: &str, schema: &Json) -> String {
         (*name).to_owned()
     } else if key == "labels" {
         "mapping".to_owned()
+    } else if key == "clients" {
+        "[mapping](clients.md)".to_owned()
     } else if schema["type"] == "object" {
         format!("[mapping](#{key})")
     } else if let Some(all) = schema["enum"].as_array() {

@@ -2,6 +2,7 @@
 //! and the report comes out. The clock is paused, so minutes pass in milliseconds.
 
 mod attacks;
+mod clients;
 mod known_failures;
 mod language;
 mod progress;

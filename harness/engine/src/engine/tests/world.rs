@@ -15,7 +15,9 @@ use crate::check::{Check, Doubt, Judgement, Obstacle, Replicated, Tested};
 use crate::engine::failure::{Failure, Result};
 use crate::engine::{Inspection, World};
 use crate::event::names;
-use crate::event::{Etcd, EtcdHash, Pod, Ready, Readyz, Silence, StreamState, What, WritesAudit};
+use crate::event::{
+    Etcd, EtcdHash, Pod, Ready, Readyz, Silence, StreamState, What, WriteOutcome, WritesAudit,
+};
 use crate::fault::VerbExt;
 use crate::fault::active::ActiveFaults;
 use crate::fault::{Ended, Verb};
@@ -94,6 +96,8 @@ enum Client<'a> {
 
 pub(super) struct Script<'a> {
     scenario: &'a Scenario,
+    /// The clients of its applications.
+    clients: &'a [App],
     timeline: &'a Timeline,
     recorder: &'a Recorder,
     cancel: &'a CancellationToken,
@@ -116,6 +120,7 @@ impl<'a> Script<'a> {
     ) -> Self {
         Self {
             scenario,
+            clients: Vec::from_iter(scenario.clients.iter().flat_map(|it| it.clients())).leak(),
             timeline,
             recorder,
             cancel,
@@ -219,6 +224,8 @@ impl<'a> Script<'a> {
             .always
             .iter()
             .filter_map(|always| always.invariant.app())
+            .filter(|app| !matches!(app, App::Client(..)))
+            .chain(self.clients)
             .map(Client::App);
         for client in [Client::Api, Client::Writer].into_iter().chain(apps) {
             let sends = match client {
@@ -226,8 +233,10 @@ impl<'a> Script<'a> {
                     self.is_writing.get() && waiting.iter().all(|(other, ..)| *other != client)
                 }
                 Client::App(App::ReusedConnection) => tick.is_multiple_of(4),
-                Client::App(App::FromPod(_, on) | App::ApiFromPod(on)) if self.is_off(on) => false,
-                Client::App(app @ (App::FromPod(..) | App::ApiFromPod(_)))
+                Client::App(
+                    App::FromPod(_, on) | App::ApiFromPod(on) | App::Client(_, Some(on)),
+                ) if self.is_off(on) => false,
+                Client::App(app @ (App::FromPod(..) | App::ApiFromPod(_) | App::Client(..)))
                     if self.has(Trouble::ScriptsFail) =>
                 {
                     self.recorder.record(What::Unsent {
@@ -257,11 +266,12 @@ impl<'a> Script<'a> {
         waited: f64,
         number: usize,
     ) -> Option<Result<(), &'static str>> {
-        let is_app = matches!(client, Client::App(app) if !app.address().is_empty());
+        let is_app = matches!(client, Client::App(app) if !app.address().is_empty() || matches!(app, App::Client(..)));
+        let is_cut_off = matches!(client, Client::App(App::Client(_, Some(on))) if self.faults.borrow().on(on).any(Verb::cuts_off));
         Some(match () {
             () if waited >= TIMEOUT => Err("no answer within 4s"),
             () if is_app => {
-                if self.has(Trouble::AppDown) {
+                if self.has(Trouble::AppDown) || is_cut_off {
                     Err("connection refused")
                 } else {
                     Ok(())
@@ -324,6 +334,18 @@ impl<'a> Script<'a> {
                     error,
                 }
             }
+            Client::App(App::Client(of, from)) => What::ClientWrite {
+                of: of.clone(),
+                from: from.clone(),
+                outcome: if ok {
+                    WriteOutcome::Acknowledged
+                } else {
+                    WriteOutcome::Unknown
+                },
+                latency_ms,
+                server: None,
+                error,
+            },
             Client::App(app) => What::AppSample {
                 app: app.to_string(),
                 ok,
@@ -814,7 +836,7 @@ impl World for Script<'_> {
         Ok(())
     }
 
-    async fn audit(&self, _: Option<&str>) -> Result<(), Doubt> {
+    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt> {
         if self.leader().is_none() || self.has(Trouble::WritesUnlisted) {
             return Err(Doubt::new(
                 Obstacle::Cluster,
@@ -826,11 +848,8 @@ impl World for Script<'_> {
         let audit = WritesAudit {
             server: "master1".to_owned(),
             acknowledged,
-            last: 0,
+            of: of.map(str::to_owned),
             lost,
-            disordered: 0,
-            leftover: 0,
-            examples: Vec::new(),
             ..WritesAudit::default()
         };
         if !self.has(Trouble::Silent) {

@@ -1,0 +1,14 @@
+name: bad-clients
+topology: stacked-3-workers
+clients:
+  real: { postgres: "postgres://app@db.example.com/app" }
+  service: { redis: "redis://cache.default.svc" }
+  pod: { redis: "redis://cache-0.cache.default.svc", from: workers }
+  url: { postgres: "mysql://db.default.svc", from: one-worker }
+  image: { image: "client:dev" }
+  command: { command: cat, from: workers, writes: 0 }
+always:
+  - writes: { of: servise, none-lost: true }
+  - writes: { of: service, latency-p99-below: 1s }
+steps:
+  - expect: { writes: acknowledged, of: shop, within: 1m }
