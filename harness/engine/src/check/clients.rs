@@ -78,43 +78,41 @@ pub(super) fn absences(client: &App, history: &History) -> Vec<(f64, f64)> {
     absences.collect()
 }
 
-/// The absences of a client in which another one could have written. Only in those do its pauses
-/// not count, or a limit on them could hold without anybody writing.
+/// The absences of a client, without the times in which all clients were absent. Otherwise a limit
+/// on pauses could hold without anybody writing.
 pub(super) fn excused(client: &App, history: &History) -> Vec<(f64, f64)> {
     let App::Client(application, _) = client else {
         return Vec::new();
     };
-    let stands_in = |other: &App, (start, end): (f64, f64)| {
-        let mut absences = absences(other, history).into_iter();
-        absences.all(|(from, to)| to <= start || from >= end)
-    };
-    let mut absences = absences(client, history);
-    absences.retain(|absence| {
-        history
-            .clients(application)
-            .any(|it| stands_in(it, *absence))
-    });
-    absences
+    let always = vec![(0.0, f64::INFINITY)];
+    let all_absent = history
+        .clients(application)
+        .fold(always.clone(), |times, other| {
+            without(times, &without(always.clone(), &absences(other, history)))
+        });
+    without(absences(client, history), &all_absent)
 }
 
 /// The parts of an outage that are outside of the excused times.
 pub(super) fn unexcused(outage: Outage, excused: &[(f64, f64)]) -> Vec<Outage> {
-    let mut parts = vec![outage];
-    for (from, to) in excused {
-        let split = |part: Outage| {
-            let before = Outage {
-                end: part.end.min(*from),
-                ..part
-            };
-            let after = Outage {
-                start: part.start.max(*to),
-                ..part
-            };
-            [before, after].into_iter().filter(|it| it.start < it.end)
-        };
-        parts = parts.into_iter().flat_map(split).collect();
-    }
+    let parts = without(vec![(outage.start, outage.end)], excused).into_iter();
     parts
+        .map(|(start, end)| Outage {
+            start,
+            end,
+            ..outage
+        })
+        .collect()
+}
+
+/// The parts of some times that are in none of the others.
+fn without(mut times: Vec<(f64, f64)>, others: &[(f64, f64)]) -> Vec<(f64, f64)> {
+    for (from, to) in others {
+        let split = |(start, end): (f64, f64)| [(start, end.min(*from)), (start.max(*to), end)];
+        times = times.into_iter().flat_map(split).collect();
+        times.retain(|(start, end)| start < end);
+    }
+    times
 }
 
 impl written::Check {

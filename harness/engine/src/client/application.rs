@@ -7,16 +7,19 @@
 
 use std::cell::{Cell, RefCell};
 use std::fs::File;
+use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::Endpoint;
 use super::writer::{Unread, Write, Writer};
 use crate::event::{FileRole, Loss, What, WriteOutcome, WritesAudit};
 use crate::model::{Doubt, MachineName, Obstacle};
@@ -28,6 +31,8 @@ use crate::record::{Recorder, Span};
 const PAUSE: Duration = Duration::from_millis(250);
 /// The most seconds that a write gets to reach the replica which a client reads from.
 const LONGEST_LAG: u64 = 15;
+/// A client that has had no acknowledgement for this many seconds has no old primary any more.
+const LONGEST_SILENCE: f64 = 120.0;
 /// How long a write that seems lost gets to appear after all.
 const SECOND_LOOK: Duration = Duration::from_secs(5);
 /// The time limit for deleting the numbers.
@@ -40,6 +45,8 @@ const MOST_LOSSES: usize = 200;
 /// An application with its clients. They stop when this is dropped.
 pub(crate) struct Application {
     pub(crate) name: String,
+    /// Where it was when its clients started.
+    pub(crate) endpoint: Endpoint,
     writers: Vec<Arc<Writer>>,
     /// The next number. Applications share it, because they may share a store.
     next: Arc<AtomicU64>,
@@ -54,12 +61,14 @@ pub(crate) struct Application {
 impl Application {
     pub(crate) fn new(
         name: &str,
+        endpoint: Endpoint,
         writers: Vec<Writer>,
         next: &Arc<AtomicU64>,
         recorder: &Recorder,
     ) -> Self {
         Self {
             name: name.to_owned(),
+            endpoint,
             writers: writers.into_iter().map(Arc::new).collect(),
             next: Arc::clone(next),
             recorder: recorder.clone(),
@@ -104,8 +113,9 @@ impl Application {
         let next = Arc::clone(&self.next);
         let crash = self.crash.clone();
         self.tasks.borrow_mut().spawn(async move {
-            let run = std::panic::AssertUnwindSafe(writer.run(&next, log));
-            let Err(why) = futures::FutureExt::catch_unwind(run)
+            let run = AssertUnwindSafe(writer.run(&next, log));
+            let Err(why) = run
+                .catch_unwind()
                 .await
                 .unwrap_or_else(|_| Err(format!("{} has panicked", writer.name())));
             crash.send_replace(Some(why));
@@ -181,7 +191,7 @@ impl Application {
                 .iter()
                 .copied()
                 .rfind(is_acknowledged);
-            if latest.is_some_and(|latest| !is_among(&latest, &found.by_all)) {
+            if latest.is_some_and(|it| !is_among(&it, &found.by_all) && !self.is_final(&it)) {
                 self.lag.update(|lag| (lag + 1).min(LONGEST_LAG));
                 return Err(self.not_whole(writer, &audit));
             }
@@ -193,6 +203,11 @@ impl Application {
         }
         self.recorder.record(What::WritesAudit(audit.clone()));
         Ok(audit)
+    }
+
+    /// Whether it is no use waiting for a later acknowledgement than this one.
+    fn is_final(&self, latest: &Write) -> bool {
+        self.lag.get() == LONGEST_LAG && self.recorder.now() - latest.at > LONGEST_SILENCE
     }
 
     fn not_whole(&self, writer: &Writer, audit: &WritesAudit) -> Doubt {

@@ -23,5 +23,5 @@ nsenter=$(command -v nsenter) || exit
   exec "$nsenter" --target "${found#/proc/}" --mount --uts --ipc --net --pid --root --wd --setuid "$user" --setgid "$group" -- "${words[@]}"
 ) < <(cat 2> /dev/null; kill -KILL 0)
 status=$?
-[ -e "$found/environ" ] || exit 255
-exit "$status"
+grep -qsxz "QUORATE_CLIENT=$1" "$found/environ" || exit 255
+exit $((status == 255 ? 1 : status))

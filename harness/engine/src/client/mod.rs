@@ -69,7 +69,7 @@ pub enum Outcome {
 }
 
 /// Where a client finds its application.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Endpoint {
     /// The host to connect to.

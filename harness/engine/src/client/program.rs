@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::FutureExt;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio_util::task::AbortOnDropHandle;
@@ -85,8 +86,17 @@ impl Program {
     }
 
     async fn send(&mut self, line: &str) -> Result<(), Stop> {
+        let lines = &mut self.running()?.lines;
+        // It would be taken for the answer to this request.
+        if let Some(Ok(spare @ [_, ..])) = lines.fill_buf().now_or_never() {
+            let spare = String::from_utf8_lossy(spare);
+            let spare = spare.trim();
+            return Err(Stop::Crashed(format!(
+                "it has printed `{spare:.80}` without being asked"
+            )));
+        }
         // If the program has ended, the next read tells why.
-        let _ = self.running()?.lines.write_all(line.as_bytes()).await;
+        let _ = lines.write_all(line.as_bytes()).await;
         Ok(())
     }
 

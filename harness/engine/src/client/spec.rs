@@ -92,16 +92,20 @@ impl ClientSpec {
 }
 
 impl Address {
+    /// The host without `.svc` and the cluster's domain, if only the cluster's DNS knows it.
+    fn local_name(&self) -> Option<&str> {
+        let host = self.host.strip_suffix(".cluster.local");
+        host.unwrap_or(&self.host).strip_suffix(".svc")
+    }
+
     /// Whether only the cluster's DNS knows the host.
     pub(crate) fn is_in_cluster(&self) -> bool {
-        self.host.split('.').any(|label| label == "svc")
+        self.local_name().is_some()
     }
 
     /// The namespace and the name of the Service, if the host is one.
     pub(crate) fn service(&self) -> Option<(&str, &str)> {
-        match self.host.split('.').collect::<Vec<_>>()[..] {
-            [name, namespace, "svc", ..] => Some((namespace, name)),
-            _ => None,
-        }
+        let (name, namespace) = self.local_name()?.split_once('.')?;
+        (!namespace.contains('.')).then_some((namespace, name))
     }
 }

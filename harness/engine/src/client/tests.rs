@@ -72,12 +72,21 @@ impl Bench {
         let recorder = Recorder::unwritten();
         let writer = |(index, factory): (u32, &Factory)| {
             let node = Some(MachineName(format!("worker{index}")));
-            let endpoint = Endpoint::default();
+            let endpoint = Endpoint {
+                password: Some("sesame".to_owned()),
+                ..Endpoint::default()
+            };
             Writer::new(&spec, node, factory.clone(), endpoint, None, &recorder)
         };
         let writers = (1..).zip(factories).map(writer).collect();
         Self {
-            application: Application::new("db", writers, &Arc::new(AtomicU64::new(1)), &recorder),
+            application: Application::new(
+                "db",
+                Endpoint::default(),
+                writers,
+                &Arc::new(AtomicU64::new(1)),
+                &recorder,
+            ),
             recorder,
             folder: tempfile::tempdir().unwrap(),
         }
@@ -176,6 +185,20 @@ async fn nothing_is_concluded_while_an_old_primary_acknowledges() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_last_writes_of_a_client_that_never_writes_again_count_as_lost() {
+    let ends = |number| (number < 20, if number < 23 { OK } else { None });
+    let bench = Bench::new(&[store(&Numbers::default(), ends)], 4);
+    bench.start().await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    for _ in 0..20 {
+        if let Ok(audit) = bench.audit().await {
+            return assert_eq!(audit.lost, 3);
+        }
+    }
+    panic!("no audit has come to an end");
+}
+
+#[tokio::test(start_paused = true)]
 async fn clients_that_do_not_see_each_other_are_never_whole() {
     let apart = [(); 2].map(|()| store(&Numbers::default(), |_| (true, OK)));
     let bench = Bench::new(&apart, 4);
@@ -240,6 +263,12 @@ async fn a_program_that_ends_or_says_something_else_has_crashed() {
     for (write, read, expected) in [
         ("echo oops >&2; exit 3", "echo ok", "oops"),
         ("exit 0", "echo ok", "ended before its input"),
+        (
+            "printf 'unknown\\nok\\n'",
+            "echo ok",
+            "printed `ok` without being asked",
+        ),
+        ("echo $PASSWORD", "echo ok", "with `(password)`"),
         ("echo okay", "echo ok", "answered `write` with `okay`"),
         ("echo ok", "echo ok 1 2", "answered `read` with `ok 1 2`"),
         ("echo ok", "echo 1, 2", "answered `read` with `1, 2`"),

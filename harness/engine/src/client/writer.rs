@@ -120,6 +120,11 @@ impl Writer {
             let number = next.fetch_add(1, Ordering::Relaxed);
             let sent = self.recorder.now();
             let (outcome, unreached) = self.write(&mut client, number).await?;
+            let outcome = match outcome {
+                Outcome::Refused(why) => Outcome::Refused(self.hide_password(&why)),
+                Outcome::Unknown(why) => Outcome::Unknown(self.hide_password(&why)),
+                acknowledged => acknowledged,
+            };
             let at = self.recorder.now();
             let (kind, details) = describe(&outcome);
             let has_failed = kind != WriteOutcome::Acknowledged;
@@ -183,7 +188,7 @@ impl Writer {
             (Some(Ok(Err(error))), _) => (Obstacle::Cluster, chain(&*error)),
             (None, _) => (Obstacle::Cluster, too_late(limit)),
         };
-        let reason = format!("{} cannot read: {why}", self.name());
+        let reason = format!("{} cannot read: {}", self.name(), self.hide_password(&why));
         Err(Unread::Doubt(Doubt::new(obstacle, reason)))
     }
 
@@ -201,7 +206,15 @@ impl Writer {
     }
 
     fn crash(&self, why: &str) -> String {
-        format!("{} has crashed: {why}", self.name())
+        format!("{} has crashed: {}", self.name(), self.hide_password(why))
+    }
+
+    /// Errors may contain it, and they go into reports.
+    fn hide_password(&self, text: &str) -> String {
+        match self.endpoint.password.as_deref() {
+            Some(password) if !password.is_empty() => text.replace(password, "(password)"),
+            _ => text.to_owned(),
+        }
     }
 
     fn record(&self, outcome: &Outcome, seconds: f64, unreached: Option<String>) {

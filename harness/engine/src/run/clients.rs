@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::select_all;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::{Api, Client};
+use tokio::time::timeout;
 
 use super::procedure;
 use super::testbed::Testbed;
@@ -18,10 +19,12 @@ use crate::engine::failure::{Failure, Result, broken, end, within};
 use crate::event::Phase;
 use crate::model::MachineName;
 use crate::problem::Problem;
-use crate::record::Span;
+use crate::record::{Recorder, Span};
 
 /// How long the clients may take for their first read and write.
 const START: Duration = Duration::from_secs(120);
+/// The time limit for looking at a Service and a Secret again.
+const LOOK: Duration = Duration::from_secs(5);
 /// The pause before the API is asked again.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -40,9 +43,11 @@ pub(super) async fn start(
         let next = Arc::new(AtomicU64::new(1));
         let mut applications = Vec::new();
         for spec in &testbed.scenario.clients {
-            let writers = writers(testbed, api, spec, &span).await?;
+            let endpoint = endpoint(testbed, api, spec, &span).await?;
+            let writers = writers(testbed, spec, &endpoint).await?;
             applications.push(Application::new(
                 &spec.name,
+                endpoint,
                 writers,
                 &next,
                 &testbed.recorder,
@@ -60,6 +65,8 @@ pub(super) async fn start(
 
 /// Awaits `work`, but fails as soon as a client crashes.
 pub(super) async fn guard(
+    testbed: &Testbed,
+    api: &Client,
     applications: &[Application],
     work: impl Future<Output = Result<()>>,
 ) -> Result<()> {
@@ -67,11 +74,37 @@ pub(super) async fn guard(
         return work.await;
     }
     let crashes = applications.iter().map(|it| Box::pin(it.crashed()));
-    tokio::select! {
+    let ended = tokio::select! {
         biased;
         (why, ..) = select_all(crashes) => Err(Failure::Broken(why)),
         ended = work => ended,
+    };
+    if let Err(Failure::Failed(_) | Failure::Violated(_)) = ended {
+        refuse_moved(testbed, api, applications).await?;
     }
+    ended
+}
+
+/// Fails if an application has another address or password than its clients. It is not to blame for
+/// their errors then.
+async fn refuse_moved(testbed: &Testbed, api: &Client, applications: &[Application]) -> Result<()> {
+    let span = Recorder::unwritten().span(Phase::CleanUp, "");
+    for (spec, application) in testbed.scenario.clients.iter().zip(applications) {
+        let now = timeout(
+            testbed.fleet.timeout(LOOK),
+            endpoint(testbed, api, spec, &span),
+        );
+        if matches!(now.await, Ok(Ok(now)) if now != application.endpoint) {
+            return Err(broken(Problem::new(
+                format!(
+                    "the cluster IP or the password of {} has changed, and its clients have the old one",
+                    spec.name
+                ),
+                "keep its Service and its Secret during the scenario",
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Deletes what the clients have written to a cluster that somebody else built.
@@ -87,32 +120,40 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Vec<Application>) 
     }
 }
 
-async fn writers(
+/// Where the clients find their application now.
+async fn endpoint(
     testbed: &Testbed,
     api: &Client,
     spec: &ClientSpec,
     span: &Span,
-) -> Result<Vec<Writer>> {
-    let is_image = matches!(spec.kind, Kind::Image);
+) -> Result<Endpoint> {
     let mut endpoint = Endpoint::default();
     if let Some(address) = &spec.address {
         endpoint.port = address.port;
-        endpoint.host = match address.service().filter(|_| !is_image) {
+        endpoint.host = match address
+            .service()
+            .filter(|_| !matches!(spec.kind, Kind::Image))
+        {
             Some((namespace, name)) => cluster_ip(api, namespace, name, span).await?,
             None => host(testbed, address),
         };
     }
-    if let Some(secret) = spec.password.as_ref().filter(|_| !is_image) {
+    if let Some(secret) = &spec.password {
         endpoint.password = Some(password(api, secret, span).await?);
     }
+    Ok(endpoint)
+}
+
+async fn writers(testbed: &Testbed, spec: &ClientSpec, endpoint: &Endpoint) -> Result<Vec<Writer>> {
+    let is_image = matches!(spec.kind, Kind::Image);
     let mut writers = Vec::new();
     for node in spec.places() {
         let mut tunnel = None;
         if let Some(node) = node.clone().filter(|_| !is_image) {
             let fleet = Arc::clone(&testbed.fleet);
-            let timeout = fleet.timeout(spec.timeout);
+            let limit = fleet.timeout(spec.timeout);
             tunnel = Some(
-                Tunnel::open(&endpoint, timeout, node, fleet)
+                Tunnel::open(endpoint, limit, node, fleet)
                     .await
                     .map_err(broken)?,
             );

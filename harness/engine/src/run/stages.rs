@@ -421,7 +421,13 @@ async fn on_cluster(
                 None => engine.run(engine.take_all()).await,
             }
         };
-        clients::guard(world.applications(), Box::pin(steps)).await
+        clients::guard(
+            testbed,
+            observers.balancer(),
+            world.applications(),
+            Box::pin(steps),
+        )
+        .await
     });
     let ended = watchdog::guard(testbed, work).await;
     for application in world.applications() {

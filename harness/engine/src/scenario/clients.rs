@@ -1,6 +1,5 @@
 //! `clients`: who writes to the user's applications while the steps run.
 
-use std::net::IpAddr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -10,7 +9,8 @@ use redis::{ConnectionAddr, IntoConnectionInfo};
 use serde_json::{Value as Json, json};
 use tokio_postgres::config::Host;
 
-use super::{format_duration, manifest};
+use super::{Scenario, format_duration, manifest};
+use crate::check::Invariant;
 use crate::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
 use crate::model::{
     DEFAULT_NAMESPACE, ImageName, MachineName, Role, Target, WorkloadPart, WorkloadSource,
@@ -172,6 +172,24 @@ pub(super) fn decode(
     Some(specs)
 }
 
+/// Warns of each application whose lost writes would not change the verdict.
+pub(super) fn warn_of_unjudged(node: &Node, scenario: &Scenario, problems: &mut Problems) {
+    for entry in node.entries().unwrap_or_default() {
+        let name = &entry.key;
+        let invariants = scenario.invariants();
+        if !invariants.contains(&Invariant::WritesNoneLost(Some(name.clone()))) {
+            problems
+                .warning(
+                    &entry.place,
+                    format!("the scenario passes even if {name} loses writes"),
+                )
+                .fix(format!(
+                    "add `writes: {{ of: {name}, none-lost: true }}` to `always`"
+                ));
+        }
+    }
+}
+
 fn decode_one(
     name: &str,
     node: &Node,
@@ -326,11 +344,7 @@ fn cannot_reach(
         return (has_from && !is_image).then_some((problem, fix));
     };
     let host = quoted(&address.host);
-    let is_local = address
-        .host
-        .parse()
-        .is_ok_and(|ip: IpAddr| ip.is_loopback());
-    let is_inside = address.is_in_cluster() || scope.has_machine(&address.host) || is_local;
+    let is_inside = address.is_in_cluster() || scope.has_machine(&address.host);
     if address.is_in_cluster() && !has_from {
         Some((
             format!("only nodes can reach {host}"),

@@ -224,6 +224,9 @@ pub(super) fn decode_scenario(
             scope,
         }),
     };
+    if let Some(node) = fields.get("clients").filter(|_| !problems.has_errors()) {
+        clients::warn_of_unjudged(node, &scenario, problems);
+    }
     upgrade::choose_versions(&mut scenario, options, problems);
     if let Some((machine, address)) = fixed_address(&scenario) {
         if options.network.is_some() && machine.ip != address {

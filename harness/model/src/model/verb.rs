@@ -155,11 +155,16 @@ impl Verb {
         matches!(self, Self::Kill | Self::Stop | Self::Pause)
     }
 
-    /// Whether it keeps the whole machine from reaching others, at least for a while.
+    /// Whether it keeps the whole machine from reaching all others, at least for a while.
     pub fn cuts_off(&self) -> bool {
         let is_cut = matches!(
             self,
-            Self::Isolate | Self::ChangeAddress | Self::Partition { .. }
+            Self::Isolate
+                | Self::ChangeAddress
+                | Self::Partition {
+                    from: Peers::Others,
+                    ..
+                }
         );
         self.halts() || is_cut || matches!(self, Self::Reboot | Self::Crash)
     }

@@ -35,6 +35,8 @@ fn a_pause_counts_unless_the_client_is_cut_off_and_another_is_not() {
         let reason = "the client of db on worker2 could not write";
         assert_verdict(&pause("workers", steps), &down, Failed, reason);
     }
+    let in_turn = format!("{CUT}, {}", KILL.replace("worker1", "worker2"));
+    assert_verdict(&pause("workers", &in_turn), &[], Passed, "");
     let reason = "the client of db on worker1 could not write";
     assert_verdict(&pause("worker1", CUT), &[], Failed, reason);
     assert_verdict(&pause("worker1", KILL), &[], Broken, "cannot judge");
