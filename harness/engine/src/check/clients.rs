@@ -66,7 +66,7 @@ pub(super) fn is_off(client: &App, history: &History) -> bool {
 /// the client has written again, or should have.
 pub(super) fn absences(client: &App, history: &History) -> Vec<(f64, f64)> {
     let faults = history.faults.iter();
-    let faults = faults.filter(|fault| fault.machine == node(client) && fault.verb.cuts_off());
+    let faults = faults.filter(|fault| fault.machine == node(client) && history.cuts_off(fault));
     let absences = faults.map(|fault| {
         let Some(restored) = fault.restored.or(fault.over) else {
             return (fault.begun, f64::INFINITY);

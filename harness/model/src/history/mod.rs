@@ -16,7 +16,7 @@ use crate::event::{
 };
 use crate::model::Doubt;
 use crate::model::Verb;
-use crate::model::{App, State};
+use crate::model::{App, Peers, State};
 pub use api::{BlindSpot, Outage, Request, SHORTEST_OUTAGE, between, percentile};
 pub(crate) use faults::ActiveFault;
 pub use log::Log;
@@ -260,9 +260,41 @@ impl History {
         self.clients.get(application).into_iter().flatten()
     }
 
-    /// Whether an active fault keeps a machine from reaching others.
+    /// Whether a fault keeps its machine from reaching all other nodes, at least for a while.
+    pub fn cuts_off(&self, fault: &ActiveFault) -> bool {
+        let Verb::Partition {
+            from: Peers::Machines(peers),
+            ..
+        } = &fault.verb
+        else {
+            let is_cut = matches!(
+                fault.verb,
+                Verb::Isolate
+                    | Verb::ChangeAddress
+                    | Verb::Partition {
+                        from: Peers::Others,
+                        ..
+                    }
+            );
+            return is_cut
+                || fault.verb.halts()
+                || matches!(fault.verb, Verb::Reboot | Verb::Crash);
+        };
+        // The machines on its own side have the same fault.
+        let is_beside = |node: &str| {
+            self.faults
+                .iter()
+                .any(|it| it.machine == node && it.verb == fault.verb)
+        };
+        let is_peer = |node: &str| peers.iter().any(|peer| peer.as_str() == node);
+        self.nodes
+            .keys()
+            .all(|node| is_peer(node) || is_beside(node))
+    }
+
+    /// Whether a machine has such a fault now.
     pub fn is_cut_off(&self, machine: &str) -> bool {
-        self.active_faults(machine).any(|it| it.verb.cuts_off())
+        self.active_faults(machine).any(|it| self.cuts_off(it))
     }
 
     /// Whether Quorate did not run for a part of this time.

@@ -155,20 +155,6 @@ impl Verb {
         matches!(self, Self::Kill | Self::Stop | Self::Pause)
     }
 
-    /// Whether it keeps the whole machine from reaching all others, at least for a while.
-    pub fn cuts_off(&self) -> bool {
-        let is_cut = matches!(
-            self,
-            Self::Isolate
-                | Self::ChangeAddress
-                | Self::Partition {
-                    from: Peers::Others,
-                    ..
-                }
-        );
-        self.halts() || is_cut || matches!(self, Self::Reboot | Self::Crash)
-    }
-
     /// Whether it stays active until another step reverts it.
     pub fn lasts(&self) -> bool {
         if let Self::Other(other) = self {

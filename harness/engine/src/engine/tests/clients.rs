@@ -28,7 +28,7 @@ fn a_lost_write_fails_the_run_and_the_report_says_so() {
 
 #[test]
 fn a_pause_counts_unless_the_client_is_cut_off_and_another_is_not() {
-    let pause = |from, steps| text(from, "pause-below: 20s", steps);
+    let pause = |from, steps: &str| text(from, "pause-below: 20s", steps);
     for steps in [CUT, KILL, "{ partition: { on: worker1 } }, { hold: 60s }"] {
         assert_verdict(&pause("workers", steps), &[], Passed, "");
         let down = [(10.0..40.0, AppDown)];
@@ -38,6 +38,11 @@ fn a_pause_counts_unless_the_client_is_cut_off_and_another_is_not() {
     let in_turn = format!("{CUT}, {}", KILL.replace("worker1", "worker2"));
     assert_verdict(&pause("workers", &in_turn), &[], Passed, "");
     let reason = "the client of db on worker1 could not write";
+    let from = |peers| CUT.replacen("worker1", &format!("worker1, from: {peers}"), 1);
+    let all = from("[master1, master2, master3, worker2]");
+    let part = from("worker2");
+    assert_verdict(&pause("workers", &all), &[], Passed, "");
+    assert_verdict(&pause("workers", &part), &[], Failed, reason);
     assert_verdict(&pause("worker1", CUT), &[], Failed, reason);
     assert_verdict(&pause("worker1", KILL), &[], Broken, "cannot judge");
     assert_verdict(

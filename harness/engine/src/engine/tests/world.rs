@@ -267,7 +267,7 @@ impl<'a> Script<'a> {
         number: usize,
     ) -> Option<Result<(), &'static str>> {
         let is_app = matches!(client, Client::App(app) if !app.address().is_empty() || matches!(app, App::Client(..)));
-        let is_cut_off = matches!(client, Client::App(App::Client(_, Some(on))) if self.faults.borrow().on(on).any(Verb::cuts_off));
+        let is_cut_off = matches!(client, Client::App(App::Client(_, Some(on))) if self.faults.borrow().on(on).any(|it| matches!(it, Verb::Partition { .. })));
         Some(match () {
             () if waited >= TIMEOUT => Err("no answer within 4s"),
             () if is_app => {
