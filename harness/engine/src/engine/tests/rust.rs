@@ -79,6 +79,7 @@ fn declaration() -> Declaration {
         topology: Written::here("stacked-3"),
         always: vec![Written::here(Invariant::api_outage_below(MINUTE / 4))],
         workload: Vec::new(),
+        clients: Vec::new(),
         announced: Vec::new(),
         finally: Vec::new(),
         load: None,
