@@ -636,6 +636,36 @@ mod full {
         assert_unchanged();
     }
 
+    #[test]
+    fn clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario() {
+        let tutorial = Tutorial::up();
+        let bench = tutorial.bench();
+        let file = attach(&tutorial, &bench);
+        let before = on_masters(&tutorial, "master-state.sh");
+        let copy = tempfile::tempdir().unwrap();
+        for name in ["portable.yaml", "large-packets.sh"] {
+            std::fs::copy(fixture("faults").join(name), copy.path().join(name)).unwrap();
+        }
+        let mut killed = bench.run_on(&copy.path().join("portable.yaml"), &file);
+        killed.wait_for_event(
+            "master2 drops large packets",
+            |what| matches!(what, What::Fault { machine, .. } if machine == "master2"),
+        );
+        killed.signal(Signal::KILL);
+        killed.finish();
+        drop(copy);
+        let cleaned = text(&bench.quorate(&["clean"]));
+        for fault in ["fault black-hole on master2", "drain master3"] {
+            assert!(
+                cleaned.contains(&format!("reverted `{fault}`")),
+                "{cleaned}"
+            );
+        }
+        assert_eq!(on_masters(&tutorial, "master-state.sh"), before);
+        let nodes = tutorial.on("master1", "kubectl get nodes");
+        assert!(!nodes.contains("SchedulingDisabled"), "{nodes}");
+    }
+
     /// Nobody is left who could revert them.
     #[test]
     fn faults_end_by_themselves_if_this_host_loses_its_network() {

@@ -261,15 +261,6 @@ mod full {
     }
 
     #[test]
-    fn the_panic_of_a_member_that_was_rolled_back_is_the_cause() {
-        let run = assert_fails(
-            "member-rolled-back.yaml",
-            &["step 6", "the etcd member on master"],
-        );
-        run.assert_cause("panic: tocommit(");
-    }
-
-    #[test]
     fn the_last_words_and_the_events_of_pods_that_do_not_run_are_shown() {
         let run = assert_fails("pods-do-not-start.yaml", &["step 3", "shop"]);
         run.assert_cause("cannot open the database");

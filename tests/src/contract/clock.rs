@@ -1,5 +1,7 @@
 //! Tests the fault `skew-clock`, if machines have their own clocks.
 
+use std::collections::BTreeMap;
+
 use jiff::{SignedDuration, Timestamp};
 use quorate_engine::fault::FaultContext;
 use quorate_engine::fault::active::Active;
@@ -45,6 +47,7 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
         step: None,
         active: &active,
         layout,
+        exports: BTreeMap::new(),
     };
     let on = [rig.subject().clone()];
     let before = ahead(rig).await?;

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::error::Result;
 use super::tools::FaultTools;
 use crate::machine::capability::Capability;
-use crate::model::{MachineName, Service, Verb};
+use crate::model::{MachineName, Selector, Service, Verb};
 
 /// What Quorate knows about a fault.
 #[derive(Default)]
@@ -23,6 +23,11 @@ pub struct FaultSpec {
     pub inverse: Option<Verb>,
     /// What it changes until then, for the owner of the cluster.
     pub changes: Option<Changes>,
+    /// Whether it can stay active while its machine is switched off and on, although it needs
+    /// `restore`.
+    pub(super) outlasts_boot: bool,
+    /// The pods that it acts on. Their nodes are its machines, unless the step names others.
+    pub(super) pods: Option<Selector>,
     /// The services that nobody can use while it is active.
     pub(crate) disables: Vec<Service>,
     /// Whether the others may lose the machine's etcd member, although it is not disabled.
@@ -44,6 +49,8 @@ pub struct FaultSpec {
     /// The script that injects it into a machine and reverts it. Without one, `inject` and
     /// `restore` do that.
     pub(super) script: Option<Prepare>,
+    /// Bash that comes before the script when it injects the fault.
+    pub(super) input: Option<Input>,
     /// Injects it into a machine.
     pub(super) inject: Option<Act>,
     /// Reverts it on a machine, as a part of `restore`.
@@ -65,6 +72,9 @@ type Look = for<'a> fn(&'a FaultTools<'a>, &'a [MachineName]) -> LocalBoxFuture<
 
 /// Prepares the script for a machine.
 type Prepare = Box<dyn Fn(&FaultTools<'_>, &MachineName) -> Script + Send + Sync>;
+
+/// Prepares the input of a script, from the Bash that sets the variables of the user's commands.
+type Input = Box<dyn Fn(&str) -> String + Send + Sync>;
 
 /// What a fault changes in a cluster until it is reverted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,8 +126,8 @@ impl FaultSpec {
     }
 }
 
-/// A script for a machine, with its arguments. It exits with 3 if the fault has already ended, and
-/// with 4 if it refuses to inject it.
+/// A script for a machine, with its arguments. It exits with 3 if the fault has already ended, with
+/// 4 if it refuses to inject it, and with 5 if its last line explains another error.
 pub(super) struct Script {
     pub(super) text: &'static str,
     /// The arguments that inject the fault.

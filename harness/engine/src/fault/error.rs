@@ -1,9 +1,11 @@
 //! Why work on a fault failed.
 
+use jiff::Timestamp;
+
 use crate::machine::MachineError;
 
-/// Why a fault could not be injected or reverted. Each of these breaks a run: nothing is known
-/// about the cluster.
+/// Why a fault could not be injected or reverted. All but [`Self::Blocked`] break a run: nothing is
+/// known about the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum FaultError {
     /// The machine or its provider refused.
@@ -16,6 +18,15 @@ pub enum FaultError {
     /// is as it was.
     #[error("{0}")]
     Gone(String),
+    /// The fault has begun, but the cluster does not let it finish: pods do not leave. The run has
+    /// failed.
+    #[error("{reason}")]
+    Blocked {
+        /// The wall clock just before it began.
+        begun: Timestamp,
+        /// What is in the way.
+        reason: String,
+    },
     /// Any other reason.
     #[error("{0}")]
     Other(String),

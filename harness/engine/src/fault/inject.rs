@@ -1,5 +1,8 @@
 //! Injects and reverts faults.
 
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
@@ -17,18 +20,16 @@ use crate::model::{Layout, MachineName, Verb};
 use crate::record::Recorder;
 use crate::syntax::duration::format_duration;
 
-/// Separates what was done from the problem that something else had ended the fault before.
-fn or_gone(result: Result<Done>) -> Result<(Done, Result<()>)> {
-    match result {
-        Err(FaultError::Gone(proof)) => Ok((
-            Done {
-                begun: Timestamp::now(),
-                proof: proof.clone(),
-            },
-            Err(FaultError::Gone(proof)),
-        )),
-        result => Ok((result?, Ok(()))),
-    }
+/// Separates what was done from a problem that does not change that: something else had ended the
+/// fault before, or the cluster did not let it finish.
+fn or_problem(result: Result<Done>) -> Result<(Done, Result<()>)> {
+    let (begun, error) = match result {
+        Err(error @ FaultError::Gone(_)) => (Timestamp::now(), error),
+        Err(error @ FaultError::Blocked { begun, .. }) => (begun, error),
+        result => return Ok((result?, Ok(()))),
+    };
+    let proof = error.to_string();
+    Ok((Done { begun, proof }, Err(error)))
 }
 
 /// What it takes to inject and revert faults.
@@ -47,6 +48,8 @@ pub struct FaultContext<'a> {
     pub active: &'a Active,
     /// Where Kubernetes keeps its services.
     pub layout: &'static Layout,
+    /// For each machine, Bash that sets the variables of the user's commands. Reverts need none.
+    pub exports: BTreeMap<MachineName, String>,
 }
 
 /// What happened to each active fault at the end, in sentences.
@@ -97,13 +100,13 @@ impl FaultContext<'_> {
             self.active.give_up(machine, verb);
             self.end_lease(machine, verb).await;
         }
-        let (done, gone) = or_gone(result)?;
+        let (done, problem) = or_problem(result)?;
         let reverted = self.active.end(machine, verb);
         for fault in &reverted {
             self.end_lease(machine, fault).await;
         }
         self.record(machine, verb, reverted, done);
-        gone
+        problem
     }
 
     /// Reverts the faults of one machine after another, because etcd accepts only one new member at
@@ -128,7 +131,7 @@ impl FaultContext<'_> {
             }
             self.active.begin(machine, &Verb::Restore)?;
             for fault in faults {
-                match or_gone(self.act(machine, &fault, true).await) {
+                match or_problem(self.act(machine, &fault, true).await) {
                     Ok((done, ended)) => {
                         gone = gone.and(ended);
                         self.active.forget(machine, &fault);
@@ -166,14 +169,17 @@ impl FaultContext<'_> {
                 .map_err(FaultError::refused)?;
         }
         let begun = Timestamp::now();
-        let args = if restores {
-            &script.undo
+        let (input, args) = if restores {
+            (String::new(), &script.undo)
         } else {
-            &script.inject
+            let input = spec.input.zip(self.exports.get(machine));
+            let input = input.map(|(input, exports)| input(exports));
+            (input.unwrap_or_default(), &script.inject)
         };
+        let text = input + script.text;
         Ok(Done {
             begun,
-            proof: tools.script(machine, name, script.text, args).await?,
+            proof: tools.script(machine, name, &text, args).await?,
         })
     }
 
@@ -186,6 +192,7 @@ impl FaultContext<'_> {
             step: self.step,
             active: self.active,
             layout: self.layout,
+            answering: Cell::default(),
         }
     }
 

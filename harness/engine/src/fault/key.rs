@@ -4,11 +4,12 @@ use serde_json::Value as Json;
 
 use super::definition::FaultSpec;
 use crate::model::{Except, MachineName, Of, Service, Target, Verb};
+use crate::model::{Part, Selector};
 use crate::syntax::diagnostic::{Problems, listed};
 use crate::syntax::source::Place;
 use crate::syntax::table::{Field, Fields, Table};
 use crate::syntax::target::{self, Scope};
-use crate::syntax::yaml::Node;
+use crate::syntax::yaml::{MapEntry, Node, Value};
 
 /// The step of a fault: its key, and how the value of that key is read.
 pub(crate) struct Key {
@@ -27,6 +28,8 @@ pub(super) enum Shape {
     /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`. The fault's
     /// own module reads these.
     Mapping(Decode),
+    /// Such a mapping, or only the value of this key: `drain: worker1`.
+    Short(&'static str, Decode),
 }
 
 /// What Quorate knows about a verb, if it is the verb of this step.
@@ -85,6 +88,22 @@ impl Key {
         }
     }
 
+    /// The mapping that a short value stands for.
+    fn in_full(&self, node: &Node) -> Option<Node> {
+        let (Shape::Short(key, _), None) = (&self.value, node.entries()) else {
+            return None;
+        };
+        let entry = MapEntry {
+            key: (*key).to_owned(),
+            place: node.place.clone(),
+            value: node.clone(),
+        };
+        Some(Node {
+            place: node.place.clone(),
+            value: Value::Map(vec![entry]),
+        })
+    }
+
     /// Reads the value of the key.
     pub(super) fn decode(
         &self,
@@ -92,13 +111,15 @@ impl Key {
         scope: &Scope,
         problems: &mut Problems,
     ) -> Option<(Verb, Target)> {
+        let written = self.in_full(node);
+        let node = written.as_ref().unwrap_or(node);
         let (verb, on, place) = match &self.value {
             Shape::Machines(verb) => (
                 Some(verb.clone()),
                 target::decode(node, scope, problems),
                 &node.place,
             ),
-            Shape::Mapping(decode) => {
+            Shape::Mapping(decode) | Shape::Short(_, decode) => {
                 let fields = self.parameters().open(node, problems)?;
                 let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
                 let given = Given {
@@ -115,8 +136,8 @@ impl Key {
             }
         };
         let mut verb = verb?;
-        let on = on?;
         let spec = (self.spec)(&verb).expect("a key knows the verbs that it reads");
+        let on = on.or_else(|| spec.pods.map(nodes_of))?;
         if let Verb::Other(other) = &mut verb {
             other.subject = spec.subject;
             other.details = spec.details;
@@ -148,6 +169,15 @@ impl<'a> Given<'a> {
             problems.error(self.place(name), problem).fix(fix);
         }
         is_good.then_some(())
+    }
+}
+
+/// The target `node-of`.
+pub(super) fn nodes_of(pods: Selector) -> Target {
+    Target::Part {
+        part: Part::NodeOf,
+        of: Some(Of::Pods(pods)),
+        name: None,
     }
 }
 

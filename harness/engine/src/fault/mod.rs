@@ -9,9 +9,11 @@
 //! exclude each other.
 
 pub mod active;
+mod api;
 mod change_address;
 mod definition;
 mod disk;
+mod drain;
 mod eat_memory;
 mod error;
 pub(crate) mod etcd;
@@ -22,6 +24,8 @@ mod isolate;
 mod key;
 mod lease;
 mod network;
+mod own;
+mod pod;
 mod power;
 mod registry;
 mod restore;
@@ -36,9 +40,11 @@ mod wipe;
 pub use crate::model::Verb;
 pub(crate) use crate::model::{Direction, Peers};
 pub(crate) use definition::Changes;
+pub(crate) use error::FaultError;
 pub(crate) use inject::Ended;
 pub use inject::FaultContext;
 pub use lease::LEASE;
+pub(crate) use own::OwnFault;
 pub(crate) use registry::KEYS;
 pub use registry::VerbExt;
 pub(crate) use rules::{conflict, impossible};

@@ -20,6 +20,9 @@ pub(crate) static KEYS: &[&Key] = &[
     &super::service::STOP_UNIT,
     &super::service::START_UNIT,
     &super::service::KILL_PROCESS,
+    &super::pod::DELETE,
+    &super::pod::KILL,
+    &super::drain::KEY,
     &super::isolate::KEY,
     &super::change_address::KEY,
     &super::network::PARTITION,
@@ -32,6 +35,7 @@ pub(crate) static KEYS: &[&Key] = &[
     &super::wipe::KEY,
     &super::expire::KEY,
     &super::skew_clock::KEY,
+    &super::own::KEY,
     &super::restore::KEY,
 ];
 

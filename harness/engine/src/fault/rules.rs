@@ -40,7 +40,7 @@ pub(crate) fn conflict(active: &Verb, next: &Verb) -> bool {
         _ if spec.name == other.name && spec.subject == other.subject => true,
         _ if spec.excludes.is_some_and(|excludes| excludes(next)) => true,
         // The machine forgets such a fault, or only a part of it.
-        (_, Kill | Stop | Reboot | Crash) => spec.inverse == Some(Restore),
+        (_, Kill | Stop | Reboot | Crash) => spec.inverse == Some(Restore) && !spec.outlasts_boot,
         // Other faults of the network find its interface by the address, and an etcd member cannot
         // join again.
         (

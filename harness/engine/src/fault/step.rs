@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use super::registry::KEYS;
+use super::key::nodes_of;
+use super::registry::{KEYS, VerbExt};
 use super::rules::describe;
 use crate::model::{Target, Verb};
 use crate::syntax::diagnostic::Problems;
@@ -20,7 +21,13 @@ pub struct Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&describe(&self.verb, &self.on))
+        match self.verb.spec().pods {
+            // Their nodes go without saying.
+            Some(pods) if self.on == nodes_of(pods.clone()) => {
+                write!(f, "{} {pods}", self.verb.as_str())
+            }
+            _ => f.write_str(&describe(&self.verb, &self.on)),
+        }
     }
 }
 

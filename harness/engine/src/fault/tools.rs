@@ -1,5 +1,6 @@
 //! What the module of a fault can use to inject and revert it.
 
+use std::cell::Cell;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -23,10 +24,13 @@ pub(super) const COMMON: &str = include_str!("common.sh");
 
 /// The exit code of a script that has reverted a fault, or had nothing to revert, because the fault
 /// was gone.
-const GONE: i32 = 3;
+pub(super) const GONE: i32 = 3;
 
 /// The exit code of a script that has changed nothing, because it cannot inject the fault.
 pub(super) const REFUSED: i32 = 4;
+
+/// The exit code of a script that has failed, and has explained that in its last line.
+pub(super) const EXPLAINED: i32 = 5;
 
 /// The cluster, as a fault sees it.
 pub(crate) struct FaultTools<'a> {
@@ -41,6 +45,8 @@ pub(crate) struct FaultTools<'a> {
     pub(super) active: &'a dyn OtherFaults,
     /// Where Kubernetes keeps its services.
     pub(super) layout: &'static Layout,
+    /// The client whose last request to the API was answered.
+    pub(super) answering: Cell<Option<kube::Client>>,
 }
 
 /// What one fault needs to know about the others that are active. It is a trait so that the modules
@@ -93,6 +99,7 @@ impl FaultTools<'_> {
                     FaultError::Refused(format!("{machine}: {error}"))
                 }
                 Some(REFUSED) => FaultError::Refused(format!("{machine}: {reason}")),
+                Some(EXPLAINED) => FaultError::Other(format!("{machine}: {reason}")),
                 _ => FaultError::Other(format!("{machine}: {error}")),
             }
         })?;

@@ -29,6 +29,8 @@ stop-unit: { on: master1, unit: cron }; reboot: master1; stop-unit: { on: master
 stacked-3-workers | kill: worker-of sh-cgi; start: chosen; kill: worker-of kube-system/coredns as lost; start: lost
 run: { command: sleep 1, within: 1m, while: { isolate: master2 } }; kill: master2
 expire: { on: master2, certificate: apiserver }; restore: master2
+drain: master2; reboot: master2; restore: master2; delete-pod: app=db; kill: chosen
+fault: { name: a, on: master1, inject: a, verify: a, revert: a }; fault: { name: b, on: masters, inject: b, verify: b, revert: b }; kill: master1; start: master1; restore: masters
 partition: { on: not-etcd-leader, from: etcd-leader }; restore: chosen
 run: { command: sleep 1, within: 1m, on: one-master as sick }; reboot: sick
 stacked-3-workers | kill: one-worker as lost; wipe: one-master; start: lost
@@ -41,6 +43,10 @@ run: { command: sleep 1, within: 1m, snapshot: saved }; run: { command: sleep 1,
 /// problem and the start of the fix.
 const BAD: &str = "
 upgrade: [master1, balancer] => 0: balancer does not run Kubernetes => name masters and workers
+drain: master1; drain: masters => 1: cannot `drain master1` while `drain` is active there => write `- restore: master1`
+drain: master1; kill: master1; restore: master1 => 2: master1 has been off since line 5 => write `- start: master1`
+kill-pod: app=db; restore: chosen => 1: there is no fault on node-of => remove
+fault: { name: a, on: master1, inject: a, verify: a, revert: a }; fault: { name: a, on: masters, inject: b, verify: b, revert: b } => 1: cannot `fault a on master1` while `fault a` is active => write `- restore: master1`
 restore: master1 => 0: there is no fault on master1 that `restore` can revert => remove
 stop-service: { service: kubelet, on: master1 }; start: master1 => 1: master1 is not off => write `- start-service: { service: kubelet
 kill: master1; restore: masters => 1: there is no fault on master1, master2, master3 that `restore` can revert => write `- start: master1` instead

@@ -4,6 +4,7 @@
 //! the run was killed.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
@@ -243,6 +244,7 @@ async fn restore(
         step: None,
         active: &active,
         layout,
+        exports: BTreeMap::new(),
     };
     let Ended {
         reverted,

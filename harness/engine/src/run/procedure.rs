@@ -12,6 +12,7 @@ use crate::model::MachineName;
 use crate::problem::{Error, Problem};
 use crate::process::{Command, ProcessError};
 use crate::scenario::Procedure;
+use crate::syntax::command;
 
 /// Runs a procedure on this host or on machines. Its output goes to the evidence, to files that
 /// begin with `name`.
@@ -59,7 +60,7 @@ async fn run_on(
     machine: Option<&MachineName>,
     cancel: &CancellationToken,
 ) -> Result<()> {
-    let text = shell_text(procedure)?;
+    let text = shell_text(procedure);
     let title = procedure.title();
     let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
     let (command, log) = match machine {
@@ -99,7 +100,7 @@ pub(super) fn strict_on_host(testbed: &Testbed, command: &str, folder: &Path) ->
         command: command.to_owned(),
         ..Procedure::default()
     };
-    let shell = bash(&shell_text(&procedure)?, folder, &variables(testbed)?);
+    let shell = bash(&shell_text(&procedure), folder, &variables(testbed)?);
     Ok(shell.label(procedure.title()))
 }
 
@@ -113,23 +114,12 @@ fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
 }
 
 /// What the shell gets, so that it stops at the first error of a procedure.
-fn shell_text(procedure: &Procedure) -> Result<String> {
+fn shell_text(procedure: &Procedure) -> String {
     // Cleaning up goes on after an error, and the script of an upgrade is Quorate's own.
     if procedure.cleans_up || procedure.upgrade.is_some() {
-        return Ok(procedure.command.clone());
+        return procedure.command.clone();
     }
-    // With `pipefail`, `head` can make a pipeline fail. A command with its own `set -e` has chosen
-    // its options.
-    let has_decided = procedure
-        .command
-        .lines()
-        .any(|line| line.trim_start().starts_with("set -e"));
-    let options = if has_decided { "" } else { "set -o pipefail\n" };
-    let command = shlex::try_quote(&procedure.command).map_err(broken)?;
-    Ok(format!(
-        "quorate_command={command}\n{options}{}",
-        include_str!("strict.sh")
-    ))
+    command::strict(&procedure.command, true)
 }
 
 /// What the end of a command says about the cluster. One that could not do its work says nothing.
@@ -221,8 +211,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("script.sh"), "exit \"$1\"\n").unwrap();
         let function = script_function(folder.path(), &procedure.command).unwrap();
-        let shell =
-            Command::new("bash").args(["-c", &(function + &shell_text(procedure).unwrap())]);
+        let shell = Command::new("bash").args(["-c", &(function + &shell_text(procedure))]);
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
         judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
     }

@@ -17,7 +17,7 @@ use crate::machine::Fleet;
 use crate::model::{MachineName, Object};
 use crate::record::Recorder;
 use crate::scenario::Scenario;
-use crate::syntax::command::variable;
+use crate::syntax::command::{quote, variable};
 
 /// The shared state of a run that has a cluster.
 pub(super) struct Testbed {
@@ -68,6 +68,7 @@ impl Testbed {
         step: Option<usize>,
         cancel: &'a CancellationToken,
     ) -> FaultContext<'a> {
+        let machines = self.scenario.topology.machines.keys();
         FaultContext {
             fleet: &self.fleet,
             access: &self.access,
@@ -76,6 +77,7 @@ impl Testbed {
             step,
             active: &self.active,
             layout: self.scenario.topology.layout,
+            exports: machines.map(|it| (it.clone(), self.exports(it))).collect(),
         }
     }
 
@@ -132,10 +134,7 @@ impl Testbed {
         let topology = &self.scenario.topology;
         let mut variables = self.variables();
         variables.push(("KUBECONFIG".to_owned(), topology.layout.kubeconfig.into()));
-        let export = |(name, value): &(String, String)| {
-            let value = shlex::try_quote(value).unwrap_or_default();
-            format!("export {name}={value}\n")
-        };
+        let export = |(name, value): &(String, String)| format!("export {name}={}\n", quote(value));
         let address = topology.machines[machine].ip;
         let interface = format!("ip -o -4 address show to {address} | cut -d ' ' -f 2");
         let exports: String = variables.iter().map(export).collect();

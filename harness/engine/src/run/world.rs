@@ -12,9 +12,9 @@ use super::testbed::Testbed;
 use super::{inspect, pod_network, procedure};
 use crate::check::{Check, Doubt, TestContext, Tested};
 use crate::client::Application;
-use crate::engine::failure::{Result, broken};
+use crate::engine::failure::{Failure, Result, broken};
 use crate::engine::{Inspection, World};
-use crate::fault::{Ended, Verb};
+use crate::fault::{Ended, FaultError, Verb};
 use crate::history::History;
 use crate::machine::capability::Capability;
 use crate::model::{MachineName, Selector};
@@ -48,7 +48,12 @@ impl World for RealWorld<'_> {
 
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
         let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
-        let inject = async { faults.inject(verb, on).await.map_err(broken) };
+        let inject = async {
+            faults.inject(verb, on).await.map_err(|error| match error {
+                FaultError::Blocked { reason, .. } => Failure::Failed(reason),
+                error => broken(error),
+            })
+        };
         pod_network::verify(self.testbed, verb, on, inject).await
     }
 

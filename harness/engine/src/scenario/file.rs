@@ -193,7 +193,7 @@ pub(super) fn decode_scenario(
         .and_then(Node::items)
         .unwrap_or_default();
     scope.choices = steps.iter().flat_map(target::choices).collect();
-    scope.runs = is_test || steps.iter().any(|step| step.get("run").is_some());
+    scope.runs = is_test || steps.iter().any(has_commands);
     let mut own = own.unwrap_or_default();
     let clients = fields.read("clients", problems, |node, problems| {
         clients::decode(node, &mut scope, &mut own.parts, problems)
@@ -243,6 +243,10 @@ pub(super) fn decode_scenario(
     Some(scenario)
 }
 
+fn has_commands(step: &Node) -> bool {
+    step.get("run").or(step.get("fault")).is_some()
+}
+
 /// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command,
 /// a template or a manifest.
 fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
@@ -255,6 +259,9 @@ fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
         .collect();
     let mut scripts = BTreeSet::new();
     for step in scenario.steps.iter().chain(&scenario.finally) {
+        if let Some(fault) = step.own_fault() {
+            addresses.extend(fault.texts().flat_map(|text| addresses_in(text)));
+        }
         let Action::Run(Procedure { command, .. }) = &step.action else {
             continue;
         };

@@ -34,8 +34,8 @@ use std::time::Duration;
 
 use crate::check::{Always, Check, DnsResolves, Invariant};
 use crate::client::ClientSpec;
-use crate::fault::Fault;
 use crate::fault::VerbExt;
+use crate::fault::{Fault, OwnFault};
 use crate::machine::capability::Capability;
 use crate::model::{App, Part, Target, Topology, Workload};
 use crate::probe::Subjects;
@@ -218,7 +218,7 @@ impl Scenario {
             || self
                 .steps
                 .iter()
-                .any(|step| matches!(step.action, Action::Run(_)))
+                .any(|step| matches!(step.action, Action::Run(_)) || step.own_fault().is_some())
     }
 
     /// What the observers must look at.
@@ -293,6 +293,11 @@ impl Step {
         };
         self.fault().is_some_and(|fault| is_next(&fault.on))
             || matches!(&self.action, Action::Run(Procedure { on: Some(on), .. }) if is_next(on))
+    }
+
+    /// The fault of the user's that it injects.
+    fn own_fault(&self) -> Option<OwnFault> {
+        OwnFault::of(&self.fault()?.verb)
     }
 
     /// The fault that it injects or reverts.

@@ -51,7 +51,16 @@ fn mappings(table: &str) -> Vec<Json> {
             let found = mappings
                 .map(|mapping| &mapping["properties"][key])
                 .find(|value| !value.is_null());
-            vec![found.expect(key).clone()]
+            let found = found.expect(key);
+            // The key may also have a short form.
+            let forms = found["anyOf"].as_array().into_iter().flatten();
+            let mut forms = [found].into_iter().chain(forms);
+            vec![
+                forms
+                    .find(|it| it["properties"].is_object())
+                    .unwrap()
+                    .clone(),
+            ]
         }
     }
 }
@@ -162,6 +171,8 @@ fn value(key: &str, schema: &Json) -> String {
             "pod-subnet" => "such as `10.244.0.0/16`",
             "ip" => "such as `172.27.11.10`",
             "upgrade" => "[target](#targets) or [mapping](#upgrade)",
+            "drain" => "[target](#targets) or [mapping](#drain)",
+            "delete-pod" | "kill-pod" => "labels or [mapping](#pod-faults)",
             "version" | "to" => "such as `1.36`",
             "description" => "text",
             _ if is_name => "name",

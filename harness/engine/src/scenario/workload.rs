@@ -1,4 +1,4 @@
-//! `workload` in a topology or a scenario. Reading it runs no program.
+//! `workload` in a topology or a scenario. Reading it installs and renders nothing.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};

@@ -177,7 +177,9 @@ impl Describer {
                 ..
             } => {
                 let kind = if verb.reverts() { "revert" } else { "fault" };
-                format!("{kind}: {}", title(verb, machine, reverted))
+                let title = title(verb, machine, reverted);
+                // The title of a fault of the user's begins with the same word.
+                format!("{kind}: {}", title.strip_prefix("fault ").unwrap_or(&title))
             }
             What::Choice {
                 part,

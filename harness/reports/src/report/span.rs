@@ -158,7 +158,11 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<Fault> {
 pub(super) fn title(verb: &Verb, machine: &str, reverted: &[Verb]) -> String {
     let title = fault::describe(verb, &machine);
     match reverted {
-        [fault, ..] if *verb == Verb::Restore => format!("{title} from {}", fault.as_str()),
+        [fault, ..] if *verb == Verb::Restore => {
+            let subject = fault.spec().subject.map(|it| format!(" {it}"));
+            let subject = subject.unwrap_or_default();
+            format!("{title} from {}{subject}", fault.as_str())
+        }
         _ => title,
     }
 }

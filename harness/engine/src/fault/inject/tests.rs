@@ -32,6 +32,7 @@ machines:
         step: Some(0),
         active: &Active::default(),
         layout: topology.layout,
+        exports: BTreeMap::new(),
     };
     let on: Vec<MachineName> = topology.machines.keys().cloned().collect();
     let error = context.inject(&verb, &on).await.unwrap_err();

@@ -1,5 +1,5 @@
 //! Commands of the user's: finds syntax errors and variables that do not exist, without running
-//! anything.
+//! anything. Also prepares them for Bash.
 
 mod expansion;
 
@@ -42,6 +42,26 @@ pub(crate) fn variable(prefix: &str, name: &str) -> String {
     format!("{prefix}_{}", name.to_uppercase().replace('-', "_"))
 }
 
+/// A text as one word of Bash. Bash cannot hold a null character, so those are left out.
+pub(crate) fn quote(text: &str) -> String {
+    let text = text.replace('\0', "");
+    shlex::try_quote(&text).unwrap_or_default().into_owned()
+}
+
+/// Bash that runs commands and stops at their first error, with `pipefail` also within a pipeline.
+pub(crate) fn strict(command: &str, pipefail: bool) -> String {
+    // With `pipefail`, `head` can make a pipeline fail. A command with its own `set -e` has chosen
+    // its options.
+    let has_decided = command.lines().any(|it| it.trim().starts_with("set -e"));
+    let options = if pipefail && !has_decided {
+        "set -o pipefail\n"
+    } else {
+        ""
+    };
+    let script = include_str!("strict.sh");
+    format!("quorate_command={}\n{options}{script}", quote(command))
+}
+
 /// Reads Bash commands, and checks them and the script that they begin with. They have the
 /// variables of `run` steps, and those in `more`.
 pub(crate) fn decode(
@@ -77,7 +97,7 @@ pub(crate) fn words(command: &str) -> impl Iterator<Item = &str> {
 /// Checks a script next to the file, if it is one for Bash.
 fn check_script(program: &str, by: &Place, environment: &Environment<'_>, problems: &mut Problems) {
     let folder = by.source.folder();
-    let path: PathBuf = folder.join(&program[2..]).components().collect();
+    let path: PathBuf = folder.join(program).components().collect();
     let Ok(real) = path.canonicalize() else {
         let problem = format!("there is no file {} next to this one", quoted(program));
         problems

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the command of a `run` step, which is in `quorate_command`. Its first error ends it, and so does a missing program, even in a condition.
+# Runs a command of the user's, which is in `quorate_command`. Its first error ends it, and so does a missing program, even in a condition.
 # shellcheck disable=SC2154,SC2317,SC2329 # Quorate sets the variable before this text, and Bash calls the handler
 set -e
 shopt -s inherit_errexit
