@@ -125,29 +125,29 @@ impl FaultContext<'_> {
         let mut failed = Ok(());
         let mut gone = Ok(());
         for machine in on {
-            let faults = self.active.awaiting(machine, &Verb::Restore);
-            if faults.is_empty() {
-                continue;
-            }
-            self.active.begin(machine, &Verb::Restore)?;
-            for fault in faults {
-                match or_problem(self.act(machine, &fault, true).await) {
-                    Ok((done, ended)) => {
-                        gone = gone.and(ended);
-                        self.active.forget(machine, &fault);
-                        self.end_lease(machine, &fault).await;
-                        self.record(machine, &Verb::Restore, vec![fault], done);
-                    }
-                    // Continue with the other faults of this machine and with the other machines.
-                    Err(error) => failed = failed.and(Err(error)),
+            for fault in self.active.awaiting(machine, &Verb::Restore) {
+                // Continue with the other faults of this machine and with the other machines.
+                match self.restore_one(machine, &fault).await {
+                    ended @ Err(FaultError::Gone(_)) => gone = gone.and(ended),
+                    ended => failed = failed.and(ended),
                 }
-            }
-            // What failed is tried again at the end of the run.
-            if self.active.awaiting(machine, &Verb::Restore).is_empty() {
-                self.active.end(machine, &Verb::Restore);
             }
         }
         failed.and(gone)
+    }
+
+    /// Reverts one fault that needs `restore`. If that fails, it is tried again at the end of the
+    /// run.
+    async fn restore_one(&self, machine: &MachineName, fault: &Verb) -> Result<()> {
+        self.active.begin(machine, &Verb::Restore)?;
+        let (done, gone) = or_problem(self.act(machine, fault, true).await)?;
+        self.active.forget(machine, fault);
+        self.end_lease(machine, fault).await;
+        self.record(machine, &Verb::Restore, vec![fault.clone()], done);
+        if self.active.awaiting(machine, &Verb::Restore).is_empty() {
+            self.active.end(machine, &Verb::Restore);
+        }
+        gone
     }
 
     /// Injects a fault into a machine, or reverts it as a part of `restore`.
@@ -207,27 +207,29 @@ impl FaultContext<'_> {
             .filter(|(machine, _)| on(machine))
         {
             // An earlier one may have reverted it as well.
-            let faults = self.active.awaiting(&machine, &verb);
-            if faults.is_empty() {
-                continue;
-            }
-            let limit = self.fleet.timeout(LIMIT);
-            let reverted =
-                tokio::time::timeout(limit, self.inject(&verb, std::slice::from_ref(&machine)))
-                    .await;
-            let faults: Vec<String> = faults
-                .iter()
-                .map(|fault| format!("`{}`", describe(fault, &machine)))
-                .collect();
-            let faults = faults.join(" and ");
-            match reverted {
-                Ok(Ok(())) => ended.reverted.push(faults),
-                Ok(Err(FaultError::Gone(reason))) => ended.gone.push(format!("{faults}: {reason}")),
-                Ok(Err(error)) => ended.failed.push(format!("{faults}: {error}")),
-                Err(_) => ended.failed.push(format!(
-                    "{faults}: not reverted within {}",
-                    format_duration(limit)
-                )),
+            for fault in self.active.awaiting(&machine, &verb) {
+                let revert = async {
+                    match verb {
+                        Verb::Restore => self.restore_one(&machine, &fault).await,
+                        _ => self.inject(&verb, std::slice::from_ref(&machine)).await,
+                    }
+                };
+                let limit = self.fleet.timeout(LIMIT);
+                let reverted = tokio::time::timeout(limit, revert).await;
+                let fault = format!("`{}`", describe(&fault, &machine));
+                match reverted {
+                    Ok(Ok(())) => ended.reverted.push(fault),
+                    Ok(Err(FaultError::Gone(why))) => ended.gone.push(format!("{fault}: {why}")),
+                    Ok(Err(error)) => ended.failed.push(format!("{fault}: {error}")),
+                    Err(_) => ended.failed.push(format!(
+                        "{fault}: not reverted within {}",
+                        format_duration(limit)
+                    )),
+                }
+                // Every other step reverts all of its faults at once.
+                if verb != Verb::Restore {
+                    break;
+                }
             }
         }
         ended
