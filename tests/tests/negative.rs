@@ -24,6 +24,14 @@ fn assert_fails_on(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
 }
 
 #[test]
+fn the_users_own_checks_pass_until_an_open_connection_hangs() {
+    assert_fails(
+        "own-checks/all.yaml",
+        &["step 20", "the open connection hangs"],
+    );
+}
+
+#[test]
 fn a_master_without_a_daemonset_pod_is_named() {
     let run = assert_fails(
         "daemonset-leaves-one-out.yaml",
@@ -105,6 +113,22 @@ mod full {
     use quorate_scenarios::workspace;
 
     use super::{Bench, DOCKER, QUORATE, Verdict, assert_fails, assert_fails_on, fixture, host};
+
+    #[test]
+    fn a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work() {
+        assert_fails(
+            "own-checks/open-connection-hangs.yaml",
+            &["step 5", "the open connection hangs"],
+        );
+    }
+
+    #[test]
+    fn a_pod_whose_token_is_rejected_has_no_api() {
+        assert_fails(
+            "own-checks/token-rejected.yaml",
+            &["the API from a pod on master1", "401"],
+        );
+    }
 
     #[test]
     fn an_unexpectedly_acknowledged_write_is_named() {

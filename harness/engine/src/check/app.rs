@@ -1,4 +1,4 @@
-//! How limits name an application, and during which faults its requests failed.
+//! How limits and checks name an application, and during which faults its requests failed.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use crate::fault;
 use crate::history::{History, Request};
 use crate::model::{App, MachineName};
 use crate::syntax::diagnostic::{Problems, listed, quoted};
-use crate::syntax::table::{Field, Fields, Table, text, text_schema};
+use crate::syntax::table::{Field, Fields, Table, Words, text, text_schema};
 use crate::syntax::target::{self, Scope};
 use crate::syntax::{duration, name, share};
 
@@ -25,11 +25,22 @@ const SHARE: Field = Field::optional(
     "The share of failed attempts, over the whole scenario, is smaller than this",
     share::schema,
 );
-const FROM: Field = Field::optional(
+pub(super) const FROM: Field = Field::optional(
     "from: worker1",
     "Node to send the requests from, in a pod. While it is off, none are sent. Default: this host",
     name::label_schema,
 );
+pub(super) const CONNECTION: Field = Field::optional(
+    "connection: reused",
+    "`new`: each attempt opens a connection. `reused`: one [stays open](#connections-that-stay-open) until it ends. Default: new",
+    || IS_REUSED.schema(),
+);
+
+/// Whether requests reuse a connection.
+pub(super) static IS_REUSED: Words<bool> = Words {
+    what: "a kind of connection",
+    words: &[("new", false), ("reused", true)],
+};
 
 pub(super) static HTTP: Table = Table {
     what: "`http`",
@@ -42,6 +53,7 @@ pub(super) static HTTP: Table = Table {
         BELOW,
         SHARE,
         FROM,
+        CONNECTION,
     ],
 };
 pub(super) static TCP: Table = Table {
@@ -51,6 +63,7 @@ pub(super) static TCP: Table = Table {
         BELOW,
         SHARE,
         FROM,
+        CONNECTION,
     ],
 };
 pub(super) static LOOKUP: Table = Table {
@@ -63,29 +76,37 @@ pub(super) static LOOKUP: Table = Table {
     ],
 };
 
-/// Reads the application that limits are about.
+/// Reads an application. `subject` is the key with its address.
 pub(super) fn decode(
-    table: &Table,
+    subject: &Field,
     fields: &Fields<'_>,
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<App> {
     let from = fields.read("from", problems, |n, p| target::decode_node(n, scope, p));
-    let subject = &table.fields[0];
     let node = fields.get(subject.name)?;
     let address = text(node, problems)?;
     let uri: Uri = address.parse().unwrap_or_default();
-    let (app, valid): (fn(String) -> App, _) = match subject.name {
-        "url" => (
+    let (app, what, valid): (fn(String) -> App, _, _) = match subject.name {
+        "url" | "http" => (
             App::Http,
+            "url",
             matches!(uri.scheme_str(), Some("http" | "https")),
         ),
-        "address" => (App::Tcp, uri.scheme().is_none() && uri.port_u16().is_some()),
-        _ => (App::Lookup, uri.scheme().is_none() && uri.port().is_none()),
+        "address" | "tcp" => (
+            App::Tcp,
+            "address",
+            uri.scheme().is_none() && uri.port_u16().is_some(),
+        ),
+        _ => (
+            App::Lookup,
+            "name",
+            uri.scheme().is_none() && uri.port().is_none(),
+        ),
     };
     let host = uri.host().unwrap_or_default();
     if !valid || host.is_empty() {
-        let problem = format!("{} is not a valid {}", quoted(address), subject.name);
+        let problem = format!("{} is not a valid {what}", quoted(address));
         problems
             .error(&node.place, problem)
             .fix(format!("for example, write `{}`", subject.example));
@@ -108,11 +129,31 @@ pub(super) fn decode(
                 "name one of {machines}, or test your own cluster with the option `--cluster`"
             ));
     }
-    let app = app(address.to_owned());
+    let app = match app(address.to_owned()) {
+        lookup @ App::Lookup(_) => lookup,
+        app => with_connection(app, fields, problems)?,
+    };
     Some(match from {
         Some(machine) => App::FromPod(Box::new(app), machine),
         None => app,
     })
+}
+
+/// The same application over a reused connection, if `connection` says so.
+fn with_connection(app: App, fields: &Fields<'_>, problems: &mut Problems) -> Option<App> {
+    let Some(node) = fields.get("connection") else {
+        return Some(app);
+    };
+    if !IS_REUSED.decode(node, problems)? {
+        return Some(app);
+    }
+    if app.address().starts_with("https:") {
+        problems
+            .error(&node.place, "Quorate cannot reuse a connection for HTTPS")
+            .fix("use `tcp` with the host and port of this URL, which also notices a connection that hangs");
+        return None;
+    }
+    Some(App::Reused(Box::new(app)))
 }
 
 /// The last error of these attempts, and how many failed during each fault.

@@ -13,8 +13,9 @@ use crate::access::Access;
 use crate::client::Application;
 use crate::history::History;
 use crate::machine::Fleet;
-use crate::model::{Doubt, Judgement, MachineName, Obstacle, Role, Service, Target, Topology};
+use crate::model::{App, Doubt, Judgement, MachineName, Obstacle, Role, Service, Target, Topology};
 use crate::probe::Observers;
+use crate::process::Command;
 
 /// All that is particular to a check.
 #[async_trait(?Send)]
@@ -74,6 +75,10 @@ pub(crate) struct CheckSpec<'a> {
     pub(crate) instead_of_always: Option<&'static str>,
     /// Whether it needs a test of its own, because the observers do not see enough.
     pub(crate) is_tested: bool,
+    /// The application whose client it relies on.
+    pub(crate) app: Option<&'a App>,
+    /// Whether it is about something of the user's, which a step may bring up.
+    pub(crate) may_come_later: bool,
 }
 
 impl CheckSpec<'_> {
@@ -86,6 +91,9 @@ impl CheckSpec<'_> {
     }
 }
 
+/// Prepares Bash commands of the user's for a machine or for this host, as those of `run`.
+pub(crate) type Shell<'a> = dyn Fn(&str, Option<&MachineName>) -> Result<Command, String> + 'a;
+
 /// What tests can use.
 pub(crate) struct TestContext<'a> {
     pub topology: &'a Topology,
@@ -96,6 +104,7 @@ pub(crate) struct TestContext<'a> {
     pub(crate) observers: &'a Observers,
     /// The applications that have clients.
     pub(crate) applications: &'a [Application],
+    pub(crate) shell: &'a Shell<'a>,
     /// What was known when the test began.
     pub history: History,
     pub cancel: &'a CancellationToken,

@@ -96,12 +96,6 @@ fn true_schema() -> Json {
     json!({ "const": true })
 }
 
-/// Whether requests reuse a connection.
-static CONNECTION: Words<bool> = Words {
-    what: "a kind of connection",
-    words: &[("new", false), ("reused", true)],
-};
-
 static API: Table = Table {
     what: "`api`",
     fields: &[
@@ -123,7 +117,7 @@ static API: Table = Table {
         Field::optional(
             "connection: reused",
             "`new`: each request opens a connection. `reused`: they share one until it fails, like those of a kubelet. Default: new",
-            || CONNECTION.schema(),
+            || app::IS_REUSED.schema(),
         ),
         Field::optional(
             "from: worker1",
@@ -200,7 +194,7 @@ static WATCH: Table = Table {
     ],
 };
 
-/// The keys whose values are limits. `api` and `writes` can also be checks.
+/// The keys whose values are limits. All but `watch` and `lookup` can also be checks.
 static LIMITS: [Field; 6] = [
     Field::required(
         "api: { outage-below: 15s }",
@@ -339,8 +333,11 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     // The words after `api` and `writes` that make them a check.
     let is_state =
         |word: &str| api::STATES.get(word).is_some() || writes::STATES.get(word).is_some();
-    let is_check = |value: &Node| value.scalar().is_some_and(is_state);
-    let has_limits = |key: &&Field| node.get(key.name).is_some_and(|value| !is_check(value));
+    let has_limits = |key: &&Field| {
+        let is_check = |word| ["http", "tcp"].contains(&key.name) || is_state(word);
+        node.get(key.name)
+            .is_some_and(|value| !value.scalar().is_some_and(is_check))
+    };
     let Some(key) = LIMITS.iter().find(has_limits) else {
         let check = registry::decode(&registry::INVARIANT, node, scope, problems)?;
         if let Some(instead) = check.spec().instead_of_always {
@@ -364,9 +361,8 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         "watch" => Traffic::Watch,
         // If the application is invalid, the file is rejected, but errors in its limits are still
         // reported.
-        "http" | "tcp" | "lookup" => {
-            app::decode(table, &fields, scope, problems).map_or(Traffic::Api, Traffic::App)
-        }
+        "http" | "tcp" | "lookup" => app::decode(&table.fields[0], &fields, scope, problems)
+            .map_or(Traffic::Api, Traffic::App),
         _ => client(&fields, scope, problems).map_or(Traffic::Api, Traffic::App),
     };
     let given = limits(table).filter_map(|limit| Some((limit.name, fields.get(limit.name)?)));
@@ -405,7 +401,7 @@ fn clients(on: &Traffic, scope: &Scope) -> Vec<Traffic> {
 /// Reads which client of the API the limits are about, unless it is the usual one.
 fn client(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Option<App> {
     let reused = fields
-        .read("connection", problems, |n, p| CONNECTION.decode(n, p))
+        .read("connection", problems, |n, p| app::IS_REUSED.decode(n, p))
         .unwrap_or_default();
     let Some(machine) = fields.read("from", problems, |n, p| target::decode_node(n, scope, p))
     else {
@@ -531,7 +527,7 @@ impl Traffic {
     /// second, and the watch counts as late after a second.
     fn shortest_outage(&self) -> Duration {
         match self {
-            Self::App(App::ReusedConnection) => Duration::from_secs(2),
+            Self::App(app) if app.is_reused() => Duration::from_secs(2),
             Self::Watch => Duration::from_secs(1),
             _ => SHORTEST_OUTAGE,
         }
@@ -731,6 +727,14 @@ impl written::Traffic {
         Self(json!({ "lookup": { "name": name.into() } }))
     }
 
+    /// Keeps one connection open until it ends, and uses it once a second. This works for HTTP
+    /// without TLS, and for TCP.
+    ///
+    /// YAML: `tcp: { address: "master1:5432", connection: reused, outage-below: 10s }`
+    pub fn over_reused_connection(self) -> Self {
+        Self(written::with_parameter(self.0, "connection", "reused"))
+    }
+
     /// Sends the requests from a pod on this node instead of from this host. Requests to the API
     /// then go through the Service `kubernetes`. None are sent while the node is off.
     ///
@@ -779,6 +783,10 @@ mod tests {
             ),
             Invariant::outage_below(Traffic::tcp("master1:5432"), Duration::from_secs(10)),
             Invariant::outage_below(Traffic::lookup("shop.example.com"), Duration::from_secs(10)),
+            Invariant::outage_below(
+                Traffic::tcp("master1:5432").over_reused_connection(),
+                Duration::from_secs(10),
+            ),
             Invariant::outage_below(Traffic::api().in_pod_on("worker1"), Duration::from_secs(10)),
         ];
         assert_documented(include_str!("invariant.rs"), &values);

@@ -1,15 +1,19 @@
-//! Whether another machine has taken over a component of the control plane.
+//! Whether somebody else has taken over a Lease: that of a component of the control plane, or any
+//! other.
 
-use serde_json::json;
+use jiff::Timestamp;
+use serde_json::{Value as Json, json};
 
 use super::definition::{CheckSpec, Definition, IN_A_STEP};
-use super::key::Key;
+use super::key::{Given, Key};
 use super::statement::Check;
-use crate::event::names::COMPONENT_LEASES;
+use crate::event::names::{COMPONENT_LEASES, OTHER_LEASES};
 use crate::fault::VerbExt;
-use crate::history::History;
+use crate::history::{History, LastFault};
 use crate::model::{Doubt, Judgement, Obstacle, Service, Topology};
+use crate::syntax::diagnostic::nearest;
 use crate::syntax::table::{Field, Words};
+use crate::syntax::{Node, Problems, name, quoted};
 use crate::written;
 
 static COMPONENTS: Words<Service> = Words {
@@ -28,23 +32,99 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "lease: kube-scheduler",
-            "Control plane component that holds the lease",
-            || COMPONENTS.schema(),
+            "`kube-scheduler`, `kube-controller-manager`, or any Lease. Write `NAMESPACE/NAME` for one outside the `default` namespace",
+            schema,
         ),
         Field::required(
             "is: moved",
-            "The lease has moved to another machine since the latest fault",
+            "The lease has another holder than before the latest fault",
             || MOVED.schema(),
         ),
     ],
-    decode: |given, problems| {
-        let component = given.word("lease", &COMPONENTS, problems);
-        given.word("is", &MOVED, problems)?;
-        Some(Check::new(LeaseMoved {
-            component: component?,
-        }))
-    },
+    decode,
 };
+
+fn schema() -> Json {
+    let mut schema = name::object_schema();
+    schema["examples"] = json!([
+        "kube-scheduler",
+        "kube-controller-manager",
+        "operators/my-lease"
+    ]);
+    schema
+}
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let check = given.read("lease", problems, decode_lease);
+    given.word("is", &MOVED, problems)?;
+    check
+}
+
+fn decode_lease(node: &Node, problems: &mut Problems) -> Option<Check> {
+    let lease = name::decode_object(node, "Lease", problems)?;
+    let written = node.scalar()?;
+    let short = written.strip_prefix("kube-system/").unwrap_or(written);
+    if let Some(component) = COMPONENTS.get(short) {
+        return Some(Check::new(LeaseMoved { component }));
+    }
+    let components = COMPONENTS.words.iter().map(|(word, _)| *word);
+    if let Some(meant) = nearest(written, components).filter(|_| !written.contains('/')) {
+        problems
+            .error(
+                &node.place,
+                format!("{} is not {}", quoted(written), COMPONENTS.what),
+            )
+            .fix(format!(
+                "write `{meant}`, or `default/{written}` for a Lease of yours"
+            ));
+        return None;
+    }
+    Some(Check::new(HolderChanged { lease }))
+}
+
+/// The fault since which a lease must have moved.
+fn last_fault<'a>(name: &str, history: &'a History) -> Result<&'a LastFault, Doubt> {
+    history.last_fault.as_ref().ok_or_else(|| {
+        let reason =
+            format!("no fault has been injected yet, so the lease of {name} had no reason to move");
+        Doubt::new(Obstacle::Quorate, reason)
+    })
+}
+
+/// Any other Lease has another holder than before the latest fault.
+#[derive(Debug)]
+pub(crate) struct HolderChanged {
+    /// `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    pub lease: String,
+}
+
+impl Definition for HolderChanged {
+    fn spec(&self) -> CheckSpec<'_> {
+        CheckSpec {
+            instead_of_always: Some(IN_A_STEP),
+            watches: &[OTHER_LEASES],
+            ..CheckSpec::new(format!("the Lease {} moved", self.lease))
+        }
+    }
+
+    fn judge(&self, _: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+        let Self { lease } = self;
+        let fault = last_fault(lease, history)?;
+        let verb = fault.verb.as_str();
+        let Some(before) = history.holder(lease, fault.begun) else {
+            let reason =
+                format!("the Lease {lease} did not exist before `{verb}`, or nobody held it");
+            return Err(Doubt::new(Obstacle::Quorate, reason));
+        };
+        Ok(match history.holder(lease, Timestamp::MAX) {
+            None => Judgement::False(format!("nobody holds the Lease {lease}")),
+            Some(now) if now == before => Judgement::False(format!(
+                "{now} still holds the Lease {lease}, as before `{verb}`"
+            )),
+            Some(_) => Judgement::True,
+        })
+    }
+}
 
 /// The lease of a component has moved to another machine since the latest fault.
 #[derive(Debug, Clone, PartialEq)]
@@ -64,12 +144,7 @@ impl Definition for LeaseMoved {
 
     fn judge(&self, _: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
         let name = self.component.as_str();
-        let Some(fault) = &history.last_fault else {
-            let reason = format!(
-                "no fault has been injected yet, so the lease of {name} had no reason to move"
-            );
-            return Err(Doubt::new(Obstacle::Quorate, reason));
-        };
+        let fault = last_fault(name, history)?;
         let verb = fault.verb.as_str();
         let Some(before) = fault.leaders.get(name) else {
             let reason = format!("the holder of the lease of {name} before `{verb}` is unknown");
@@ -101,6 +176,14 @@ impl written::Check {
     pub fn controller_manager_lease_moved() -> Self {
         Self(json!({ "lease": Service::KubeControllerManager, "is": "moved" }))
     }
+
+    /// A Lease has another holder than before the latest fault. Write `NAMESPACE/NAME` for one
+    /// outside the `default` namespace. This cannot be an invariant.
+    ///
+    /// YAML: `{ lease: operators/my-lease, is: moved }`
+    pub fn lease_moved(lease: impl Into<String>) -> Self {
+        Self(json!({ "lease": lease.into(), "is": "moved" }))
+    }
 }
 
 #[cfg(test)]
@@ -113,6 +196,7 @@ mod tests {
         let values = [
             Check::scheduler_lease_moved(),
             Check::controller_manager_lease_moved(),
+            Check::lease_moved("operators/my-lease"),
         ];
         assert_documented(include_str!("lease.rs"), &values);
     }

@@ -5,10 +5,12 @@
 //! and in Rust, its words, what it needs, and how it is judged or tested. A new check is such a
 //! module, its `mod` line here, and a line in `registry::KEYS`.
 
+mod answers;
 mod api;
 mod app;
 mod certificates;
 mod clients;
+mod command;
 mod controllers;
 mod daemonset;
 mod definition;
@@ -21,6 +23,7 @@ mod kubelet;
 mod lease;
 mod limit;
 mod nodes;
+mod object;
 mod pods;
 pub(crate) mod reach;
 pub(crate) mod registry;
@@ -28,6 +31,7 @@ mod replicas;
 mod statement;
 mod stream;
 mod virtual_address;
+mod wanted;
 mod writes;
 
 pub use crate::model::Judgement;
@@ -41,7 +45,7 @@ pub use etcd::EtcdIs;
 pub(crate) use invariant::Always;
 pub use invariant::Violation;
 pub use invariant::{Invariant, Traffic};
-pub(crate) use lease::LeaseMoved;
+pub(crate) use lease::{HolderChanged, LeaseMoved};
 pub(crate) use limit::TOLERANCE;
 pub use nodes::NodesAre;
 pub(crate) use reach::{PodsConnected, network_checks};

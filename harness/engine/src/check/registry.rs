@@ -27,6 +27,10 @@ static KEYS: &[&Key] = &[
     &super::controllers::KEY,
     &super::reach::KEY,
     &super::dns::KEY,
+    &super::object::KEY,
+    &super::answers::HTTP,
+    &super::answers::TCP,
+    &super::command::KEY,
     &NOT,
 ];
 

@@ -74,10 +74,11 @@ impl Engine<'_> {
     /// from its first answer.
     fn may_come_later(&self, invariant: &Invariant) -> bool {
         let is_application = match (invariant.check(), invariant.app()) {
-            (Some(check), _) => check
-                .spec()
-                .workload
-                .is_some_and(|(kind, name)| !self.scenario.has_object(kind, name)),
+            (Some(check), _) => {
+                let spec = check.spec();
+                let is_missing = |(kind, name)| !self.scenario.has_object(kind, name);
+                spec.may_come_later || spec.workload.is_some_and(is_missing)
+            }
             (None, app) => app.is_some_and(|app| {
                 !matches!(
                     app,

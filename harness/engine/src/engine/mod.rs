@@ -162,6 +162,7 @@ impl<'a> Engine<'a> {
             .filter_map(|always| always.invariant.check())
             .collect();
         let work = async {
+            self.start_clients(&checks)?;
             self.watch_invariants().await?;
             steps.await?;
             self.gate_again().await?;
@@ -178,6 +179,17 @@ impl<'a> Engine<'a> {
         self.monitor
             .follow(self.test_during(&checks, watched))
             .await
+    }
+
+    /// Starts the clients of invariants, and those whose connection must be open before a fault.
+    /// Others wait for their step: if one asks for a Service too early, the cluster's DNS remembers
+    /// for 30 s that there is none.
+    fn start_clients(&self, invariants: &[&Check]) -> Result<()> {
+        let always = invariants.iter().filter_map(|check| check.spec().app);
+        let reused = self.scenario.apps().into_iter().filter(|it| it.is_reused());
+        always
+            .chain(reused)
+            .try_for_each(|app| self.world.use_app(app))
     }
 
     /// Takes the steps of a scenario file. They were recorded and checked before the run.
@@ -231,6 +243,9 @@ impl<'a> Engine<'a> {
     async fn step(&self, index: usize, step: &Step, span: &Span) -> Result<Vec<MachineName>> {
         if step.fault().is_some() || step.upgrade().is_some() {
             self.await_applications().await?;
+        }
+        if let Some(app) = step.check().and_then(|check| check.spec().app) {
+            self.world.use_app(app)?;
         }
         let mut machines = Vec::new();
         match &step.action {

@@ -8,7 +8,7 @@ use super::failure::Result;
 use crate::check::{Check, Doubt, Tested};
 use crate::fault::{Ended, Verb};
 use crate::history::History;
-use crate::model::{MachineName, Selector};
+use crate::model::{App, MachineName, Selector};
 use crate::probe::locate::{Holder, RunningPod};
 use crate::scenario::Procedure;
 
@@ -17,6 +17,9 @@ use crate::scenario::Procedure;
 pub trait World {
     /// Makes every observer report the current state again, even if nothing has changed.
     fn refresh(&self);
+
+    /// Starts the client of an application, unless it runs already.
+    fn use_app(&self, app: &App) -> Result<()>;
 
     /// Injects or reverts a fault, and proves that.
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()>;

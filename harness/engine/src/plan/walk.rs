@@ -6,7 +6,7 @@ use std::fmt;
 
 use crate::balancer::Balancer;
 use crate::check::{Always, Check, PodsConnected, VirtualAddressHeld};
-use crate::check::{ApiIs, CheckSpec, LeaseMoved, NodesAre};
+use crate::check::{ApiIs, CheckSpec, HolderChanged, LeaseMoved, NodesAre};
 use crate::fault;
 use crate::fault::VerbExt;
 use crate::fault::active::ActiveFaults;
@@ -350,7 +350,11 @@ impl<'a> Walk<'a> {
         if let Some(Target::Except(except)) = check.spec().on {
             self.rest(except)?;
         }
-        if let Some(LeaseMoved { component }) = check.downcast()
+        let of_component = check
+            .downcast()
+            .map(|it: &LeaseMoved| it.component.as_str());
+        let other = check.downcast().map(|it: &HolderChanged| it.lease.as_str());
+        if let Some(component) = of_component.or(other)
             && self.injected.is_empty()
         {
             return invalid(

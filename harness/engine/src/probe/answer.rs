@@ -7,7 +7,9 @@ use std::time::Duration;
 use quorate_connector::RequestError;
 use rustix::io::Errno;
 
+use super::ANSWER_TIMEOUT;
 use crate::check::{Doubt, Obstacle};
+use crate::process::slowness;
 
 /// Why a request got no answer.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -70,6 +72,27 @@ pub(crate) async fn within<T, E: Error + 'static>(
             cause: NoAnswerCause::Server,
         }),
     }
+}
+
+/// The answer to a request that Quorate needs to look at the cluster.
+pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Doubt> {
+    let answered = async {
+        match request.await {
+            // The API works, but not for this request or for these credentials.
+            Err(kube::Error::Api(status)) if [400, 403, 405].contains(&status.code) => {
+                Ok(Err(Doubt::new(Obstacle::Quorate, status.message)))
+            }
+            other => other.map(Ok),
+        }
+    };
+    within(ANSWER_TIMEOUT * slowness(), "answer", answered)
+        .await
+        .map_err(|error| {
+            Doubt::new(
+                error.obstacle(),
+                format!("the API does not answer: {error}"),
+            )
+        })?
 }
 
 fn cause(error: &(dyn Error + 'static)) -> NoAnswerCause {

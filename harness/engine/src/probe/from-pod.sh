@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Uses an application four times a second, as a pod on this machine would: from-pod.sh URL|HOST:PORT|NAME|kubernetes:ADDRESS [ATTEMPTS]
-# A number of ATTEMPTS is made at once.
+# Uses an application four times a second, as a pod on this machine would: from-pod.sh URL|HOST:PORT|NAME|kubernetes:ADDRESS [ATTEMPTS [CLIENT]]
+# A number of ATTEMPTS is made at once. A CLIENT is the text of reused.pl, which then makes the attempts.
 # Prints a line for each attempt: how many milliseconds it took, and the error if there was one. Fails if it cannot try.
 set -euo pipefail
 case $1 in
@@ -8,20 +8,33 @@ http://* | https://* | kubernetes:*) programs=(curl) ;;
 *:*) programs=(timeout) ;;
 *) programs=(timeout getent) ;;
 esac
+if [ -n "${3:-}" ]; then programs=(perl); fi
 for program in grep sort nsenter unshare "${programs[@]}"; do "$program" --version > /dev/null; done
+# Prints the folder with the service account of a process. In many images, /var/run is a link that leads out of /proc/PID/root.
+account_of() {
+  for folder in "/proc/$1/root"/{run,var/run}/secrets/kubernetes.io/serviceaccount; do
+    if [ -s "$folder/token" ]; then echo "$folder" && return; fi
+  done
+  return 1
+}
 # lsns would not do: it names one process for each network, which may be another copy of this script.
 while IFS=/ read -r _ _ pid _; do
   if [ -e "/proc/$pid/ns/net" ] && [ ! "/proc/$pid/ns/net" -ef /proc/1/ns/net ]; then
     pod=${pod:-$pid}
+    if [[ $1 == kubernetes:* ]]; then
+      if account=$(account_of "$pid"); then
+        pod=$pid
+        break
+      fi
     # Some pods use the machine's DNS instead of the cluster's. Those of the cluster's DNS do.
-    if grep -qs '^search.* svc\.' "/proc/$pid/root/etc/resolv.conf"; then
+    elif grep -qs '^search.* svc\.' "/proc/$pid/root/etc/resolv.conf"; then
       pod=$pid has_dns=1
       break
     fi
   fi
 done < <(grep -ls kubepods /proc/[0-9]*/cgroup | sort --version-sort)
 # The machine itself is the client of its own balancer.
-if [[ $1 == kubernetes:127.0.0.1:* ]]; then pod=1; fi
+if [[ $1 == kubernetes:127.0.0.1:* ]]; then pod=1 account=''; fi
 if [ -z "${pod:-}" ]; then
   echo "no pod here has a network of its own" >&2
   exit 1
@@ -30,13 +43,19 @@ if [ -z "${has_dns:-}" ] && [[ $1 != *:* || $1 == *.svc[.:/]* || $1 == *.svc ]];
   echo "no pod here uses the cluster's DNS" >&2
   exit 1
 fi
-exec nsenter --target "$pod" --net unshare --mount bash -s -- "$pod" "$1" "${2:-}" << 'EOF'
+if [[ $1 == kubernetes:* && $pod != 1 && -z ${account:-} ]]; then
+  echo "no pod here has both a network of its own and the token of a service account" >&2
+  exit 1
+fi
+exec nsenter --target "$pod" --net unshare --mount bash -s -- "$pod" "$1" "${2:-}" "${3:-}" "${account:-}" << 'EOF'
 # Names are looked up as in the pod. Its file is a copy, because mounts cannot be taken from another mount namespace.
 files=/proc/$1/root
 if [ -e "$files/etc/resolv.conf" ]; then
   mount -t tmpfs tmpfs /mnt && cp "$files/etc/resolv.conf" /mnt/ && mount --bind /mnt/resolv.conf /etc/resolv.conf || exit
 fi
-# Some API servers tell only known clients whether they are ready, so use the certificate of this machine's kubelet.
+if [ -n "$4" ]; then exec perl -e "$4" "$2" "$files"; fi
+account=$5
+# Some API servers tell only known clients whether they are ready, so a machine uses the certificate of its kubelet.
 credentials=()
 for certificate in /var/lib/kubelet/pki/kubelet-client-current.pem /var/lib/rancher/{k3s,rke2}/agent/client-kubelet.crt; do
   if [ -e "$certificate" ]; then credentials=(--cert "$certificate" --key "${certificate/%crt/key}"); fi
@@ -45,7 +64,9 @@ get() { curl --silent --show-error --fail --noproxy '*' --max-time 4 --output /d
 try() {
   case $1 in
   http://* | https://*) get "$1" ;;
-  kubernetes:*) get --insecure "${credentials[@]}" "https://${1#*:}/readyz" ;;
+  kubernetes:127.0.0.1:*) get --insecure "${credentials[@]}" "https://${1#*:}/readyz" ;;
+  # Every account may ask for /livez, which fails without etcd. The kubelet replaces the token, so it is read each time.
+  kubernetes:*) get --cacert "$account/ca.crt" --header @- "https://${1#*:}/livez" <<< "Authorization: Bearer $(< "$account/token")" ;;
   *:*) timeout 4 bash -c ': > "/dev/tcp/$1/$2"' bash "${1%:*}" "${1##*:}" ;;
   *) timeout 4 getent --service dns ahosts "$1" > /dev/null || { status=$?; [ $status != 2 ] || echo "no address found"; return $status; } ;;
   esac
@@ -59,6 +80,8 @@ while [ -e "$files" ] && [ "$left" != 0 ] && echo; do
     error=$(try "$2" 2>&1) || status=$? error=${error:-no answer}
     # With such a status, the program did not start, or was killed.
     [ "$status" -lt 125 ] || exit
+    # A pod that has ended has lost its files and its network.
+    [ "$status" = 0 ] || [ -e "$files" ] || exit
     echo "$(((${EPOCHREALTIME/./} - started) / 1000)) $error"
   } &
   if [ -n "$left" ]; then left=$((left - 1)); else sleep 0.25; fi

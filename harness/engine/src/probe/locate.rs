@@ -9,9 +9,9 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-use super::{ANSWER_TIMEOUT, NoAnswer, machine, within};
+use super::answer::ask;
+use super::machine;
 use crate::model::{Doubt, Obstacle, Selector, Topology};
-use crate::process::slowness;
 
 /// A pod that is running, and is not being deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,12 +115,6 @@ fn machine_of(
         [pod] => Some(pod.machine.clone()),
         _ => None,
     }
-}
-
-async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Doubt> {
-    within(ANSWER_TIMEOUT * slowness(), "answer from the API", request)
-        .await
-        .map_err(NoAnswer::doubt)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The observers: they watch the cluster in the background and record its changes as events.
 
 mod answer;
+mod apps;
 mod audit;
 mod certificates;
 mod etcd;
@@ -8,6 +9,7 @@ mod grpc;
 mod hash;
 mod load;
 pub(crate) mod locate;
+pub(crate) mod object;
 pub(crate) mod pod;
 mod poll;
 mod readyz;
@@ -25,7 +27,6 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use kube::Client;
-use quorate_connector::ReusedConnection;
 use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Interval, MissedTickBehavior};
@@ -40,6 +41,7 @@ use crate::model::{App, MachineName, Role, Topology};
 use crate::process::{ProcessError, slowness};
 use crate::record::Recorder;
 pub(crate) use answer::{NoAnswer, chain, within};
+use apps::AppClients;
 use certificates::ServerCertificates;
 use etcd::{Member, Poller};
 use readyz::ApiServer;
@@ -105,6 +107,7 @@ impl ObserverContext {
             if let Ok(session) = fleet.ssh(machine) {
                 let script = session
                     .script(script, args)
+                    .label(format!("an observer on {machine}"))
                     .deadline(Duration::MAX)
                     .on_line(on_line.clone());
                 if let Err(error) = script.run_async(&self.cancel).await
@@ -124,6 +127,7 @@ impl ObserverContext {
 /// The observers of a cluster. They end when this value is stopped or dropped.
 pub(crate) struct Observers {
     tasks: JoinSet<()>,
+    apps: AppClients,
     /// The writer and the watch of its writes, until they are stopped.
     writing: Mutex<Option<Writing>>,
     writes: Writes,
@@ -149,6 +153,8 @@ pub(crate) struct Subjects<'a> {
     pub(crate) apps: BTreeSet<&'a App>,
     /// Whether to watch objects outside the `default` namespace.
     pub(crate) all_namespaces: bool,
+    /// Whether to watch the Leases of applications.
+    pub(crate) leases: bool,
     /// Whether to watch for restarts of the control plane.
     pub(crate) restarts: bool,
     /// How many writes per second keep the cluster busy.
@@ -173,6 +179,9 @@ impl Observers {
         let mut tasks = JoinSet::new();
         let balancer = access.through_balancer().await?;
         watch::start(&mut tasks, &balancer, subjects.all_namespaces, &context);
+        if subjects.leases {
+            tasks.spawn(watch::other_leases(balancer.clone(), context.clone()));
+        }
         let certificates = ServerCertificates::default();
         let connector = access.balancer_connector().await?;
         let api = Endpoint::Api {
@@ -188,39 +197,9 @@ impl Observers {
             .collect();
         let mut apps: BTreeSet<&App> = subjects.apps.into_iter().chain(&workers).collect();
         apps.insert(&App::ReusedConnection);
+        let clients = AppClients::new(connector, balancer.clone(), context.clone());
         for app in apps {
-            let name = app.to_string();
-            let address = address(app, topology);
-            let fleet = Arc::clone(fleet);
-            let context = context.clone();
-            let endpoint = match app {
-                App::FromPod(_, machine) => {
-                    tasks.spawn(pod::sample(name, address, machine.clone(), fleet, context));
-                    continue;
-                }
-                App::ApiFromPod(machine) => {
-                    tasks.spawn(pod::sample_api(
-                        name,
-                        balancer.clone(),
-                        machine.clone(),
-                        fleet,
-                        context,
-                    ));
-                    continue;
-                }
-                App::ApiFromWorker(machine) => {
-                    let address = format!("kubernetes:127.0.0.1:{}", topology.api_port());
-                    tasks.spawn(pod::sample(name, address, machine.clone(), fleet, context));
-                    continue;
-                }
-                // They start when the workload is ready.
-                App::Client(..) => continue,
-                App::ReusedConnection => Endpoint::Reused(ReusedConnection::new(connector.clone())),
-                App::Http(_) => Endpoint::http(&address)?,
-                App::Tcp(_) => Endpoint::Tcp(address),
-                App::Lookup(_) => Endpoint::Lookup(address),
-            };
-            tasks.spawn(requests::sample(Some(name), endpoint, context));
+            clients.start(app, topology, fleet)?;
         }
         if let Some(address) = topology.virtual_address() {
             for machine in topology.address_candidates() {
@@ -284,6 +263,7 @@ impl Observers {
         let writing = Writing::start(access, &writes, &context).await?;
         Ok(Self {
             tasks,
+            apps: clients,
             writing: Mutex::new(Some(writing)),
             writes,
             load,
@@ -297,6 +277,16 @@ impl Observers {
     /// Makes every observer report the current state again, even if nothing has changed.
     pub(crate) fn refresh(&self) {
         self.refresh.send_modify(|count| *count += 1);
+    }
+
+    /// Starts the client of an application, unless it runs already.
+    pub(crate) fn use_app(
+        &self,
+        app: &App,
+        topology: &Topology,
+        fleet: &Arc<Fleet>,
+    ) -> Result<(), AccessError> {
+        self.apps.start(app, topology, fleet)
     }
 
     /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given
@@ -361,26 +351,13 @@ impl Observers {
         while let Some(ended) = self.tasks.join_next().await {
             ended?;
         }
+        self.apps.join().await?;
         self.settle().await?;
         match self.load {
             Some(load) => load.await.map(Some),
             None => Ok(None),
         }
     }
-}
-
-/// The address of an application. The name of a machine in it stands for its IP address.
-fn address(app: &App, topology: &Topology) -> String {
-    let address = app.address();
-    let host = app.host();
-    let machine = topology
-        .machines
-        .values()
-        .find(|machine| machine.name.as_str() == host);
-    machine.map_or_else(
-        || address.to_owned(),
-        |machine| address.replacen(&host, &machine.ip.to_string(), 1),
-    )
 }
 
 impl Writing {

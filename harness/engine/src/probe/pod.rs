@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Service;
 use kube::{Api, Client};
@@ -9,46 +10,84 @@ use kube::{Api, Client};
 use crate::check::{Doubt, Obstacle};
 use crate::event::What;
 use crate::machine::Fleet;
-use crate::model::MachineName;
-use crate::process::ProcessError;
+use crate::model::{App, MachineName};
+use crate::process::{Command, ProcessError};
 
 use super::{ObserverContext, RESTART};
 
 pub(crate) const SCRIPT: &str = include_str!("from-pod.sh");
+/// The client that keeps its connection open.
+const REUSED: &str = include_str!("reused.pl");
 /// The error of a script starts with this if the machine has no suitable pod.
 const NO_POD: &str = "no pod";
 
 /// Uses the application at `address` until cancelled.
 pub(super) async fn sample(
-    app: String,
+    app: App,
     address: String,
     machine: MachineName,
     fleet: Arc<Fleet>,
     context: ObserverContext,
 ) {
-    let recorder = context.recorder.clone();
-    let client = app.clone();
-    let record = move |line: &str| {
-        let Some((latency_ms, error)) = attempt(line) else {
-            return;
-        };
-        let error = Some(error.to_owned()).filter(|error| !error.is_empty());
-        recorder.record(What::AppSample {
-            app: app.clone(),
-            ok: error.is_none(),
-            latency_ms,
-            error,
-        });
-    };
+    let record = context.record_attempts(&app);
     let unsent = |error| {
         context.recorder.record(What::Unsent {
-            client: client.clone(),
+            client: app.to_string(),
             doubt: doubt(&machine, &error),
         });
     };
+    let client = if app.is_reused() { REUSED } else { "" };
     context
-        .keep_running(SCRIPT, &[&address], &machine, &fleet, record, unsent)
+        .keep_running(
+            SCRIPT,
+            &[&address, "", client],
+            &machine,
+            &fleet,
+            record,
+            unsent,
+        )
         .await;
+}
+
+/// Runs the client for a reused connection on this host instead of in a pod, until cancelled.
+pub(super) async fn sample_here(app: App, address: String, context: ObserverContext) {
+    while !context.cancel.is_cancelled() {
+        let client = Command::new("perl")
+            .args(["-e", REUSED, &address])
+            .label("reused.pl")
+            .deadline(Duration::MAX)
+            .on_line(context.record_attempts(&app));
+        if let Err(error) = client.run_async(&context.cancel).await
+            && !error.is_cancelled()
+        {
+            context.recorder.record(What::Unsent {
+                client: app.to_string(),
+                doubt: Doubt::new(Obstacle::Quorate, error.to_string()),
+            });
+        }
+        let pause = tokio::time::sleep(RESTART);
+        context.cancel.run_until_cancelled(pause).await;
+    }
+}
+
+impl ObserverContext {
+    /// A function that records each line of a script as an attempt to use an application.
+    fn record_attempts(&self, app: &App) -> impl Fn(&str) + Clone + Send + Sync + use<> {
+        let recorder = self.recorder.clone();
+        let app = app.to_string();
+        move |line| {
+            let Some((latency_ms, error)) = attempt(line) else {
+                return;
+            };
+            let error = Some(error.to_owned()).filter(|error| !error.is_empty());
+            recorder.record(What::AppSample {
+                app: app.clone(),
+                ok: error.is_none(),
+                latency_ms,
+                error,
+            });
+        }
+    }
 }
 
 /// Why a script could not send requests from a pod. That says nothing about what the requests are
@@ -73,7 +112,7 @@ pub(crate) fn doubt(machine: &MachineName, error: &ProcessError) -> Doubt {
 /// Uses the API through the Service `kubernetes` until cancelled. Like the clients in pods, it does
 /// not need DNS for that.
 pub(super) async fn sample_api(
-    app: String,
+    app: App,
     client: Client,
     machine: MachineName,
     fleet: Arc<Fleet>,

@@ -17,11 +17,14 @@ use tokio::time::Instant;
 use super::answer::chain;
 use super::{ObserverContext, REPEAT};
 use crate::check::Replicated;
-use crate::event::names::{COMPONENT_LEASES, DAEMON_SETS, LEASES, NODES, PODS};
+use crate::event::names::{COMPONENT_LEASES, DAEMON_SETS, LEASES, NODES, OTHER_LEASES, PODS};
 use crate::event::{self, Ready, What};
+use crate::model::Service;
 use crate::process::slowness;
 use crate::record::Recorder;
 
+/// The Leases that have their own watch.
+const COMPONENTS: [Service; 2] = [Service::KubeScheduler, Service::KubeControllerManager];
 /// The pause before a disconnected watch starts again.
 const PAUSE: Duration = Duration::from_millis(200);
 /// A watch that has delivered nothing for this long may be dead, so it starts again.
@@ -66,6 +69,11 @@ pub(super) fn start(
         pod,
         context.clone(),
     ));
+}
+
+/// Watches the Leases in all namespaces until cancelled.
+pub(super) async fn other_leases(client: Client, context: ObserverContext) {
+    watch(OTHER_LEASES, Api::all(client), other_lease, context).await;
 }
 
 fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
@@ -268,6 +276,32 @@ fn component_lease(lease: &Lease, deleted: bool) -> Option<What> {
         transitions: spec.lease_transitions.unwrap_or_default(),
         acquired: spec.acquire_time.as_ref().map(|time| time.0),
     })
+}
+
+fn other_lease(lease: &Lease, deleted: bool) -> Option<What> {
+    let name = key(lease);
+    let is_component = COMPONENTS
+        .iter()
+        .any(|it| name == format!("kube-system/{it}"));
+    let elects_nobody = name.starts_with("kube-node-lease/")
+        || lease
+            .labels()
+            .contains_key("apiserver.kubernetes.io/identity");
+    let holder = lease.spec.as_ref()?.holder_identity.as_deref();
+    let holder = holder.filter(|holder| !deleted && !holder.is_empty());
+    (!is_component && !elects_nobody).then(|| What::Lease {
+        lease: name,
+        holder: holder.map(|holder| without_uuid(holder).to_owned()),
+    })
+}
+
+/// A program that restarts in the same pod gets another UUID. Its Lease has not moved.
+fn without_uuid(identity: &str) -> &str {
+    let is_uuid = |id: &str| id.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+    match identity.rsplit_once('_') {
+        Some((host, id)) if is_uuid(id) => host,
+        _ => identity,
+    }
 }
 
 fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<What> {

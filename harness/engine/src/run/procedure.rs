@@ -60,31 +60,11 @@ async fn run_on(
     machine: Option<&MachineName>,
     cancel: &CancellationToken,
 ) -> Result<()> {
-    let text = shell_text(procedure);
-    let title = procedure.title();
-    let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
-    let (command, log) = match machine {
-        None => {
-            let shell = bash(&text, folder, &variables(testbed)?).label(title);
-            (shell, format!("logs/{name}.log"))
-        }
-        Some(machine) => {
-            let mut script = testbed.exports(machine);
-            script += &format!(
-                "{}{text}",
-                script_function(folder, &procedure.command).map_err(broken)?
-            );
-            let command = testbed
-                .fleet
-                .ssh(machine)
-                .map_err(broken)?
-                .script(&script, &[]);
-            (
-                command.label(format!("{title} on {machine}")),
-                format!("logs/{name}-{machine}.log"),
-            )
-        }
+    let log = match machine {
+        None => format!("logs/{name}.log"),
+        Some(machine) => format!("logs/{name}-{machine}.log"),
     };
+    let command = shell(testbed, procedure, machine)?;
     testbed
         .recorder
         .log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
@@ -92,6 +72,35 @@ async fn run_on(
         .log(testbed.folder.path().join(log))
         .deadline(testbed.fleet.timeout(procedure.within));
     judge(procedure, command.run_async(cancel).await.map(drop))
+}
+
+/// The shell that runs a procedure on a machine or on this host.
+fn shell(testbed: &Testbed, procedure: &Procedure, on: Option<&MachineName>) -> Result<Command> {
+    let text = shell_text(procedure);
+    let title = procedure.title();
+    let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
+    let Some(machine) = on else {
+        return Ok(bash(&text, folder, &variables(testbed)?).label(title));
+    };
+    let function = script_function(folder, &procedure.command).map_err(broken)?;
+    let script = format!("{}{function}{text}", testbed.exports(machine));
+    let session = testbed.fleet.ssh(machine).map_err(broken)?;
+    Ok(session
+        .script(&script, &[])
+        .label(format!("{title} on {machine}")))
+}
+
+/// The shell for the commands of a check, which run as those of a `run` step.
+pub(super) fn strict(
+    testbed: &Testbed,
+    command: &str,
+    on: Option<&MachineName>,
+) -> Result<Command> {
+    let procedure = Procedure {
+        command: command.to_owned(),
+        ..Procedure::default()
+    };
+    shell(testbed, &procedure, on)
 }
 
 /// Bash commands for this host that stop at the first error, and have the variables of a procedure.

@@ -17,7 +17,7 @@ use crate::engine::{Inspection, World};
 use crate::fault::{Ended, FaultError, Verb};
 use crate::history::History;
 use crate::machine::capability::Capability;
-use crate::model::{MachineName, Selector};
+use crate::model::{App, MachineName, Selector};
 use crate::probe::locate::{self, Holder, RunningPod};
 use crate::probe::{self, Observers};
 use crate::problem::Problem;
@@ -44,6 +44,15 @@ impl RealWorld<'_> {
 impl World for RealWorld<'_> {
     fn refresh(&self) {
         self.observers.refresh();
+    }
+
+    fn use_app(&self, app: &App) -> Result<()> {
+        let Testbed {
+            scenario, fleet, ..
+        } = self.testbed;
+        self.observers
+            .use_app(app, &scenario.topology, fleet)
+            .map_err(broken)
     }
 
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
@@ -116,6 +125,9 @@ impl World for RealWorld<'_> {
                 access,
                 observers: self.observers,
                 applications: self.applications(),
+                shell: &|command, on| {
+                    procedure::strict(self.testbed, command, on).map_err(|failure| failure.reason())
+                },
                 history,
                 cancel,
             })

@@ -32,7 +32,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::check::{Always, Check, DnsResolves, Invariant};
+use crate::check::{Always, Check, DnsResolves, HolderChanged, Invariant};
 use crate::client::ClientSpec;
 use crate::fault::VerbExt;
 use crate::fault::{Fault, OwnFault};
@@ -204,12 +204,15 @@ impl Scenario {
                 .any(|app| matches!(app, App::FromPod(..)) && is_name(&app.host()))
     }
 
-    /// The applications that must keep working, without duplicates.
+    /// The applications that limits and checks are about, without duplicates.
     pub fn apps(&self) -> BTreeSet<&App> {
-        self.always
-            .iter()
-            .filter_map(|always| always.invariant.app())
-            .collect()
+        let checked = self.checks().filter_map(|(_, check)| check.spec().app);
+        self.limited_apps().chain(checked).collect()
+    }
+
+    /// The applications that limits are about. Their clients start with the observers.
+    pub(crate) fn limited_apps(&self) -> impl Iterator<Item = &App> {
+        self.always.iter().filter_map(|it| it.invariant.app())
     }
 
     /// Whether a step may run a command of the user's, or upgrades Kubernetes.
@@ -225,8 +228,10 @@ impl Scenario {
     pub(crate) fn subjects(&self) -> Subjects<'_> {
         Subjects {
             topology: &self.topology,
-            apps: self.apps(),
+            apps: self.limited_apps().collect(),
             all_namespaces: self.needs_all_namespaces(),
+            leases: self.test.is_some()
+                || self.checks().any(|(_, check)| check.is::<HolderChanged>()),
             restarts: self.has_procedure(),
             writes: self.load.writes,
         }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::fault::Fault;
 use crate::model::{KubernetesVersion, Target};
-use crate::syntax::command::{self, Runs};
+use crate::syntax::command::{self, HOST, Runs};
 use crate::syntax::table::Fields;
 use crate::syntax::{
     Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, duration, target,
@@ -64,16 +64,9 @@ static SNAPSHOTS: Words<Snapshot> = Words {
 impl Procedure {
     /// The first line of the command after `#!` and `set`. If that is a comment, its text.
     pub fn title(&self) -> &str {
-        let is_title = |line: &&str| {
-            !line.starts_with("#!") && (!line.starts_with("set -") || line.contains(';'))
-        };
-        let line = self.command.lines().find(is_title).unwrap_or_default();
-        line.strip_prefix("# ").unwrap_or(line)
+        command::title(&self.command)
     }
 }
-
-/// The value of `on` for this host.
-const HOST: &str = "host";
 
 pub(super) static PROCEDURE: Table = Table {
     what: "`run`",

@@ -151,6 +151,14 @@ fn combinations() -> Vec<Json> {
         assert_valid(&invariant);
         all.push(json!(invariant));
     }
+    for traffic in [Traffic::http("http://master1/"), Traffic::tcp("master1:80")] {
+        let traffic = traffic.in_pod_on("worker1").over_reused_connection();
+        let invariant = Invariant::error_share_below(traffic.clone(), 0.5);
+        assert_valid(&invariant);
+        let check = Check::answered(traffic);
+        assert_valid(&check);
+        all.extend([json!(invariant), json!(check)]);
+    }
     all
 }
 

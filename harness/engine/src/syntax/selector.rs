@@ -24,7 +24,7 @@ pub(crate) fn parse(text: &str, place: &Place, problems: &mut Problems) -> Optio
     })
 }
 
-fn is_selector(labels: &str) -> bool {
+pub(crate) fn is_selector(labels: &str) -> bool {
     let mut is_in_set = false;
     let separates = |letter| {
         is_in_set = letter == '(' || is_in_set && letter != ')';

@@ -12,7 +12,7 @@ always:
   - http: { url: "http://master1:30081/", error-share-below: 1 }
 steps:
   - expect: { writes: gone, within: 10s }
-  - expect: { lease: etcd, is: moved, within: 10s }
+  - expect: { lease: kube-schedulr, is: moved, within: 10s }
   - expect: { lease: kube-scheduler, is: lost, within: 10s }
   - expect: { pods: connected, within: 10s }
   - expect: { pods: connected, of: sh-cgi, port: 70000, within: 10s }

@@ -612,6 +612,13 @@ pub enum What {
         /// When it was acquired, by the holder's clock.
         acquired: Option<Timestamp>,
     },
+    /// Any other Lease has a new holder.
+    Lease {
+        /// The name of the Lease: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+        lease: String,
+        /// The holder's identity, without the random id of its process; none if nobody holds it.
+        holder: Option<String>,
+    },
     /// Whether a machine has the virtual address of the API.
     VirtualAddress {
         /// The name of the machine.

@@ -6,6 +6,8 @@ pub const NODES: &str = "nodes";
 pub const LEASES: &str = "node leases";
 /// The watch of the leases of the controller manager and the scheduler.
 pub const COMPONENT_LEASES: &str = "component leases";
+/// The watch of all other Leases.
+pub const OTHER_LEASES: &str = "other leases";
 /// The watch of DaemonSets.
 pub const DAEMON_SETS: &str = "daemonsets";
 /// The watch of pods.

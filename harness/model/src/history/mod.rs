@@ -72,6 +72,8 @@ pub struct History {
     /// Earlier and current values of `leaders`, each with the host's time from which it was valid,
     /// oldest first.
     leaders_since: Vec<(Timestamp, BTreeMap<String, String>)>,
+    /// The holders of each other Lease, with the host's time at which each was seen, oldest first.
+    holders: BTreeMap<String, Vec<(Timestamp, Option<String>)>>,
     /// Whether each machine has the virtual address of the API.
     pub addressed: BTreeMap<String, Seen<bool>>,
     /// Each time that a machine got this address: when, in seconds since the run started, and the
@@ -190,6 +192,8 @@ pub struct LastFault {
     pub step: Option<usize>,
     /// What the step did.
     pub verb: Verb,
+    /// When it began, by the host's clock.
+    pub begun: Timestamp,
     /// Who held the lease of each control plane component when it began.
     pub leaders: BTreeMap<String, String>,
 }
@@ -230,6 +234,13 @@ impl History {
             None => &self.chosen,
             Some(name) => self.named_choices.get(name).map_or(&[], Vec::as_slice),
         }
+    }
+
+    /// Who held a Lease at this time of the host's clock.
+    pub fn holder(&self, lease: &str, at: Timestamp) -> Option<&str> {
+        let holders = self.holders.get(lease)?;
+        let (_, holder) = holders.iter().rfind(|(since, _)| *since <= at)?;
+        holder.as_deref()
     }
 
     /// The state of a machine, if it was seen to be off or paused.
@@ -393,6 +404,10 @@ impl History {
             What::ComponentLease {
                 component, machine, ..
             } => self.leader(event.wall, component, machine.as_deref()),
+            What::Lease { lease, holder } => {
+                let holders = self.holders.entry(lease.clone()).or_default();
+                holders.push((event.wall, holder.clone()));
+            }
             What::VirtualAddress { machine, held } => {
                 self.addressed
                     .insert(machine.clone(), Seen::new(event.at, held));
@@ -575,6 +590,7 @@ impl History {
             self.last_fault = Some(LastFault {
                 step: *step,
                 verb: verb.clone(),
+                begun: *begun,
                 leaders,
             });
         }

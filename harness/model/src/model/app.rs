@@ -15,6 +15,8 @@ pub enum App {
     Tcp(String),
     /// Looks up the addresses of a name.
     Lookup(String),
+    /// Uses HTTP or TCP over one connection, until that ends.
+    Reused(Box<App>),
     /// Asks the API through the balancer, always over the same connection.
     ReusedConnection,
     /// Asks the API through the Service `kubernetes`, from a pod on this machine.
@@ -46,13 +48,22 @@ impl App {
             .map(|(_, machine)| machine)
     }
 
+    /// Whether its requests share a connection.
+    pub fn is_reused(&self) -> bool {
+        match self {
+            Self::Reused(_) | Self::ReusedConnection => true,
+            Self::FromPod(app, _) => app.is_reused(),
+            _ => false,
+        }
+    }
+
     /// The URL, `HOST:PORT` or name. Empty for the API, and for clients that write.
     pub fn address(&self) -> &str {
         match self {
             Self::Http(address) | Self::Tcp(address) | Self::Lookup(address) => address,
             Self::ReusedConnection | Self::ApiFromPod(_) | Self::ApiFromWorker(_) => "",
             Self::Client(..) => "",
-            Self::FromPod(app, _) => app.address(),
+            Self::Reused(app) | Self::FromPod(app, _) => app.address(),
         }
     }
 }
@@ -62,6 +73,7 @@ impl fmt::Display for App {
         match self {
             Self::Http(address) | Self::Tcp(address) => f.pad(address),
             Self::Lookup(name) => write!(f, "the lookup of {name}"),
+            Self::Reused(app) => write!(f, "{app} over a reused connection"),
             Self::ReusedConnection => f.write_str("the API over a reused connection"),
             Self::ApiFromPod(machine) => write!(f, "the API from a pod on {machine}"),
             Self::ApiFromWorker(machine) => write!(f, "the API through the balancer on {machine}"),

@@ -222,6 +222,12 @@ impl Describer {
                 format!("{component} on {machine} is the leader")
             }
             What::ComponentLease { component, .. } => format!("{component} has no leader"),
+            What::Lease { lease, holder } => {
+                format!(
+                    "{} holds the Lease {lease}",
+                    holder.as_deref().unwrap_or("nobody")
+                )
+            }
             What::Etcd(etcd) => self.describe_etcd(etcd),
             What::EtcdHash(hash) => describe_hash(hash)?,
             What::Readyz(server) => describe_api_server(server),

@@ -1,6 +1,7 @@
 //! Tests of verdicts, without machines: the text of a scenario and a timeline of troubles go in,
 //! and the report comes out. The clock is paused, so minutes pass in milliseconds.
 
+mod applications;
 mod attacks;
 mod clients;
 mod known_failures;

@@ -33,6 +33,7 @@ fn spellings(field: &Field) -> Vec<String> {
     let schema = (field.schema)();
     let words = schema["enum"]
         .as_array()
+        .or(schema["examples"].as_array())
         .into_iter()
         .flatten()
         .filter_map(|word| word.as_str());

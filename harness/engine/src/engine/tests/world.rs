@@ -2,6 +2,7 @@
 //! timeline happen.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::ops::Range;
 use std::time::Duration;
@@ -106,6 +107,8 @@ pub(super) struct Script<'a> {
     faults: RefCell<ActiveFaults<MachineName>>,
     /// When each fault was injected, and when each machine booted.
     steps: RefCell<Vec<(MachineName, Verb, f64)>>,
+    /// The applications that have a client.
+    apps: RefCell<BTreeSet<&'a App>>,
     is_refreshed: Cell<bool>,
     is_writing: Cell<bool>,
     acknowledged: Cell<usize>,
@@ -127,6 +130,7 @@ impl<'a> Script<'a> {
             begun: Cell::default(),
             faults: RefCell::default(),
             steps: RefCell::default(),
+            apps: RefCell::new(scenario.limited_apps().collect()),
             is_refreshed: Cell::new(true),
             is_writing: Cell::new(true),
             acknowledged: Cell::default(),
@@ -220,10 +224,10 @@ impl<'a> Script<'a> {
     fn send(&self, tick: usize, waiting: &mut Vec<(Client<'a>, f64, usize)>) {
         let now = self.recorder.now();
         let apps = self
-            .scenario
-            .always
-            .iter()
-            .filter_map(|always| always.invariant.app())
+            .apps
+            .borrow()
+            .clone()
+            .into_iter()
             .filter(|app| !matches!(app, App::Client(..)))
             .chain(self.clients)
             .map(Client::App);
@@ -488,6 +492,7 @@ impl<'a> Script<'a> {
             names::NODES,
             names::LEASES,
             names::COMPONENT_LEASES,
+            names::OTHER_LEASES,
             names::DAEMON_SETS,
             names::PODS,
         ];
@@ -574,7 +579,16 @@ impl<'a> Script<'a> {
                 acquired: None,
             }
         });
-        each.into()
+        let own = What::Lease {
+            lease: "operators/my-lease".to_owned(),
+            holder: self.lease_holder().map(ToString::to_string),
+        };
+        each.into_iter().chain([own]).collect()
+    }
+
+    /// The first worker that runs holds the Lease of an operator.
+    fn lease_holder(&self) -> Option<&MachineName> {
+        self.workers().find(|worker| !self.is_off(worker))
     }
 
     /// `sh-cgi` runs on each master. All other workloads have four pods on the workers.
@@ -671,6 +685,15 @@ fn script_error() -> Doubt {
 impl World for Script<'_> {
     fn refresh(&self) {
         self.is_refreshed.set(true);
+    }
+
+    fn use_app(&self, app: &App) -> Result<()> {
+        if !self.apps.borrow().contains(app) {
+            self.apps
+                .borrow_mut()
+                .insert(Box::leak(Box::new(app.clone())));
+        }
+        Ok(())
     }
 
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
@@ -803,10 +826,8 @@ impl World for Script<'_> {
         Ok(pods.collect())
     }
 
-    /// The first worker that runs holds every Lease.
     async fn holder(&self, _: &str) -> Result<Holder, Doubt> {
-        let worker = self.workers().find(|worker| !self.is_off(worker));
-        let holder = worker.map(|worker| Holder {
+        let holder = self.lease_holder().map(|worker| Holder {
             identity: format!("{worker}_5c1e"),
             machine: worker.to_string(),
         });

@@ -15,6 +15,8 @@ use super::{Node, Place, Problems, Scope, Source, listed, quoted, text};
 use crate::process::{Command, ProcessError};
 use expansion::expansions;
 
+/// The value of `on` for this host.
+pub(crate) const HOST: &str = "host";
 /// The time limit for Bash to read a command.
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -85,6 +87,14 @@ pub(crate) fn decode(
         check_script(program, place, &environment, problems);
     }
     Some(command.to_owned())
+}
+
+/// The first line of a command after `#!` and `set`. If that is a comment, its text.
+pub(crate) fn title(command: &str) -> &str {
+    let is_title =
+        |line: &&str| !line.starts_with("#!") && (!line.starts_with("set -") || line.contains(';'));
+    let line = command.lines().find(is_title).unwrap_or_default();
+    line.strip_prefix("# ").unwrap_or(line)
 }
 
 /// The words of a command, roughly: quotes separate them too.
