@@ -552,6 +552,14 @@ impl Finished {
         self
     }
 
+    /// Asserts that the run has failed where its scenario says it does, and exits with 0.
+    pub fn assert_known_failure(&self) -> &Self {
+        assert_eq!(self.status.code(), Some(0), "exit code{}", self.details());
+        let verdict = self.summary().verdict;
+        assert_eq!(verdict, Verdict::Failed, "event log{}", self.details());
+        self
+    }
+
     /// Asserts that the reason contains all these texts.
     pub fn assert_reason(&self, texts: &[&str]) -> &Self {
         let reason = self.reason();

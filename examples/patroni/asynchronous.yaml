@@ -1,0 +1,17 @@
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
+name: patroni-asynchronous
+description: The replica falls behind, and the primary loses power. By default, Patroni then loses commits.
+topology: ./cluster.yaml
+workload: { apply: db.yaml, namespace: pg }
+clients:
+  db: { postgres: "postgres://app:app@db.pg.svc/app", from: master1 }
+always:
+  - writes: { of: db, none-lost: true }
+    known-failure: https://patroni.readthedocs.io/en/latest/replication_modes.html
+  - writes: { of: db, refused-absent: true, pause-below: 2m }
+steps:
+  - hold: 3s
+  - partition: { on: node-of role=replica in pg as replica, from: node-of role=primary in pg as primary }
+  - hold: 5s
+  - kill: primary
+  - expect: { writes: acknowledged, of: db, within: 2m }

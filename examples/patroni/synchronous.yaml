@@ -1,0 +1,21 @@
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
+name: patroni-synchronous
+description: The replica falls behind, and the primary loses power. With `synchronous_mode`, no commit is lost.
+topology: ./cluster.yaml
+workload: { apply: db.yaml, namespace: pg }
+clients:
+  db: { postgres: "postgres://app:app@db.pg.svc/app", from: master1 }
+always:
+  - writes: { of: db, none-lost: true, refused-absent: true, pause-below: 2m }
+steps:
+  - run:
+      command: kubectl --namespace pg exec db-0 -- patronictl edit-config --force --set synchronous_mode=true
+      within: 1m
+  - expect: { object: endpoints/db-sync, namespace: pg, has: "jsonpath={.metadata.annotations.sync_standby}", within: 1m }
+  - partition: { on: node-of role=replica in pg as replica, from: node-of role=primary in pg as primary }
+  - hold: 5s
+  - kill: primary
+  - expect: { writes: acknowledged, of: db, within: 2m }
+  - restore: replica
+  - start: primary
+  - expect: { statefulset: pg/db, pods: 2, within: 2m }
