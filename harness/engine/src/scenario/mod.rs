@@ -320,6 +320,7 @@ impl Step {
 
 /// What a step does.
 #[derive(Debug, Clone)]
+#[allow(clippy::large_enum_variant, reason = "a scenario has few steps")]
 pub enum Action {
     /// Waits until a check is true.
     Expect {
