@@ -38,7 +38,10 @@ impl Engine<'_> {
         let span = self.recorder.span(Phase::BringUp, "wait for the observers");
         let since = self.recorder.now();
         let track = |invariant: Invariant| {
-            let may_be_missing = invariant.check().is_none() || self.may_come_later(&invariant);
+            // A known failure that is there before the first step has not been reproduced.
+            let may_be_missing = invariant.check().is_none()
+                || self.may_come_later(&invariant)
+                || self.is_known_to_fail(&invariant);
             let tracker = if may_be_missing {
                 Tracker::once_true
             } else {
@@ -273,12 +276,9 @@ impl Engine<'_> {
             .iter()
             .map(|tracked| tracked.borrow())
             .filter(|it| it.subject.check().is_none());
-        let mut limits: Vec<_> = limits
-            .map(|tracker| (tracker.subject.clone(), tracker.since))
-            .collect();
-        // A known failure must not hide a new one.
-        limits.sort_by_key(|(limit, _)| self.is_known_to_fail(limit));
         limits
+            .map(|tracker| (tracker.subject.clone(), tracker.since))
+            .collect()
     }
 
     /// Waits until the limits have enough requests, and until an outage that is under way has ended
@@ -344,17 +344,23 @@ impl Engine<'_> {
     ) -> Result<()> {
         let history = self.monitor.history();
         self.no_breach()?;
-        let limits = self.limits();
-        for (limit, since) in &limits {
-            if let Some(violation) = limit.violation(&history, *since) {
-                return Err(self.violate(limit, violation));
+        // A known failure must not hide what is wrong with the others.
+        let (known, others): (Vec<_>, Vec<_>) = self
+            .limits()
+            .into_iter()
+            .partition(|(limit, _)| self.is_known_to_fail(limit));
+        for limits in [others, known] {
+            for (limit, since) in &limits {
+                if let Some(violation) = limit.violation(&history, *since) {
+                    return Err(self.violate(limit, violation));
+                }
             }
-        }
-        for (limit, since) in &limits {
-            let audit = audits.iter().find(|(of, _)| limit.needs_audit(*of));
-            let audited = audit.map_or(Ok(()), |(_, audited)| audited.clone());
-            let observed = audited.and_then(|()| limit.was_observed(&history, *since, stopped));
-            observed.map_err(|doubt| self.unjudged(limit, doubt))?;
+            for (limit, since) in &limits {
+                let audit = audits.iter().find(|(of, _)| limit.needs_audit(*of));
+                let audited = audit.map_or(Ok(()), |(_, audited)| audited.clone());
+                let observed = audited.and_then(|()| limit.was_observed(&history, *since, stopped));
+                observed.map_err(|doubt| self.unjudged(limit, doubt))?;
+            }
         }
         Ok(())
     }

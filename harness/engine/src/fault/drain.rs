@@ -175,7 +175,8 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<String> {
     }
     let name = pod.name_any();
     let eviction = json!({
-        "apiVersion": "policy/v1",
+        // Unlike `v1`, all supported releases accept this version for evictions.
+        "apiVersion": "policy/v1beta1",
         "kind": "Eviction",
         "metadata": { "name": name },
         "deleteOptions": { "preconditions": only(pod) },
@@ -187,7 +188,9 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<String> {
         match answer.await {
             Ok(_) => Ok(LEAVING.to_owned()),
             // A budget or a webhook says no. Missing rights are not the cluster's fault.
-            Err(kube::Error::Api(status)) if !status.message.contains("forbidden: User") => {
+            Err(kube::Error::Api(status))
+                if status.code != 401 && !status.message.contains("forbidden: User") =>
+            {
                 let causes = status.details.iter().flat_map(|details| &details.causes);
                 let causes: String = causes.map(|cause| format!(" {}", cause.message)).collect();
                 Ok(format!("cannot be evicted: {}{causes}", status.message))

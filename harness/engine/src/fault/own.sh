@@ -8,6 +8,7 @@ root=${FAKE_ROOT-} # only tests set this
 # Not in /run, which may forbid programs, and which a reboot empties.
 folder=$root/var/lib/quorate-fault-$name
 export -f static_pod_pid
+unanswered='connect to the server|connection to the server|Error from server \((Timeout|Internal|ServiceUnavailable)|etcdserver:'
 
 # Runs a command of the fault. Sets `status`, and `said` to the end of its output: run COMMAND SECONDS
 run() {
@@ -40,7 +41,6 @@ outcome() {
 verify() {
   run verify "$patience"
   # kubectl exits with 1 for every error, but an API that does not answer proves nothing.
-  local unanswered='connect to the server|connection to the server|Error from server \((Timeout|Internal|ServiceUnavailable)|etcdserver:'
   if [[ $status == 1 && $said =~ $unanswered ]]; then status=2; fi
 }
 
@@ -81,6 +81,8 @@ undo() {
   run revert "$limit"
   error=''
   [ "$status" = 0 ] || error=$(outcome revert)
+  # Without the API, a `verify` that prints nothing would seem to confirm the revert.
+  if [[ -n $error && $said =~ $unanswered ]]; then report "$1$error"; fi
   await 1 "$patience" || report "${1}after \`revert\`, $(outcome verify)${error:+; $error}"
 }
 

@@ -145,7 +145,15 @@ async fn delete(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> R
         if Instant::now() >= deadline {
             let limit = format_duration(limit);
             let reason = format!("still terminating after {limit}: {}", names(&remaining));
-            return Err(FaultError::Blocked { begun, reason });
+            let is_overdue = |pod: &Pod| {
+                let due = pod.metadata.deletion_timestamp.as_ref();
+                due.is_some_and(|due| due.0 <= Timestamp::now())
+            };
+            // The cluster is not to blame for a long grace period.
+            return Err(match remaining.iter().any(is_overdue) {
+                true => FaultError::Blocked { begun, reason },
+                false => FaultError::Other(reason),
+            });
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -64,7 +64,7 @@ async fn run_on(
         None => format!("logs/{name}.log"),
         Some(machine) => format!("logs/{name}-{machine}.log"),
     };
-    let command = shell(testbed, procedure, machine)?;
+    let command = shell(testbed, procedure, &shell_text(procedure), machine)?;
     testbed
         .recorder
         .log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
@@ -74,13 +74,17 @@ async fn run_on(
     judge(procedure, command.run_async(cancel).await.map(drop))
 }
 
-/// The shell that runs a procedure on a machine or on this host.
-fn shell(testbed: &Testbed, procedure: &Procedure, on: Option<&MachineName>) -> Result<Command> {
-    let text = shell_text(procedure);
+/// The shell that runs `text` for a procedure, on a machine or on this host.
+fn shell(
+    testbed: &Testbed,
+    procedure: &Procedure,
+    text: &str,
+    on: Option<&MachineName>,
+) -> Result<Command> {
     let title = procedure.title();
     let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
     let Some(machine) = on else {
-        return Ok(bash(&text, folder, &variables(testbed)?).label(title));
+        return Ok(bash(text, folder, &variables(testbed)?).label(title));
     };
     let function = script_function(folder, &procedure.command).map_err(broken)?;
     let script = format!("{}{function}{text}", testbed.exports(machine));
@@ -100,7 +104,8 @@ pub(super) fn strict(
         command: command.to_owned(),
         ..Procedure::default()
     };
-    shell(testbed, &procedure, on)
+    // With `pipefail`, `! a | grep -q b` would succeed whenever grep closes the pipe early.
+    shell(testbed, &procedure, &command::strict(command, false), on)
 }
 
 /// Bash commands for this host that stop at the first error, and have the variables of a procedure.

@@ -123,3 +123,10 @@ fn mistakes_are_refused_with_a_fix() {
         assert!(problems.contains(fix), "{problems}");
     }
 }
+
+#[test]
+fn a_check_that_is_false_before_the_first_step_has_reproduced_nothing() {
+    let always = format!("{{ node: master1, is: not-ready, {LINK} }}");
+    let text = format!("always: [{always}]\nsteps: [{{ hold: 1s }}]");
+    assert_result(&text, Broken, Broken);
+}
