@@ -45,7 +45,7 @@ fn written(application: &Application) -> Vec<String> {
     let name = &application.name;
     let pause = |client: &requests::App| match client.requests.longest_outage {
         pause if pause >= NOTABLE => format!("{} could not write for {}", client.name, time(pause)),
-        _ => format!("{} wrote without a pause", client.name),
+        _ => format!("{} had no pause while it ran", client.name),
     };
     let mut lines: Vec<String> = application.clients.iter().map(pause).collect();
     let splits = &application.split_brains;
@@ -72,9 +72,13 @@ fn written(application: &Application) -> Vec<String> {
                 .map(|it| it.start)
                 .fold(f64::INFINITY, f64::min);
             let end = it.losses.iter().map(|it| it.end).fold(start, f64::max);
-            let during = time(end - start);
+            let during = if it.lost > 1 {
+                format!(", made during {}", time(end - start))
+            } else {
+                String::new()
+            };
             format!(
-                "{name} has lost {} of {} acknowledged writes, made during {during}",
+                "{name} has lost {} of {} acknowledged writes{during}",
                 it.lost, it.acknowledged
             )
         }
