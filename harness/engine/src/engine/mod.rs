@@ -182,8 +182,8 @@ impl<'a> Engine<'a> {
     }
 
     /// Starts the clients of invariants, and those whose connection must be open before a fault.
-    /// Others wait for their step: if one asks for a Service too early, the cluster's DNS remembers
-    /// for 30 s that there is none.
+    /// Others wait for their step: if one looks up a Service before it exists, the cluster's DNS
+    /// caches the negative answer for 30 s.
     fn start_clients(&self, invariants: &[&Check]) -> Result<()> {
         let always = invariants.iter().filter_map(|check| check.spec().app);
         let reused = self.scenario.apps().into_iter().filter(|it| it.is_reused());
