@@ -21,6 +21,7 @@ mod clean;
 mod compare;
 mod doctor;
 mod fetch;
+mod generate;
 mod init;
 mod logs;
 mod ls;
@@ -40,6 +41,7 @@ mod which;
 /// clap cannot group subcommands.
 const HELP: &str = include_str!("help.txt");
 
+/// Test whether a highly available Kubernetes cluster survives failures
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, override_help = HELP)]
 struct Cli {
@@ -65,6 +67,7 @@ enum Command {
     Schema(schema::Args),
     Doctor(doctor::Args),
     Fetch(fetch::Args),
+    Generate(generate::Args),
     Ls(ls::Args),
     Clean(clean::Args),
 }
@@ -112,6 +115,7 @@ pub fn main() -> ExitCode {
         Command::Schema(args) => schema::run(&args),
         Command::Doctor(args) => block_on(doctor::run(args)),
         Command::Fetch(args) => block_on(fetch::run(args)),
+        Command::Generate(args) => generate::run(&args),
         Command::Ls(args) => block_on(ls::run(args)),
         Command::Clean(args) => block_on(clean::run(args)),
     };

@@ -1,0 +1,75 @@
+//! `quorate generate`: makes shell completions and manual pages from the command line's definition.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{CommandFactory, Subcommand};
+use clap_complete::Shell;
+
+use super::{Cli, Exit};
+
+/// Generate shell completions or manual pages
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    what: What,
+}
+
+#[derive(Debug, Subcommand)]
+enum What {
+    /// Print the completions for a shell
+    Completions {
+        /// Your shell
+        shell: Shell,
+    },
+    /// Write a manual page for each command
+    Manual {
+        /// The folder for the pages, such as ~/.local/share/man/man1
+        folder: PathBuf,
+    },
+}
+
+pub(crate) fn run(args: &Args) -> Exit {
+    match &args.what {
+        What::Completions { shell } => print_completions(*shell),
+        What::Manual { folder } => write_manual(folder),
+    }
+}
+
+fn print_completions(shell: Shell) -> Exit {
+    // clap_complete panics if it cannot write, for example to a closed pipe.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "quorate", &mut script);
+    super::print_text(&String::from_utf8(script)?)
+}
+
+fn write_manual(folder: &Path) -> Exit {
+    std::fs::create_dir_all(folder)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), folder))
+        .map_err(|error| format!("cannot write to {}: {error}", folder.display()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_has_a_manual_page() {
+        let folder = tempfile::tempdir().unwrap();
+        let pages = folder.path().join("man1");
+        write_manual(&pages).unwrap();
+        let overview = std::fs::read_to_string(pages.join("quorate.1")).unwrap();
+        assert!(overview.contains("survives failures"), "{overview}");
+        for command in Cli::command().get_subcommands() {
+            let page = format!("quorate-{}.1", command.get_name());
+            assert!(pages.join(&page).exists(), "{page} is missing");
+        }
+    }
+
+    #[test]
+    fn a_folder_that_cannot_be_created_is_named() {
+        let error = write_manual(Path::new("/dev/null/man1")).unwrap_err();
+        assert!(error.to_string().contains("/dev/null/man1"), "{error}");
+    }
+}
