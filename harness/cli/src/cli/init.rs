@@ -1,4 +1,6 @@
-//! `quorate init`: creates files for scenarios in the user's own repository.
+//! `quorate init`: creates scenarios and a pipeline in the user's own repository.
+//!
+//! The files of the pipeline are links to those that this project uses itself.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -12,76 +14,180 @@ use crate::scenario::Shipped;
 /// The first scenario, which ships with Quorate.
 const FIRST: &str = "kill-one-master";
 
-/// The other files, by their path in the repository.
-const FILES: &[(&str, &str)] = &[
-    (
-        "failover/scenarios/topologies/cluster.yaml",
-        include_str!("init/topology.yaml"),
-    ),
-    ("failover/README.md", include_str!("init/README.md")),
-    (
-        "failover/tests/scenarios.rs",
-        include_str!("init/scenarios.rs"),
-    ),
-    (
-        "failover/.config/nextest.toml",
-        include_str!("init/nextest.toml"),
-    ),
-    ("failover/.gitignore", include_str!("init/gitignore")),
-    (
-        ".github/workflows/failover-nightly.yml",
-        include_str!("init/nightly.yml"),
-    ),
-];
+/// Where Quorate's releases are. It is empty until there is such a place.
+const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 
 /// Set up scenarios in your own repository
 ///
-/// You get a first scenario, a topology, a Rust package with tests of its own that also runs the scenarios, and a nightly
-/// GitHub workflow. If one of the files exists, nothing is written.
+/// You get a first scenario, a topology, and a pipeline that runs your scenarios for every push
+/// and every night. If one of the files exists, nothing is written.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Folder of the repository
     #[arg(value_name = "FOLDER", default_value = ".")]
     folder: PathBuf,
-    /// Checkout of Quorate that the package depends on
+    /// Write the pipeline for this system
+    #[arg(long, value_name = "SYSTEM", default_value = "github")]
+    ci: System,
+    /// Let the pipeline install Quorate from here
     ///
-    /// Default: the one that this command was built from.
-    #[arg(long, value_name = "FOLDER")]
-    checkout: Option<PathBuf>,
+    /// This is the address of a release, or its folder as seen from the top of the repository.
+    #[arg(long, value_name = "PATH_OR_URL")]
+    from: Option<String>,
+    /// Also write tests in Rust, which use the library in this checkout of Quorate
+    #[arg(long, value_name = "CHECKOUT")]
+    rust: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum System {
+    Github,
+    Gitlab,
+}
+
+impl System {
+    /// The path of its recipe in the repository.
+    fn recipe(self) -> &'static str {
+        match self {
+            Self::Github => ".github/workflows/failover.yml",
+            Self::Gitlab => ".gitlab/failover.yml",
+        }
+    }
+}
+
+/// A path in the repository, and the text of that file.
+type File = (String, String);
+
+fn file(path: &str, text: &str) -> File {
+    (path.to_owned(), text.to_owned())
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let mut out = output::stdout();
-    for path in create_all(&args.folder, &library(args.checkout.as_deref())?)? {
-        let _ = writeln!(out, "{}", path.display());
+    let mut files = scenarios();
+    if let Some(checkout) = &args.rust {
+        files.extend(package(&library(checkout, &args.folder)?));
     }
-    let failover = args.folder.join("failover").display().to_string();
-    let enter = shlex::try_join(["cd", &failover]).unwrap_or_default();
-    let _ = writeln!(
-        out,
-        "\nNext steps:\n  {enter}\n  quorate doctor scenarios/{FIRST}.yaml\n  quorate run scenarios/{FIRST}.yaml"
-    );
+    files.extend(pipeline(args.ci, args.from.as_deref().unwrap_or_default()));
+    create_all(&args.folder, &files)?;
+    let mut out = output::stdout();
+    for (path, _) in &files {
+        let _ = writeln!(out, "{}", args.folder.join(path).display());
+    }
+    let _ = write!(out, "\n{}", next_steps(args));
     Ok(ExitCode::SUCCESS)
 }
 
-/// The folder of the crate `quorate` in a checkout.
-fn library(checkout: Option<&Path>) -> Result<PathBuf, Problem> {
-    let built_from = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let folder = checkout.unwrap_or(&built_from).join("harness/quorate");
-    folder.canonicalize().map_err(|error| {
-        Problem::new(
-            format!("cannot find the library in {}: {error}", folder.display()),
-            "clone Quorate, and name that folder with `--checkout`",
-        )
-    })
+fn next_steps(args: &Args) -> String {
+    let failover = args.folder.join("failover").display().to_string();
+    let enter = shlex::try_join(["cd", &failover]).unwrap_or_default();
+    let mut text = format!(
+        "Next steps:\n  {enter}\n  quorate doctor scenarios/{FIRST}.yaml\n  quorate run scenarios/{FIRST}.yaml\n"
+    );
+    let recipe = args.ci.recipe();
+    if args.from.is_none() && REPOSITORY.is_empty() {
+        text += &format!("\nSet QUORATE_FROM in {recipe} to the folder or address of a release.\n");
+    }
+    if args.ci == System::Gitlab {
+        text += &format!("\nAdd this line to .gitlab-ci.yml:\n  include: {recipe}\n");
+    }
+    text
 }
 
-/// Creates all files, or none if one of them exists. Returns their paths.
-fn create_all(folder: &Path, library: &Path) -> Result<Vec<PathBuf>, String> {
-    let files: Vec<(PathBuf, String)> = files(library)
-        .map(|(name, text)| (folder.join(name), text))
-        .collect();
-    for (path, _) in &files {
+fn scenarios() -> Vec<File> {
+    let first = Shipped::all().filter(|scenario| scenario.name == FIRST);
+    let first = first.map(|scenario| {
+        // The user describes the cluster in `topologies/cluster.yaml`. The spaces keep the
+        // comments aligned.
+        let text = scenario.text().replace("stacked-3", "cluster  ");
+        file(&format!("failover/scenarios/{FIRST}.yaml"), &text)
+    });
+    let others = [
+        file(
+            "failover/scenarios/topologies/cluster.yaml",
+            include_str!("init/topology.yaml"),
+        ),
+        file("failover/README.md", include_str!("init/README.md")),
+    ];
+    first.chain(others).collect()
+}
+
+/// The recipe, and in `.quorate` what it needs from a checkout of Quorate.
+fn pipeline(system: System, from: &str) -> Vec<File> {
+    let recipe = match system {
+        System::Github => {
+            include_str!("init/github.yml").replace("uses: ./\n", "uses: ./.quorate\n")
+        }
+        System::Gitlab => {
+            include_str!("init/gitlab.yml").replace("ci/pipeline", ".quorate/ci/pipeline")
+        }
+    };
+    let recipe = recipe
+        .replace("kill-master2", "failover/scenarios/*.yaml")
+        .replace("FROM: \".\"", &format!("FROM: {}", quoted(from)));
+    let mut files = vec![
+        file(system.recipe(), &recipe),
+        file(".quorate/install.sh", &installer()),
+        file(".quorate/ci/pipeline", include_str!("init/pipeline")),
+    ];
+    if system == System::Github {
+        files.push(file(".quorate/action.yml", include_str!("init/action.yml")));
+    }
+    files
+}
+
+/// `install.sh` as it is in a release: without `--from`, it installs this version of Quorate.
+fn installer() -> String {
+    include_str!("init/install.sh")
+        .replace("$(setting repository)", &format!("'{REPOSITORY}'"))
+        .replace("$(setting version)", env!("CARGO_PKG_VERSION"))
+}
+
+/// A Rust package with tests of its own, which also runs the scenarios.
+fn package(library: &Path) -> Vec<File> {
+    // Cargo would treat the folder of a `Cargo.toml` as a package.
+    let manifest =
+        include_str!("init/Cargo.toml.txt").replace("LIBRARY", &quoted(&library.to_string_lossy()));
+    let tests =
+        include_str!("../../example.rs").replace("stacked-3", "scenarios/topologies/cluster.yaml");
+    vec![
+        file("failover/Cargo.toml", &manifest),
+        file("failover/tests/failover.rs", &tests),
+        file(
+            "failover/tests/scenarios.rs",
+            include_str!("init/scenarios.rs"),
+        ),
+        file(
+            "failover/.config/nextest.toml",
+            include_str!("init/nextest.toml"),
+        ),
+        file("failover/.gitignore", include_str!("init/gitignore")),
+    ]
+}
+
+/// A JSON string, which is also valid in TOML and YAML.
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+/// The folder of the crate `quorate` in a checkout. If the checkout is in the repository, the path
+/// is relative to the package, so that it works on other hosts too.
+fn library(checkout: &Path, repository: &Path) -> Result<PathBuf, Problem> {
+    let folder = checkout.join("harness/quorate");
+    let library = folder.canonicalize().map_err(|error| {
+        Problem::new(
+            format!("cannot find the library in {}: {error}", folder.display()),
+            "clone Quorate, and name that folder with `--rust`",
+        )
+    })?;
+    let repository = repository.canonicalize().ok();
+    let inside = repository.and_then(|top| library.strip_prefix(top).ok());
+    Ok(inside.map_or_else(|| library.clone(), |path| Path::new("..").join(path)))
+}
+
+/// Creates all files, or none if one of them exists.
+fn create_all(folder: &Path, files: &[File]) -> Result<(), String> {
+    for (name, _) in files {
+        let path = folder.join(name);
         let problem = match path.parent().map_or(Ok(()), std::fs::create_dir_all) {
             Err(error) => error.to_string(),
             Ok(()) if path.exists() => "File exists".to_owned(),
@@ -97,37 +203,10 @@ fn create_all(folder: &Path, library: &Path) -> Result<Vec<PathBuf>, String> {
         )
         .into());
     }
-    for (path, text) in &files {
-        std::fs::write(path, text)
+    for (name, text) in files {
+        let path = folder.join(name);
+        std::fs::write(&path, text)
             .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     }
-    Ok(files.into_iter().map(|(path, _)| path).collect())
-}
-
-/// All files with their texts.
-fn files(library: &Path) -> impl Iterator<Item = (String, String)> {
-    let scenario = Shipped::all()
-        .filter(|scenario| scenario.name == FIRST)
-        .map(|scenario| {
-            // The user describes the cluster in `topologies/cluster.yaml`. The spaces keep the
-            // comments aligned.
-            (
-                format!("failover/scenarios/{FIRST}.yaml"),
-                scenario.text().replace("stacked-3", "cluster  "),
-            )
-        });
-    // Cargo would treat the folder of a `Cargo.toml` as a package. A JSON string is valid TOML.
-    let library = serde_json::Value::from(library.to_string_lossy()).to_string();
-    let manifest = include_str!("init/Cargo.toml.txt").replace("LIBRARY", &library);
-    let tests =
-        include_str!("../../example.rs").replace("stacked-3", "scenarios/topologies/cluster.yaml");
-    let package = [
-        ("failover/Cargo.toml".to_owned(), manifest),
-        ("failover/tests/failover.rs".to_owned(), tests),
-    ];
-    scenario.chain(package).chain(
-        FILES
-            .iter()
-            .map(|(path, text)| ((*path).to_owned(), (*text).to_owned())),
-    )
+    Ok(())
 }

@@ -1,0 +1,29 @@
+# Lints and tests Quorate's own code. failover.yml tests its release and its Action.
+name: check
+
+on:
+  push:
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: check-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: .ci/run
+      - uses: actions/upload-artifact@v7
+        if: always()
+        with:
+          name: tests
+          path: target/nextest/ci/junit.xml
+          retention-days: 30
