@@ -20,7 +20,7 @@ fn assert_fails(file: &str, reason: &[&str]) -> Finished {
 fn pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it() {
     let run = assert_fails(
         "faults/pods.yaml",
-        &["step 14", "master1 was not drained", "disruption budget db"],
+        &["step 16", "master1 was not drained", "disruption budget db"],
     );
     let faults = run.summary().faults;
     let last: Vec<&str> = faults.iter().rev().take(4).map(|it| &*it.title).collect();

@@ -25,6 +25,11 @@ const SHARE: Field = Field::optional(
     "The share of failed attempts, over the whole scenario, is smaller than this",
     share::schema,
 );
+const LATENCY: Field = Field::optional(
+    "latency-p99-below: 1s",
+    "The p99 latency of successful attempts, over the whole scenario, is lower than this",
+    duration::schema,
+);
 pub(super) const FROM: Field = Field::optional(
     "from: worker1",
     "Node to send the requests from, in a pod. While it is off, none are sent. Default: this host",
@@ -52,6 +57,7 @@ pub(super) static HTTP: Table = Table {
         ),
         BELOW,
         SHARE,
+        LATENCY,
         FROM,
         CONNECTION,
     ],
@@ -72,6 +78,7 @@ pub(super) static LOOKUP: Table = Table {
         Field::required("name: shop.example.com", "Name to look up", text_schema),
         BELOW,
         SHARE,
+        LATENCY,
         FROM,
     ],
 };
@@ -113,7 +120,7 @@ pub(super) fn decode(
         return None;
     }
     // Pods also know the names of Services.
-    let is_service = from.is_some() && host.contains(".svc");
+    let is_service = fields.get("from").is_some() && host.contains(".svc");
     let is_inside = scope.has_machine(host) || host.parse::<IpAddr>().is_ok() || is_service;
     if scope.complete && !scope.attached && !is_inside {
         let machines = listed(scope.machines.keys().map(MachineName::as_str));

@@ -632,8 +632,8 @@ impl written::Invariant {
         ))
     }
 
-    /// The p99 latency of all successful requests is lower than this. This works only for traffic
-    /// to the API.
+    /// The p99 latency of all successful requests is lower than this. This does not work for
+    /// `tcp`.
     ///
     /// YAML: `api: { connection: reused, latency-p99-below: 2s }`
     pub fn latency_p99_below(traffic: written::Traffic, limit: Duration) -> Self {

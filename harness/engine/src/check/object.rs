@@ -129,6 +129,9 @@ impl ObjectHas {
             }
         };
         let objects = kind.read(client, &self.namespace, &self.which).await?;
+        if objects.is_empty() && self.wanted == Wanted::Delete {
+            kind.require_namespace(client, &self.namespace).await?;
+        }
         Ok(self.judge_all(&objects, kind.resource.kind == "Secret"))
     }
 

@@ -15,7 +15,12 @@ take)
   shift 3
   mkdir -p "$folder"
   # The names sort by time, so the latest fault ends first.
-  { declare -f static_pod_pid; printf 'set --'; printf ' %q' "$@"; printf '\n%s\n' "$script"; } > "$folder/$(date +%s%N) $name"
+  {
+    declare -f static_pod_pid pod_pid quorate_processes quorate_oldest
+    printf 'set --'
+    printf ' %q' "$@"
+    printf '\n%s\n' "$script"
+  } > "$folder/$(date +%s%N) $name"
   if ! systemctl is-active --quiet "$unit.timer"; then
     # shellcheck disable=SC2016 # expands when the time is over
     systemd-run --quiet --collect --unit "$unit" --on-active "$seconds" --timer-property AccuracySec=1s \

@@ -198,6 +198,7 @@ mod tests {
 
     use super::*;
     use crate::fault::tools::{COMMON, EXPLAINED, GONE, REFUSED};
+    use crate::machine::ssh::with_functions;
     use crate::process::{Command, ProcessError};
     use crate::scenario::written_tests::assert_documented;
     use crate::written::Fault;
@@ -247,7 +248,7 @@ mod tests {
 
         /// The exit code of the script, and its last line.
         fn run(&self, input: &str, verb: &str) -> (i32, String) {
-            let script = format!("static_pod_pid() {{ :; }}\n{COMMON}{input}{SCRIPT}");
+            let script = with_functions(&format!("{COMMON}{input}{SCRIPT}"));
             let bash = Command::new("bash")
                 .args(["-c", &script, "bash", verb, "x", "60", "5"])
                 .env("FAKE_ROOT", self.0.path());

@@ -1,6 +1,7 @@
 //! Reads objects of any kind, by the names that kubectl has for it.
 
 use futures::future::join_all;
+use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceList};
 use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject};
@@ -90,6 +91,18 @@ impl Kind {
                 )
             }
         };
+        Err(Doubt::new(Obstacle::Quorate, reason))
+    }
+
+    /// A mistyped namespace must not prove that an object is gone either.
+    pub(crate) async fn require_namespace(&self, client: &Client, name: &str) -> Result<(), Doubt> {
+        let namespaces = Api::<Namespace>::all(client.clone());
+        if !self.is_namespaced || ask(namespaces.get_opt(name)).await?.is_some() {
+            return Ok(());
+        }
+        let reason = format!(
+            "the API has no namespace `{name}`; if it is meant to be gone, check `namespace/{name}`"
+        );
         Err(Doubt::new(Obstacle::Quorate, reason))
     }
 

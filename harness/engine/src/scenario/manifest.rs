@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::model::{Claim, Manifest, Object, Storage, StorageClass};
+use crate::model::{Claim, Manifest, Object, Request, Storage, StorageClass};
+use crate::syntax::source::Placed;
 use crate::syntax::{Node, Problems, Source, did_you_mean, quoted, yaml};
 
 /// The kinds that Kubernetes has without any extension. Each line begins with their API version.
@@ -110,7 +111,7 @@ fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
         let is_for_windows = text_at(item, &system) == Some("windows");
         let runs = hook.is_none_or(|hook| hook.contains("install")) && !is_for_windows;
         if runs && !object.is_custom() {
-            add_images(item, &mut manifest);
+            add_containers(item, &mut manifest);
             add_storage(item, &object, &mut manifest.storage);
         }
         manifest.defines.extend(definition(item, &object));
@@ -136,11 +137,11 @@ fn object(item: &Node, namespace: Option<&str>) -> Option<Object> {
     })
 }
 
-/// Adds the images of all containers in a node.
-fn add_images(node: &Node, manifest: &mut Manifest) {
+/// Adds the images and the requests of all containers in a node.
+fn add_containers(node: &Node, manifest: &mut Manifest) {
     for entry in node.entries().unwrap_or_default() {
         if !matches!(entry.key.as_str(), "containers" | "initContainers") {
-            add_images(&entry.value, manifest);
+            add_containers(&entry.value, manifest);
             continue;
         }
         for container in entry.value.items().unwrap_or_default() {
@@ -150,8 +151,21 @@ fn add_images(node: &Node, manifest: &mut Manifest) {
             };
             let image = container.get("image");
             images.extend(image.and_then(|it| Some(it.place.with(it.scalar()?.to_owned()))));
+            manifest.requests.extend(requests(container));
         }
     }
+}
+
+/// What a container requests. A limit without a request counts as one.
+fn requests(container: &Node) -> impl Iterator<Item = Placed<Request>> {
+    ["memory", "cpu"].into_iter().filter_map(|resource| {
+        let amount = |kind| node_at(container, &["resources", kind, resource]);
+        let amount = amount("requests").or(amount("limits"))?;
+        Some(amount.place.with(Request {
+            resource: resource.to_owned(),
+            amount: amount.scalar()?.to_owned(),
+        }))
+    })
 }
 
 /// Adds the volumes that an object needs or brings.

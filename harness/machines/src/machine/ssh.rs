@@ -23,8 +23,8 @@ pub(super) const UNKNOWN_HOST_KEY: &str = "Host key verification failed";
 /// Runs a command as root. Some machines log in as root and have no sudo.
 const AS_ROOT: &str = "sudo=; [ \"$(id -u)\" = 0 ] || sudo='sudo -n'; $sudo";
 
-/// The shell function `static_pod_pid`, which every script has.
-const STATIC_POD_PID: &str = include_str!("static-pod-pid.sh");
+/// The shell functions `static_pod_pid` and `pod_pid`, which every script has.
+const POD_PID: &str = include_str!("pod-pid.sh");
 
 /// How ssh knows that it talks to the right machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,7 +116,7 @@ impl Ssh {
     }
 
     /// A bash script that runs on the machine as root. Its commands have no input: they would
-    /// otherwise read the rest of the script. It can call `static_pod_pid`.
+    /// otherwise read the rest of the script. It can call `static_pod_pid` and `pod_pid`.
     pub fn script(&self, script: &str, args: &[&str]) -> Command {
         let words = ["bash", "-c", "eval \"$(cat)\" < /dev/null", "bash"]
             .into_iter()
@@ -200,8 +200,8 @@ impl Ssh {
 
 /// Defines the shared functions on the first line of a script, so that the line numbers in its
 /// errors stay the same.
-fn with_functions(script: &str) -> String {
-    let quoted = STATIC_POD_PID
+pub fn with_functions(script: &str) -> String {
+    let quoted = POD_PID
         .replace('\\', r"\\")
         .replace('\'', r"\'")
         .replace('\n', r"\n");

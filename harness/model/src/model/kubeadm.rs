@@ -159,6 +159,18 @@ pub fn quantity(text: &str, all: f64) -> Option<f64> {
     Some(number.parse::<f64>().ok()? * unit)
 }
 
+/// Whether an amount of `memory` or `cpu` is more than a machine has, which has this many bytes and
+/// CPUs.
+#[allow(clippy::cast_precision_loss, reason = "the limit is a rough one")]
+pub fn exceeds(resource: &str, amount: &str, memory: u64, cpus: u32) -> bool {
+    let amount = quantity(amount, 0.0).unwrap_or_default();
+    match resource {
+        "memory" => amount > memory as f64,
+        "cpu" => amount > f64::from(cpus),
+        _ => false,
+    }
+}
+
 /// Puts one of kubeadm's documents over another. Mappings are merged by key, and lists of
 /// arguments by name. All other values are replaced.
 pub fn merge_documents(base: &mut Json, over: &Json) {

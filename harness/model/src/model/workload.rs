@@ -105,10 +105,21 @@ pub struct Manifest {
     pub images: Vec<Placed<String>>,
     /// The images of containers with `imagePullPolicy: Never`.
     pub unpulled_images: Vec<Placed<String>>,
+    /// What each of their containers requests.
+    pub requests: Vec<Placed<Request>>,
     /// The volumes that they need, and those that they bring.
     pub storage: Storage,
     /// The API groups and kinds that their CustomResourceDefinitions define.
     pub defines: Vec<(String, String)>,
+}
+
+/// An amount of a resource that a container needs from its node.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// The resource, such as `memory`.
+    pub resource: String,
+    /// The amount, such as `2Gi`.
+    pub amount: String,
 }
 
 /// What the objects of a manifest say about volumes.
@@ -171,6 +182,7 @@ impl Manifest {
         self.companions.extend(other.companions);
         self.images.extend(other.images);
         self.unpulled_images.extend(other.unpulled_images);
+        self.requests.extend(other.requests);
         self.storage.append(other.storage);
         self.defines.extend(other.defines);
     }

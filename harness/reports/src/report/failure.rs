@@ -71,7 +71,7 @@ impl Failure {
             warnings: warnings(&symptom, from),
             machine: crashed
                 .map(|it| it.crash.machine.clone())
-                .or_else(|| machine(events, instead, &symptom.active())),
+                .or_else(|| machine(events, instead, &symptom.active(), &summary.faults)),
             logs_from: crashed
                 .map(|it| rounded(it.ended.max(0.0)))
                 .or(since)
@@ -334,8 +334,8 @@ fn warnings(symptom: &Symptom<'_>, from: f64) -> Vec<String> {
 }
 
 /// The machine whose logs probably explain the failure: one with an active fault, or else one that
-/// the message names.
-fn machine(events: &[Event], message: &str, active: &[&Fault]) -> Option<String> {
+/// the message names, or else one that had a fault.
+fn machine(events: &[Event], message: &str, active: &[&Fault], all: &[Fault]) -> Option<String> {
     let names: Vec<&str> = message
         .split(|c: char| !c.is_alphanumeric() && c != '-')
         .collect();
@@ -348,8 +348,10 @@ fn machine(events: &[Event], message: &str, active: &[&Fault]) -> Option<String>
         _ => None,
     });
     let has_fault = |machine: &str| active.iter().any(|fault| fault.machine == machine);
+    let had_fault = |machine: &str| all.iter().any(|fault| fault.machine == machine);
+    let is_named = |machine: &str| names.contains(&machine);
     logged
-        .min_by_key(|it| (!has_fault(it), !names.contains(&it.as_str()), *it))
+        .min_by_key(|it| (!has_fault(it), !is_named(it), !had_fault(it), *it))
         .cloned()
 }
 

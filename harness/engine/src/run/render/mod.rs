@@ -65,6 +65,7 @@ impl Workloads {
         preflight::refuse_conflicts(&parts)?;
         if let Some((recipe, kubernetes)) = recipe.zip(kubernetes) {
             preflight::refuse_unmet_claims(&parts)?;
+            preflight::refuse_large_requests(&parts, &scenario.topology)?;
             // Calico brings kinds of its own, and Kubernetes 1.20 has older ones.
             let has_calico = matches!(recipe.kubernetes.network_plugin, NetworkPlugin::Calico(_));
             if !has_calico && kubernetes.version.minor > 20 {

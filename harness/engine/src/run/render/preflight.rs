@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::Rendered;
-use crate::model::{Claim, ImageName, Object, STORAGE_CLASS, Storage, WorkloadSource};
+use crate::model::{
+    Claim, ImageName, Object, Request, STORAGE_CLASS, Storage, Topology, WorkloadSource, exceeds,
+};
 use crate::problem::Problem;
 use crate::scenario::manifest;
 use crate::syntax::source::Placed;
@@ -53,6 +55,30 @@ pub(super) fn refuse_conflicts(parts: &[&Rendered]) -> Result<(), Problem> {
                 ),
                 "remove `namespace` from the workload",
             ));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a container requests more than any node has.
+pub(super) fn refuse_large_requests(
+    parts: &[&Rendered],
+    topology: &Topology,
+) -> Result<(), Problem> {
+    for Rendered { part, manifest, .. } in parts {
+        for Placed { value, place } in &manifest.requests {
+            let Request { resource, amount } = value;
+            let mut nodes = topology.nodes();
+            if nodes.all(|node| exceeds(resource, amount, node.memory, node.cpus)) {
+                let place = part.locate(place);
+                return Err(Problem::new(
+                    format!(
+                        "{place}: {} requests `{resource}: {amount}`, which is more than any node has",
+                        part.name
+                    ),
+                    "request less, or give a node more `memory` or `cpus` in the topology",
+                ));
+            }
         }
     }
     Ok(())
@@ -203,6 +229,7 @@ mod tests {
 
     use super::*;
     use crate::model::WorkloadPart;
+    use crate::scenario::{LoadOptions, load_topology};
     use crate::syntax::Source;
 
     fn part(text: &str) -> Rendered {
@@ -240,6 +267,25 @@ mod tests {
         ] {
             let result = refuse_undefined_kinds(&parts);
             assert_eq!(result.is_err(), is_refused, "{result:?}");
+        }
+    }
+
+    #[test]
+    fn a_container_must_fit_on_a_node() {
+        let topology = load_topology(None, &LoadOptions::default()).unwrap();
+        for (resources, fits) in [
+            ("requests: { memory: 2Gi, cpu: 1500m }", true),
+            ("requests: { memory: 3Gi }", false),
+            ("requests: { cpu: 4 }", false),
+            ("limits: { cpu: 4 }", false),
+            ("limits: { cpu: 4 }, requests: { cpu: 1 }", true),
+        ] {
+            let pod = part(&format!(
+                "{{ apiVersion: v1, kind: Pod, metadata: {{ name: a }}, \
+                   spec: {{ containers: [{{ resources: {{ {resources} }} }}] }} }}"
+            ));
+            let result = refuse_large_requests(&[&pod], &topology);
+            assert_eq!(result.is_ok(), fits, "{resources}");
         }
     }
 

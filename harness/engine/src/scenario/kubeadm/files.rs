@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value as Json, json};
 
 use super::fields::Kind;
+use super::rule::Rule;
 use super::{Reader, address};
 use crate::model::{BroughtFile, Program, Treatment, WrittenSetting, merge_documents};
 use crate::syntax::{MapEntry, Node, Place, Value, file, list, listed, quoted, text, yaml};
@@ -51,24 +52,47 @@ pub(super) fn is_brought(program: Program, flag: &str) -> bool {
 }
 
 impl Reader<'_> {
-    /// Reads the file that a flag of a component names.
-    pub(super) fn bring(&mut self, flag: &str, value: &str, place: &Place, component: &Node) {
+    /// Reads the file that a flag of a component names, and returns the rule for the flag.
+    pub(super) fn bring(
+        &mut self,
+        flag: &str,
+        value: &str,
+        place: &Place,
+        component: &Node,
+    ) -> Rule {
         let Some(path) = host_path(Path::new(value), component) else {
             let problem = format!("no volume contains the file {}", quoted(value));
             let fix = format!(
                 "add `{{ name: {flag}, hostPath: {value}, mountPath: {value} }}` to `extraVolumes`"
             );
-            return self.refuse(place, problem, fix);
+            self.refuse(place, problem, fix);
+            return Rule::Take;
         };
-        let Some(local) = beside(place, &path).find(|local| local.is_file()) else {
-            let problem = format!("`{flag}` needs a file that is not here");
-            let fix = format!(
-                "copy {} from a master into the folder of this file, or remove the flag",
-                path.display()
-            );
-            return self.refuse(place, problem, fix);
-        };
-        let Some(mut source) = file::read_named(&local, place, "file", self.problems) else {
+        if let Some(local) = beside(place, &path).find(|local| local.is_file()) {
+            self.read_brought(flag, &local, &path, place);
+            return Rule::Take;
+        }
+        let fix = format!(
+            "copy {} from a master into the folder of this file, or remove the flag",
+            path.display()
+        );
+        // The other files change what the cluster does. This one only changes what it logs.
+        if flag == "audit-policy-file" {
+            let problem = "the audit policy is not here, so the cluster writes no audit log";
+            self.problems.warning(place, problem).fix(fix);
+            return Rule::LeaveOut("its file is not here");
+        }
+        self.refuse(
+            place,
+            format!("`{flag}` needs a file that is not here"),
+            fix,
+        );
+        Rule::Take
+    }
+
+    /// Reads a file that is at `local` on this host, and at `path` on the masters.
+    fn read_brought(&mut self, flag: &str, local: &Path, path: &Path, place: &Place) {
+        let Some(mut source) = file::read_named(local, place, "file", self.problems) else {
             return;
         };
         if flag.starts_with("encryption") || source.text.contains("EncryptionConfig") {

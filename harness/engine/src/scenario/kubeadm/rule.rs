@@ -3,8 +3,7 @@
 use ipnet::Ipv4Net;
 
 use super::address;
-use crate::model::Program;
-use crate::model::quantity;
+use crate::model::{Program, exceeds, quantity};
 
 /// What the topology says that decides about a setting.
 #[derive(Debug)]
@@ -99,12 +98,7 @@ impl Surroundings {
 
     /// Whether a pod asks for more of a resource than any node has.
     pub(super) fn lacks(&self, resource: &str, amount: &str) -> bool {
-        let amount = quantity(amount, 0.0).unwrap_or_default();
-        #[allow(clippy::cast_precision_loss, reason = "the limit is a rough one")]
-        self.nodes.iter().all(|(memory, cpus)| match resource {
-            "memory" => amount > *memory as f64,
-            "cpu" => amount > f64::from(*cpus),
-            _ => false,
-        })
+        let mut nodes = self.nodes.iter();
+        nodes.all(|(memory, cpus)| exceeds(resource, amount, *memory, *cpus))
     }
 }

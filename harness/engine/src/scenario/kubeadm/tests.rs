@@ -56,6 +56,10 @@ fn settings_that_would_break_the_cluster_or_leave_it_do_not_reach_it() {
             "left out",
         ),
         (
+            "apiServer: { extraArgs: { audit-policy-file: /etc/kubernetes/pki/a } }",
+            "left out",
+        ),
+        (
             "apiServer: { extraArgs: { tracing-config-file: /a } }",
             "left out",
         ),

@@ -151,8 +151,7 @@ impl Reader<'_> {
                 continue;
             };
             let rule = if files::is_brought(program, name) {
-                self.bring(name, value, place, parent);
-                Rule::Take
+                self.bring(name, value, place, parent)
             } else {
                 flags::rule(program, name, value, self.surroundings)
             };

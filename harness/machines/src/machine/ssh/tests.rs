@@ -96,6 +96,21 @@ fn a_static_pod_is_found_by_its_container_and_not_by_its_name() {
     }
 }
 
+#[test]
+fn any_pod_is_found_by_its_namespace_and_the_start_of_its_name() {
+    for group in GROUPS {
+        let machine = FakeMachine::with_strangers(group);
+        assert_eq!(machine.run("pod_pid db || echo none"), "none\n");
+        let uid = "11111111-89ab-cdef-0123-456789abcdef";
+        machine.container(900, 50, "default_db-0", uid, "postgres");
+        // The sandbox is older, but it is no container of the pod.
+        machine.process(800, 40, &group.replace("UID", uid), "");
+        assert_eq!(machine.run("pod_pid db"), "900\n", "{group}");
+        assert_eq!(machine.run("pod_pid default/db-0"), "900\n", "{group}");
+        assert_eq!(machine.run("pod_pid shop/db || echo none"), "none\n");
+    }
+}
+
 /// The lease of a fault saves the function like this.
 #[test]
 fn the_function_works_in_another_shell_and_for_a_node_with_another_name() {
@@ -108,7 +123,7 @@ fn the_function_works_in_another_shell_and_for_a_node_with_another_name() {
         "kube-scheduler",
     );
     assert_eq!(
-        machine.run(r#"bash -c "$(declare -f static_pod_pid); static_pod_pid kube-scheduler""#),
+        machine.run(r#"bash -c "$(declare -f); static_pod_pid kube-scheduler""#),
         "900\n"
     );
 }

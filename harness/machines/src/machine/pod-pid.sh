@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# Every script on a machine has these functions. They ignore the names of processes, which anybody can choose, and they do not ask the
+# container runtime, which may be stopped. kubelet has a folder NAMESPACE_POD_UID with the logs of each pod. Only tests set FAKE_ROOT.
+
+# Prints the main process of the container NAME in the static pod kube-system/NAME, or nothing if it does not run: static_pod_pid NAME
+static_pod_pid() {
+  local name=$1 host=${HOSTNAME%%.*} logs pod uid
+  # kubelet appends the name of the node to that of a static pod.
+  for logs in "${FAKE_ROOT-}/var/log/pods/kube-system_$name-"*; do
+    uid=${logs##*_} pod=${logs%_*}
+    # The API server gives all other pods an id with hyphens.
+    [[ $uid =~ ^[0-9a-f]+$ ]] || continue
+    # Another static pod, such as etcd-events.
+    [[ ${pod##*_} != "$name"-*-"${host,,}"?(.*) ]] || continue
+    quorate_processes "$uid" "$name/"
+  done | quorate_oldest
+}
+
+# Prints the oldest process in the pods whose names begin with NAME, and fails if there is none: pod_pid [NAMESPACE/]NAME
+pod_pid() {
+  local name=$1 logs pid
+  [[ $name == */* ]] || name=default/$name
+  pid=$(for logs in "${FAKE_ROOT-}/var/log/pods/${name/\//_}"*; do quorate_processes "${logs##*_}" ''; done | quorate_oldest)
+  if [ -z "$pid" ]; then
+    echo "no pod $name… runs on this machine" >&2
+    return 1
+  fi
+  echo "$pid"
+}
+
+# Prints the start time and the id of each process in a pod: quorate_processes UID [CONTAINER/]
+quorate_processes() {
+  local uid=$1 container=$2 group process stat fields
+  # With both cgroup drivers and versions, the control groups of a pod have its id in their path. systemd writes underscores.
+  grep -lsE "pod${uid//-/[-_]}(/|\.slice)" "${FAKE_ROOT-}"/proc/[0-9]*/cgroup | while read -r group; do
+    process=${group%/cgroup}
+    # kubelet mounts a file from this folder for the termination message. That tells a container from others in its pod.
+    grep -qsF "/$uid/containers/$container" "$process/mountinfo" || continue
+    stat=$(cat "$process/stat" 2> /dev/null) || continue
+    read -r -a fields <<< "${stat##*) }"
+    echo "${fields[19]} ${process##*/}"
+  done || true
+}
+
+# The oldest process is the main one. Probes and `kubectl exec` start others.
+quorate_oldest() { sort -n -k 1,1 -k 2,2 | sed -n '1s/.* //p'; }
