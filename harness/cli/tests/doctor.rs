@@ -38,7 +38,6 @@ impl Fake {
             "apt-get",
             "dpkg",
             "flock",
-            "gcc",
             "jq",
             "skopeo",
             "mke2fs",
@@ -60,6 +59,7 @@ impl Fake {
             "proc/cpuinfo",
             "processor\t: 0\nflags\t\t: fpu vme sse2 vmx aes\n",
         );
+        fake.file("usr/share/keyrings/debian-archive-keyring.gpg", "");
         fake.file("proc/sys/kernel/osrelease", "6.1.0-38-amd64\n");
         fake
     }
@@ -256,7 +256,7 @@ async fn doctor_finds_what_virtualbox_needs() {
         ("build tools", Status::Limited, "qemu-utils", &|fake| {
             fake.remove("bin/qemu-img");
         }),
-        ("vagrant", missing, "apt-get install", &|fake| {
+        ("vagrant", missing, "quorate setup", &|fake| {
             fake.remove("bin/vagrant");
         }),
         ("ssh", missing, "openssh-client", &|fake| {

@@ -86,12 +86,17 @@ impl Command {
         }
     }
 
-    /// A program that needs root. Other users run it with `sudo`, without a password.
+    /// A program that needs root. Other users run it through Docker, or else with `sudo`,
+    /// which must not need a password. It gets no input.
     pub(crate) fn as_root(program: impl AsRef<OsStr>) -> Self {
         if rustix::process::geteuid().is_root() {
             Self::new(program)
         } else {
-            Self::new("sudo").arg("-n").arg(program)
+            let script = include_str!("process/as-root.sh");
+            Self::new("bash")
+                .label(format!("{} as root", program.as_ref().display()))
+                .args(["-c", script, "as-root"])
+                .arg(program)
         }
     }
 

@@ -11,6 +11,7 @@ use serde::Serialize;
 use tracing_subscriber::EnvFilter;
 
 use crate::event::Verdict;
+use crate::machine::setup::enter_new_groups;
 use crate::machine::{MachineError, providers};
 use crate::output;
 use crate::scenario::{Problems, Rendering};
@@ -33,6 +34,7 @@ mod runs;
 mod scenarios;
 mod schema;
 mod serve;
+mod setup;
 mod software;
 mod ssh;
 mod validate;
@@ -65,6 +67,7 @@ enum Command {
     Validate(validate::Args),
     Plan(plan::Args),
     Schema(schema::Args),
+    Setup(setup::Args),
     Doctor(doctor::Args),
     Fetch(fetch::Args),
     Generate(generate::Args),
@@ -113,6 +116,7 @@ pub fn main() -> ExitCode {
         Command::Validate(args) => validate::run(&args),
         Command::Plan(args) => block_on(plan::run(args)),
         Command::Schema(args) => schema::run(&args),
+        Command::Setup(args) => block_on(setup::run(args)),
         Command::Doctor(args) => block_on(doctor::run(args)),
         Command::Fetch(args) => block_on(fetch::run(args)),
         Command::Generate(args) => generate::run(&args),
@@ -122,7 +126,9 @@ pub fn main() -> ExitCode {
     exit.unwrap_or_else(fail)
 }
 
+/// Runs a command that may use machines.
 fn block_on(command: impl Future<Output = Exit>) -> Exit {
+    enter_new_groups();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();

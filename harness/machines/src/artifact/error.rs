@@ -113,8 +113,8 @@ fn known_fix(line: &str) -> Option<&'static str> {
 const DISK_FULL: &str = "the disk is full: free some space, or move the cache with QUORATE_CACHE. The next attempt continues \
                          from here";
 
-pub(crate) const NEEDS_ROOT: &str = "building the node image needs root for chroot and mounts: run this as root, allow sudo \
-                                     without a password, or run `sudo -v` first";
+pub(crate) const NEEDS_ROOT: &str = "building the node image needs root for chroot and mounts: join the group docker with \
+                                     `quorate setup`, run `sudo -v` first, or run this as root";
 
 #[cfg(test)]
 mod tests {

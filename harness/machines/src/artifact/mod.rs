@@ -18,6 +18,7 @@ mod script;
 mod source;
 pub(crate) mod tools;
 mod upgrade;
+pub(crate) mod vagrant;
 
 use std::path::PathBuf;
 

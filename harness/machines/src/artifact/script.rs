@@ -76,8 +76,8 @@ pub(super) async fn as_user(script: &Path, apt: &Path, cancel: &CancellationToke
         .label(name(script))
 }
 
-/// A command for a script that needs root. `sudo` clears the environment, so `env` sets
-/// `APT_CONFIG`.
+/// A command for a script that needs root. It does not inherit the environment, so `env`
+/// sets `APT_CONFIG`.
 pub(super) async fn as_root(
     script: &Path,
     apt: &Path,
@@ -85,9 +85,9 @@ pub(super) async fn as_root(
 ) -> Result<Command> {
     let apt = format!("APT_CONFIG={}", apt.display());
     if !rustix::process::geteuid().is_root() {
-        let refused = |error| match error {
-            ProcessError::Status { .. } => ArtifactError::new("sudo needs a password", NEEDS_ROOT),
-            error => ArtifactError::command("become root")(error),
+        let refused = |error: ProcessError| match error.tail().last() {
+            Some(why) => ArtifactError::new(format!("cannot become root: {why}"), NEEDS_ROOT),
+            None => ArtifactError::command("become root")(error),
         };
         Command::as_root("true")
             .run_async(cancel)

@@ -1,7 +1,7 @@
 //! The provider `docker`: containers that behave like machines, with systemd and sshd.
 
 mod cable;
-mod findings;
+pub(super) mod findings;
 mod kernel;
 mod sysctl;
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use semver::Version;
 
+use crate::artifact::tools::Tool;
 use crate::process::{Command, Output, ProcessError};
 
 /// How long a tool may take to answer. Vagrant needs a second, and several on a busy host.
@@ -54,6 +55,12 @@ impl Host {
     /// Whether a tool is on the PATH.
     pub fn has(&self, tool: &str) -> bool {
         self.find(tool).is_some()
+    }
+
+    /// Whether a tool is installed, even if only root has it on the PATH.
+    pub(super) fn has_tool(&self, tool: &Tool) -> bool {
+        let is_on_path = !tool.name.contains('/') && self.has(tool.name);
+        is_on_path || self.has_file(&tool.path().to_string_lossy())
     }
 
     fn find(&self, tool: &str) -> Option<PathBuf> {

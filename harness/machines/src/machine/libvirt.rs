@@ -1,7 +1,7 @@
 //! The provider `libvirt`: KVM virtual machines, through virsh and Vagrant's plugin
 //! vagrant-libvirt.
 
-mod findings;
+pub(super) mod findings;
 
 use async_trait::async_trait;
 

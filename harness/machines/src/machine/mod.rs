@@ -19,6 +19,7 @@ pub mod network;
 pub mod power;
 pub mod provider;
 pub mod providers;
+pub mod setup;
 pub mod site;
 pub mod ssh;
 mod tools;

@@ -107,7 +107,7 @@ pub async fn choose(
             skipped.push(format!("not using {}: {problem}", provider.name()));
         }
     }
-    let fix = "install and start Docker, for example with `./quickstart setup`; `quorate doctor` has fixes for all providers";
+    let fix = "install and start Docker with `quorate setup`; `quorate doctor` has fixes for all providers";
     Err(MachineError::new(
         format!("no provider works on this host:{problems}"),
         fix,

@@ -3,58 +3,43 @@
 
 use super::finding::{Finding, Status};
 use super::host::Host;
-use crate::artifact::tools::{Tool, all_missing};
+use crate::artifact::tools::{MACHINES, SKOPEO, Tool, VAGRANT, all_missing};
 
 /// Where HashiCorp explains how to install Vagrant. Ubuntu and Debian testing no longer have a
 /// package of it.
 pub(super) const VAGRANT_SITE: &str = "https://developer.hashicorp.com/vagrant/install";
 
-/// The tools that every provider needs: name, Debian package, purpose.
-const TOOLS: &[(&str, &str, &str)] = &[
-    ("vagrant", "vagrant", "create machines"),
-    ("ssh", "openssh-client", "run commands on machines"),
-    (
-        "ssh-keygen",
-        "openssh-client",
-        "create the ssh key for machines",
-    ),
-    ("ip", "iproute2", "see which networks are in use"),
-    ("setpriv", "util-linux", "stop its programs if it is killed"),
-];
-
 /// Checks the tools that every provider needs.
 pub(super) fn findings(host: &Host) -> Vec<Finding> {
-    let check = |&(tool, package, purpose): &(&str, &str, &str)| {
-        if host.has(tool) {
-            return Finding::ok(tool, "installed");
+    let check = |tool: &Tool| {
+        let Tool { name, purpose, .. } = tool;
+        if host.has(name) {
+            return Finding::ok(name, "installed");
         }
-        let found = format!("{tool} is not on the PATH; Quorate needs it to {purpose}");
-        let fix = match tool {
-            "vagrant" => format!(
-                "install it from {VAGRANT_SITE}, or on Debian 12 and 13 with \
-                 `sudo apt-get install vagrant`"
-            ),
-            _ => install(package),
+        let found = format!("{name} is not on the PATH; Quorate needs it to {purpose}");
+        let fix = if *tool == VAGRANT {
+            format!("install it with `quorate setup`, or from {VAGRANT_SITE}")
+        } else {
+            install(tool)
         };
-        Finding::new(tool, Status::Missing, found, fix)
+        Finding::new(name, Status::Missing, found, fix)
     };
-    TOOLS.iter().map(check).collect()
+    MACHINES.iter().map(check).collect()
 }
 
 /// Checks the tool that gets the images of pods.
 pub(super) fn images(host: &Host) -> Finding {
-    if host.has("skopeo") {
-        return Finding::ok("skopeo", "installed");
+    if host.has(SKOPEO.name) {
+        return Finding::ok(SKOPEO.name, "installed");
     }
     let found = "skopeo is not on the PATH, so pods can only use the images that come with Quorate";
-    Finding::new("skopeo", Status::Limited, found, install("skopeo"))
+    Finding::new(SKOPEO.name, Status::Limited, found, install(&SKOPEO))
 }
 
 /// Checks the tools that build the node image. `more` are those for the provider's form of it.
 pub(super) fn build(host: &Host, more: &[Tool]) -> Finding {
     let part = "build tools";
-    let has = |tool: &str| host.has(tool) || host.has_file(&format!("/usr/sbin/{tool}"));
-    match all_missing(more, has) {
+    match all_missing(more, |tool| host.has_tool(tool)) {
         None => Finding::ok(part, "installed"),
         Some((missing, fix)) => {
             let found =
@@ -64,9 +49,9 @@ pub(super) fn build(host: &Host, more: &[Tool]) -> Finding {
     }
 }
 
-/// How to install Debian packages.
-pub(super) fn install(packages: &str) -> String {
-    format!("install it, for example with `sudo apt-get install {packages}`")
+/// How to install a tool.
+pub(super) fn install(Tool { package, .. }: &Tool) -> String {
+    format!("install it with `quorate setup`, or with `sudo apt-get install {package}`")
 }
 
 /// Checks whether the processor can run virtual machines. `None` if the host does not report it.

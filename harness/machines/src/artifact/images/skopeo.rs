@@ -110,7 +110,7 @@ impl Origin {
         deadline: Duration,
         cancel: &CancellationToken,
     ) -> Result<String> {
-        tools::require(&format!("get the image {}", self.wanted), tools::IMAGES)?;
+        tools::require(&format!("get the image {}", self.wanted), &[tools::SKOPEO])?;
         let manifest = entry.work().join(MANIFEST);
         let inspect = skopeo(entry)
             .args(["inspect", "--raw"])

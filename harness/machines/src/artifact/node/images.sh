@@ -98,8 +98,7 @@ etcd() {
 
 pause() {
   local root=$out/pause.root
-  mkdir -p "$root"
-  gcc -static -Os -s -o "$root/pause" "$tools/pause.c"
+  install -D -m 755 -t "$root" "$tree/bin/busybox" "$tools/pause"
   pack "$1" "$root" '{"Entrypoint": ["/pause"]}'
 }
 

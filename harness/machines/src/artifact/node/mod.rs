@@ -39,7 +39,6 @@ const KEY: usize = 16;
 /// The files that the Debian tree is built from.
 const TREE_FILES: &[(&str, &str)] = &[
     ("tree.sh", include_str!("tree.sh")),
-    ("debian.sh", include_str!("debian.sh")),
     ("configure.sh", include_str!("configure.sh")),
     ("packages.txt", include_str!("packages.txt")),
     ("files.txt", include_str!("files.txt")),
@@ -64,7 +63,7 @@ const IMAGE_FILES: &[(&str, &str)] = &[
     ("programs.sh", include_str!("programs.sh")),
     ("containerd.toml", include_str!("files/containerd.toml")),
     ("crictl", include_str!("files/crictl")),
-    ("pause.c", include_str!("pause.c")),
+    ("pause", include_str!("files/pause")),
     ("sh-cgi-index", include_str!("files/sh-cgi-index")),
 ];
 

@@ -25,10 +25,16 @@ take_lock() {
 }
 
 install_packages() {
-  # quickstart prepares it while Quorate is compiled.
-  local prepared
-  prepared=$(dirname "$out")/debian-$(sha256sum < "$tools/packages.txt" | cut -c 1-16)
-  if [ -d "$prepared" ]; then mv -T "$prepared" "$root"; else bash "$tools/debian.sh" "$root" "$suite" "$tools" "$sources"; fi
+  local from=() line
+  if [ -s "$sources" ]; then from=("$sources"); fi
+  # The proxy and other download settings of the host.
+  apt-config dump | sed -n '/^Acquire::.*;$/p' > "$work/apt.conf"
+  mmdebstrap --mode=root --variant=apt --format=directory --include="$(paste -sd , "$tools/packages.txt")" \
+    --aptopt="$work/apt.conf" --dpkgopt="$tools/dpkg-quorate" "$suite" "$root" "${from[@]}" 2>&1 < /dev/null |
+    while IFS= read -r line; do
+      printf '%s\n' "$line"
+      [[ $line != I:\ * ]] || say "${line#I: }"
+    done
   # What was only for the installation, or belongs to this host.
   rm "$root"/etc/{apt/apt.conf.d,dpkg/dpkg.cfg.d}/99mmdebstrap "$root/etc/hostname"
   : > "$root/etc/resolv.conf"

@@ -4,6 +4,7 @@
 use semver::Version;
 
 use super::kernel;
+use crate::artifact::tools::DOCKER;
 use crate::machine::capability::Capability;
 use crate::machine::finding::{Finding, Status};
 use crate::machine::host::{Host, parse_version};
@@ -25,10 +26,7 @@ const FAULTS: [(&str, Capability); 5] = [
 
 pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("docker") {
-        let fix = format!(
-            "{}, or run `./quickstart setup`",
-            tools::install("docker.io")
-        );
+        let fix = tools::install(&DOCKER);
         return vec![Finding::new(
             "docker",
             Status::Missing,
@@ -43,34 +41,50 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
     findings
 }
 
+/// What the Docker daemon says to this user.
+#[derive(Debug)]
+pub(in crate::machine) enum Daemon {
+    /// Its version.
+    Answers(String),
+    Forbidden,
+    Silent,
+}
+
+impl Daemon {
+    pub(in crate::machine) async fn ask(host: &Host) -> Self {
+        let info = ["info", "--format", "{{.ServerVersion}}"];
+        match host.run("docker", &info).await {
+            Ok(output) if !output.stdout.trim().is_empty() => {
+                Self::Answers(output.stdout.trim().to_owned())
+            }
+            // Some clients succeed in spite of this error.
+            Ok(output) if output.stderr.contains("permission denied") => Self::Forbidden,
+            Err(error) if error.mentions("permission denied") => Self::Forbidden,
+            _ => Self::Silent,
+        }
+    }
+}
+
 async fn daemon(host: &Host) -> Finding {
     let problem = |status, found: &str, fix: &str| Finding::new("docker", status, found, fix);
-    let version = match host
-        .run("docker", &["info", "--format", "{{.ServerVersion}}"])
-        .await
-    {
-        Ok(output) => output.stdout.trim().to_owned(),
-        Err(error) if error.mentions("permission denied") => {
-            let fix = "join the group docker and log in again: `sudo usermod -aG docker $USER`. Members of this group can become root";
-            return problem(
-                Status::Unusable,
-                "you have no permission to use the Docker daemon",
-                fix,
-            );
-        }
-        Err(_) => String::new(),
-    };
-    match parse_version(&version) {
-        _ if version.is_empty() => {
-            let fix = "start it, for example with `sudo systemctl start docker`, or run `./quickstart setup`";
-            problem(Status::Unusable, "the Docker daemon does not answer", fix)
-        }
-        Some(release) if release < OLDEST => problem(
+    match Daemon::ask(host).await {
+        Daemon::Forbidden => problem(
+            Status::Unusable,
+            "you have no permission to use the Docker daemon",
+            "join the group docker with `quorate setup`, or with `sudo usermod -aG docker $USER`. \
+             Members of this group can become root",
+        ),
+        Daemon::Silent => problem(
+            Status::Unusable,
+            "the Docker daemon does not answer",
+            "start it with `quorate setup`, or with `sudo systemctl start docker`",
+        ),
+        Daemon::Answers(version) if parse_version(&version).is_some_and(|it| it < OLDEST) => problem(
             Status::TooOld,
             &format!("Docker {version} is too old"),
             "install Docker 20.10 or newer",
         ),
-        _ => Finding::ok("docker", format!("Docker {version}")),
+        Daemon::Answers(version) => Finding::ok("docker", format!("Docker {version}")),
     }
 }
 

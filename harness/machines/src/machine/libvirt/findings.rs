@@ -7,17 +7,16 @@ use crate::machine::host::Host;
 use crate::machine::{memory, tools};
 use crate::model::Topology;
 
-const PLUGIN: &str = "vagrant-libvirt";
+const PLUGIN: &str = crate::artifact::tools::PLUGIN.name;
+const INSTALL: &str = "install it with `quorate setup --provider libvirt`";
 
 pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("virsh") {
-        let fix =
-            tools::install("libvirt-daemon-system libvirt-clients qemu-system-x86 vagrant-libvirt");
         return vec![Finding::new(
             "libvirt",
             Status::Missing,
             "virsh is not on the PATH",
-            fix,
+            INSTALL,
         )];
     }
     let mut findings = vec![daemon(host).await];
@@ -83,18 +82,16 @@ async fn pool(host: &Host) -> Option<Finding> {
     ))
 }
 
+pub(in crate::machine) async fn has_plugin(host: &Host) -> bool {
+    let plugins = host.run("vagrant", &["plugin", "list"]).await;
+    plugins.is_ok_and(|it| it.stdout.lines().any(|line| line.trim().starts_with(PLUGIN)))
+}
+
 async fn plugin(host: &Host) -> Finding {
-    let plugins = host
-        .run("vagrant", &["plugin", "list"])
-        .await
-        .map(|output| output.stdout);
-    if plugins.is_ok_and(|plugins| plugins.lines().any(|line| line.trim().starts_with(PLUGIN))) {
+    if has_plugin(host).await {
         return Finding::ok(PLUGIN, "installed");
     }
-    let fix = format!(
-        "{}, or with `vagrant plugin install {PLUGIN}`",
-        tools::install(PLUGIN)
-    );
+    let fix = format!("{INSTALL}, or with `vagrant plugin install {PLUGIN}`");
     Finding::new(
         PLUGIN,
         Status::Missing,

@@ -1,0 +1,80 @@
+//! `quorate setup`: installs what this host lacks.
+
+use std::io::{IsTerminal, Write};
+
+use super::Exit;
+use crate::machine::host::Host;
+use crate::machine::setup::{self, Engine, Plan, User};
+use crate::output;
+use crate::problem::Problem;
+use crate::process::Command;
+
+/// Install what this host needs to build clusters
+///
+/// Lists what is missing, asks, and then installs it with `sudo` and starts Docker. On systems other
+/// than Debian and Ubuntu, it only lists the packages. You do not need this to test a cluster that
+/// you already have.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Exit codes:
+  0  this host has everything
+  1  everything is installed, but `quorate doctor` finds a problem
+  2  something could not be installed, or you did not agree")]
+pub(crate) struct Args {
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+    /// Prepare for this provider: docker or libvirt
+    #[arg(long, value_name = "NAME", default_value = "docker", value_parser = engine)]
+    provider: Engine,
+    /// Stop the Docker daemon if this command has started it, and install nothing
+    #[arg(long, conflicts_with = "provider")]
+    stop: bool,
+}
+
+/// Reads `--provider`.
+fn engine(name: &str) -> Result<Engine, &'static str> {
+    let mut engines = [Engine::Docker, Engine::Libvirt].into_iter();
+    engines
+        .find(|engine| engine.name() == name)
+        .ok_or("write docker or libvirt. For VirtualBox, `quorate doctor` says what to install")
+}
+
+pub(crate) async fn run(args: Args) -> Exit {
+    if args.stop {
+        return super::print_text(if setup::stop_docker()? {
+            "stopped the Docker daemon\n"
+        } else {
+            "nothing to stop: `quorate setup` has not started a Docker daemon\n"
+        });
+    }
+    let plan = Plan::new(&Host::here(), args.provider, User::current().as_ref()).await?;
+    if plan.is_empty() {
+        return super::print_text("this host has everything that Quorate needs\n");
+    }
+    write!(output::stderr(), "This will change your system:\n{plan}")?;
+    if !args.yes {
+        ask()?;
+    }
+    plan.carry_out().await?;
+    // A new process, because only that can have a group that the user has just joined.
+    let doctor = Command::new(std::env::current_exe()?);
+    let doctor = doctor.args(["doctor", "--provider", args.provider.name()]);
+    Err(doctor.exec().into())
+}
+
+/// Fails unless the user agrees.
+fn ask() -> Result<(), Box<dyn std::error::Error>> {
+    let refusal = |why| Problem::new(why, "run `quorate setup --yes` to allow the changes");
+    if !std::io::stdin().is_terminal() {
+        return Err(refusal("nothing was changed: there is no terminal to ask you").into());
+    }
+    write!(output::stderr(), "Continue? [y/N] ")?;
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer)?;
+    if answer.starts_with(['y', 'Y']) {
+        Ok(())
+    } else {
+        Err("nothing was changed".into())
+    }
+}

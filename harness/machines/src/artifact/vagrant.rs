@@ -1,0 +1,69 @@
+//! Gets HashiCorp's Debian package of Vagrant, for systems that have none of their own.
+
+use std::path::PathBuf;
+
+use tokio_util::sync::CancellationToken;
+
+use super::cache::{Cache, create_folder};
+use super::context::Context;
+use super::download;
+use super::error::Result;
+use super::source::upstream_url;
+use crate::record::Recorder;
+
+const UPSTREAM: &str = "https://releases.hashicorp.com/vagrant";
+/// The version that is downloaded.
+pub(crate) const VERSION: &str = "2.4.9";
+
+/// Where the package comes from.
+pub(crate) fn site() -> &'static str {
+    upstream_url(UPSTREAM)
+}
+
+/// Downloads the package into the cache, and verifies it.
+pub(crate) async fn package() -> Result<PathBuf> {
+    let cancel = CancellationToken::new();
+    let context = Context::new(Cache::of_user()?.create()?, &Recorder::unwritten(), &cancel);
+    download_from(site(), &context).await
+}
+
+async fn download_from(site: &str, context: &Context) -> Result<PathBuf> {
+    let release = format!("{site}/{VERSION}");
+    let name = format!("vagrant_{VERSION}-1_{}.deb", download::architecture());
+    let sums = format!("vagrant_{VERSION}_SHA256SUMS");
+    let sum = download::published_checksum(&release, &sums, &name, context).await?;
+    let folder = context.cache.folder("vagrant");
+    create_folder(&folder)?;
+    let file = folder.join(&name);
+    download::fetch(&format!("{release}/{name}"), &file, &sum, context).await?;
+    Ok(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use sha2::{Digest, Sha256};
+
+    use super::*;
+    use crate::artifact::download::testing::Site;
+
+    #[tokio::test]
+    async fn only_the_package_with_the_published_checksum_is_kept() {
+        let name = format!("vagrant_{VERSION}-1_{}.deb", download::architecture());
+        for (content, is_kept) in [("package", true), ("damaged", false)] {
+            let sums = format!("{:x}  {name}\n", Sha256::digest("package"));
+            let mut site = Site::default();
+            site.files.extend([
+                (format!("/{VERSION}/{name}"), content.into()),
+                (format!("/{VERSION}/vagrant_{VERSION}_SHA256SUMS"), sums.into()),
+            ]);
+            let (url, _site) = site.serve();
+            let folder = tempfile::tempdir().unwrap();
+            let cancel = CancellationToken::new();
+            let context = Context::new(Cache::at(folder.path()), &Recorder::unwritten(), &cancel);
+            let result = download_from(&url, &context).await;
+            assert_eq!(result.is_ok(), is_kept, "{result:?}");
+            let kept = folder.path().join("vagrant").read_dir().unwrap();
+            assert_eq!(kept.count(), usize::from(is_kept));
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! `quorate setup`: finds out what a host lacks, and installs it.
+//!
+//! Unlike all other programs, these share the terminal with Quorate: `sudo` may ask for a password,
+//! and apt shows what it does.
+
+mod group;
+#[cfg(test)]
+mod tests;
+
+use std::ffi::{OsStr, OsString};
+use std::fmt;
+use std::io::Write;
+use std::path::Path;
+use std::process::Command;
+
+
+
+pub use self::group::{User, enter_new_groups};
+use super::docker::findings::Daemon;
+use super::host::Host;
+use super::libvirt::findings::has_plugin;
+use super::tools::VAGRANT_SITE;
+use crate::artifact::tools::{self, Tool};
+use crate::artifact::vagrant;
+use crate::problem::{Error, Problem};
+
+/// Exists as long as a Docker daemon runs that `quorate setup` has started.
+const STARTED_DOCKER: &str = "/run/quorate-docker";
+
+/// A provider that Quorate can install.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Engine {
+    /// Machines are containers.
+    Docker,
+    /// Machines are virtual, with KVM.
+    Libvirt,
+}
+
+impl Engine {
+    /// The name of the provider, and of the group whose members can use it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Docker => "docker",
+            Self::Libvirt => "libvirt",
+        }
+    }
+}
+
+/// What has to change on a host, in this order.
+#[derive(Debug)]
+pub struct Plan {
+    engine: Engine,
+    /// One tool of each package that is missing.
+    packages: Vec<Tool>,
+    downloads_vagrant: bool,
+    builds_plugin: bool,
+    starts_docker: bool,
+    /// The user who has to join the group of the engine.
+    joins: Option<String>,
+}
+
+impl Plan {
+    /// Finds out what a host lacks. Fails if Quorate cannot install that here.
+    pub async fn new(host: &Host, engine: Engine, user: Option<&User>) -> Result<Self, Problem> {
+        let system = System::of(host);
+        let mut plan = Self {
+            engine,
+            packages: Vec::new(),
+            downloads_vagrant: system == System::WithoutVagrant && !host.has_tool(&tools::VAGRANT),
+            builds_plugin: false,
+            starts_docker: false,
+            joins: user
+                .filter(|user| !user.is_in(engine.name()))
+                .map(|user| user.name.clone()),
+        };
+        let common = [tools::MACHINES, tools::TREE, tools::IMAGE, tools::DEBIAN];
+        for tools in common.into_iter().chain([&[tools::SKOPEO][..]]) {
+            plan.need(host, tools);
+        }
+        match engine {
+            Engine::Docker => plan.need_docker(host).await?,
+            Engine::Libvirt => plan.need_libvirt(host, system).await,
+        }
+        if plan.joins.is_some() {
+            plan.need(host, tools::GROUPS);
+        }
+        if system == System::Unknown && !plan.packages.is_empty() {
+            let lines = plan.packages.iter();
+            let lines = lines.map(|it| format!("\n  {:<24}to {}", it.package, it.purpose));
+            return Err(Problem::new(
+                format!(
+                    "Quorate can install packages only on Debian and Ubuntu. This host lacks:{}",
+                    lines.collect::<String>()
+                ),
+                "install what your distribution has for these Debian packages, and run \
+                 `quorate setup` again",
+            ));
+        }
+        Ok(plan)
+    }
+
+    /// Adds the packages of those tools that the host lacks.
+    fn need(&mut self, host: &Host, tools: &[Tool]) {
+        for tool in tools {
+            let is_planned = self.packages.iter().any(|it| it.package == tool.package)
+                || self.downloads_vagrant && *tool == tools::VAGRANT;
+            if !is_planned && !host.has_tool(tool) {
+                self.packages.push(*tool);
+            }
+        }
+    }
+
+    async fn need_docker(&mut self, host: &Host) -> Result<(), Problem> {
+        self.need(host, &[tools::DOCKER, tools::SYSCTL]);
+        match Daemon::ask(host).await {
+            // Root can use it in any case, but the user who has called sudo may not.
+            Daemon::Answers(_) if !rustix::process::geteuid().is_root() => self.joins = None,
+            Daemon::Answers(_) | Daemon::Forbidden => {}
+            Daemon::Silent => {
+                if let Ok(address) = std::env::var("DOCKER_HOST") {
+                    return Err(Problem::new(
+                        format!("no Docker daemon answers at DOCKER_HOST={address}"),
+                        "start it, or unset DOCKER_HOST",
+                    ));
+                }
+                self.need(host, &[tools::DOCKER_DAEMON]);
+                self.starts_docker = true;
+            }
+        }
+        Ok(())
+    }
+
+    async fn need_libvirt(&mut self, host: &Host, system: System) {
+        self.need(host, tools::LIBVIRT);
+        self.need(host, tools::BOX);
+        if has_plugin(host).await {
+            return;
+        }
+        // HashiCorp's Vagrant has a Ruby of its own, which does not see Debian's plugin.
+        if system == System::Debian && !host.has_file("/opt/vagrant") {
+            self.packages.push(tools::PLUGIN);
+        } else {
+            self.need(host, tools::PLUGIN_BUILD);
+            self.builds_plugin = true;
+        }
+    }
+
+    /// Whether the host has everything.
+    pub fn is_empty(&self) -> bool {
+        self.lines().is_empty()
+    }
+
+    /// A line for each change.
+    fn lines(&self) -> Vec<String> {
+        let install = |what: &str, purpose: &str| format!("install {what:<23} to {purpose}");
+        let packages = self.packages.iter();
+        let mut lines: Vec<_> = packages.map(|it| install(it.package, it.purpose)).collect();
+        if self.downloads_vagrant {
+            let purpose = format!("{}, from {}", tools::VAGRANT.purpose, vagrant::site());
+            lines.push(install(&format!("Vagrant {}", vagrant::VERSION), &purpose));
+        }
+        if self.builds_plugin {
+            let purpose = format!("{}, with `vagrant plugin install`", tools::PLUGIN.purpose);
+            lines.push(install(tools::PLUGIN.name, &purpose));
+        }
+        if self.starts_docker {
+            lines.push("start   the Docker daemon (`quorate setup --stop` stops it)".to_owned());
+        }
+        lines.extend(self.joins.iter().map(|user| {
+            let group = self.engine.name();
+            format!("add     {user} to the group {group}, whose members can become root")
+        }));
+        lines
+    }
+
+    /// Makes the changes. If it is interrupted, a new plan has the rest.
+    pub async fn carry_out(&self) -> Result<(), Error> {
+        let names = self.packages.iter().map(|it| OsString::from(it.package));
+        let mut packages: Vec<OsString> = names.collect();
+        if self.downloads_vagrant {
+            let package = vagrant::package().await.map_err(|error| {
+                let fix = format!("try again, or install it as {VAGRANT_SITE} describes");
+                let error = error.to_string();
+                let reason = error.lines().next().unwrap_or_default();
+                Problem::new(format!("failed to get Vagrant: {reason}"), fix)
+            })?;
+            packages.push(package.into());
+        }
+        if !packages.is_empty() {
+            script("install the packages", "install", packages)?;
+        }
+        if self.builds_plugin {
+            let mut install = Command::new("vagrant");
+            install.args(["plugin", "install", tools::PLUGIN.name]);
+            run("install Vagrant's plugin", &mut install)?;
+        }
+        if self.starts_docker {
+            script("start Docker", "start-docker", [STARTED_DOCKER])?;
+        }
+        if let Some(user) = &self.joins {
+            let mut join = as_root("/usr/sbin/usermod")?;
+            join.args(["--append", "--groups", self.engine.name(), "--", user]);
+            run(&format!("add {user} to the group"), &mut join)?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lines = self.lines();
+        lines.iter().try_for_each(|line| writeln!(f, "  {line}"))
+    }
+}
+
+/// Stops the Docker daemon if [`Plan::carry_out`] has started it, and says whether it had.
+pub fn stop_docker() -> Result<bool, Error> {
+    let was_started = Path::new(STARTED_DOCKER).is_dir();
+    if was_started {
+        script("stop Docker", "stop-docker", [STARTED_DOCKER])?;
+    }
+    Ok(was_started)
+}
+
+/// What a Linux distribution has packages for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum System {
+    /// Everything.
+    Debian,
+    /// Everything but Vagrant: Ubuntu, and Debian after 13.
+    WithoutVagrant,
+    Unknown,
+}
+
+impl System {
+    fn of(host: &Host) -> Self {
+        let release = host.read("/etc/os-release").unwrap_or_default();
+        let has = |keys: &[&str], word: &str| {
+            let fields = release.lines().filter_map(|line| line.split_once('='));
+            let mut values = fields.filter(|(key, _)| keys.contains(key));
+            values.any(|(_, value)| value.split(['"', ' ']).any(|it| it == word))
+        };
+        let is_like = |id| has(&["ID", "ID_LIKE"], id);
+        let is_release = |name| has(&["VERSION_CODENAME", "DEBIAN_CODENAME"], name);
+        if !host.has("apt-get") || !is_like("debian") && !is_like("ubuntu") {
+            Self::Unknown
+        } else if is_release("bookworm") || is_release("trixie") {
+            Self::Debian
+        } else {
+            Self::WithoutVagrant
+        }
+    }
+}
+
+/// Runs a command of `setup.sh` as root.
+fn script(
+    what: &str,
+    verb: &str,
+    arguments: impl IntoIterator<Item = impl AsRef<OsStr>>,
+) -> Result<(), Error> {
+    let mut file = tempfile::Builder::new().prefix("quorate-setup-").tempfile()?;
+    file.write_all(include_bytes!("setup.sh"))?;
+    let mut bash = as_root("bash")?;
+    Ok(run(what, bash.arg(file.path()).arg(verb).args(arguments))?)
+}
+
+fn as_root(program: &str) -> Result<Command, Problem> {
+    if rustix::process::geteuid().is_root() {
+        return Ok(Command::new(program));
+    }
+    if !Host::here().has("sudo") {
+        return Err(Problem::new(
+            "this needs root, and sudo is not installed",
+            "run `quorate setup` as root, and then `usermod -aG docker USER` for your own user",
+        ));
+    }
+    let mut sudo = Command::new("sudo");
+    sudo.args(["--", program]);
+    Ok(sudo)
+}
+
+/// `what` is the work as a phrase that fits after "failed to".
+fn run(what: &str, command: &mut Command) -> Result<(), Problem> {
+    let reason = match command.status() {
+        Ok(status) if status.success() => return Ok(()),
+        Ok(_) => "see the lines above".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(Problem::new(
+        format!("failed to {what}: {reason}"),
+        "remove the cause, and run the command again: it continues where it stopped",
+    ))
+}

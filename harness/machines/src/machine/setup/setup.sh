@@ -1,0 +1,83 @@
+#!/usr/bin/env bash
+# The changes of `quorate setup`, which need root:
+#
+#   setup.sh install PACKAGE...
+#   setup.sh start-docker FOLDER
+#   setup.sh stop-docker FOLDER
+#
+# FOLDER exists as long as a Docker daemon runs that this script has started.
+# shellcheck disable=SC2016 # messages quote commands
+set -euo pipefail
+export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
+umask 022
+
+die() {
+  printf '%s\n' "$@" >&2
+  exit 1
+}
+
+apt_get() { apt-get --yes --quiet=2 -o DPkg::Lock::Timeout=300 -o Dpkg::Use-Pty=0 "$@"; }
+
+install_packages() {
+  # Finishes an installation that was interrupted.
+  [[ -z $(dpkg --audit 2>&1) ]] || dpkg --configure --pending --force-confold || true
+  # The package lists may be missing, or so old that the files are gone.
+  apt_get install --no-install-recommends --no-remove --download-only "$@" 2> /dev/null || apt_get update
+  apt_get install --no-install-recommends --no-remove "$@"
+  # Since Debian 13, the client has its own package.
+  if [[ " $* " == *' docker.io '* ]] && ! command -v docker > /dev/null; then install_packages docker-cli; fi
+}
+
+answers() { docker version > /dev/null 2>&1; }
+
+# Prints the process id of a daemon that was started without systemd, if it still runs.
+own_daemon() {
+  local pid
+  pid=$(cat "$folder/pid" 2> /dev/null) && grep -qsF "$folder/pid" "/proc/$pid/cmdline" && echo "$pid"
+}
+
+start_docker() {
+  local tries
+  mkdir -p "$folder"
+  if [[ -d /run/systemd/system ]]; then
+    systemctl start docker || die 'see `journalctl --unit docker`'
+    return
+  fi
+  # Installing the package may have started it.
+  if answers; then return; fi
+  own_daemon > /dev/null || rm -f "$folder/pid"
+  setsid --fork dockerd --pidfile "$folder/pid" > "$folder/log" 2>&1 < /dev/null
+  for tries in $(seq 300); do
+    if answers; then return; fi
+    # A daemon that cannot start ends within seconds.
+    if [[ $tries -gt 15 ]] && ! own_daemon > /dev/null; then break; fi
+    sleep 0.2
+  done
+  die "$(grep -vE ' level=(debug|info) |module=grpc' "$folder/log" | tail -n 10)" "the full output is in $folder/log"
+}
+
+stop_docker() {
+  local pid
+  if answers && [[ -n $(docker container ls --quiet) ]]; then
+    die 'containers are still running: `quorate ls` lists those of Quorate, `quorate clean --kept` removes them'
+  fi
+  if [[ -d /run/systemd/system ]]; then
+    systemctl stop docker.socket docker.service
+  elif pid=$(own_daemon); then
+    kill -TERM "$pid"
+    for _ in $(seq 300); do
+      own_daemon > /dev/null || break
+      sleep 0.2
+    done
+    ! own_daemon > /dev/null || die "the daemon (process $pid) does not stop"
+  elif [[ ! -e $folder/log ]]; then
+    service docker stop > /dev/null
+  fi
+  rm -r "$folder"
+}
+
+case $1 in
+  install) install_packages "${@:2}" ;;
+  start-docker) folder=$2 && start_docker ;;
+  stop-docker) folder=$2 && stop_docker ;;
+esac

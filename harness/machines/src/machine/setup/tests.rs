@@ -1,0 +1,86 @@
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use tempfile::TempDir;
+
+use super::*;
+
+const DEBIAN: &str = "ID=debian\nVERSION_CODENAME=trixie\n";
+const UBUNTU: &str = "ID=ubuntu\nID_LIKE=debian\nVERSION_CODENAME=noble\n";
+
+/// A host with only the programs that every Debian has.
+struct Fake(TempDir);
+
+impl Fake {
+    fn bare(release: &str) -> Self {
+        let fake = Self(tempfile::tempdir().unwrap());
+        fake.write("etc/os-release", release);
+        for name in ["apt-get", "dpkg", "flock", "setpriv", "tar", "unshare"] {
+            fake.program(name, "");
+        }
+        fake
+    }
+
+    fn write(&self, path: &str, text: &str) {
+        let path = self.0.path().join(path.trim_start_matches('/'));
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, text).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    fn program(&self, name: &str, script: &str) {
+        self.write(&format!("bin/{name}"), &format!("#!/bin/sh\n{script}\n"));
+    }
+
+    async fn plan(&self, engine: Engine, groups: &[&str]) -> Result<Plan, Problem> {
+        let user = User {
+            name: "ada".to_owned(),
+            groups: groups.iter().map(ToString::to_string).collect(),
+        };
+        let host = Host::at(self.0.path(), self.0.path().join("bin"));
+        Plan::new(&host, engine, Some(&user)).await
+    }
+}
+
+#[tokio::test]
+async fn a_bare_host_gets_all_that_its_provider_needs() {
+    let mut text = String::new();
+    for (release, engine) in [
+        (DEBIAN, Engine::Docker),
+        (DEBIAN, Engine::Libvirt),
+        (UBUNTU, Engine::Docker),
+        (UBUNTU, Engine::Libvirt),
+        ("ID=fedora\n", Engine::Docker),
+    ] {
+        text += &format!("# {}, {}\n", release.lines().next().unwrap(), engine.name());
+        text += &match Fake::bare(release).plan(engine, &[]).await {
+            Ok(plan) => plan.to_string(),
+            Err(problem) => problem.to_string(),
+        };
+    }
+    insta::assert_snapshot!(text);
+}
+
+#[tokio::test]
+async fn only_what_is_missing_is_changed() {
+    let fake = Fake::bare("ID=fedora\n");
+    let all = [tools::MACHINES, tools::TREE, tools::IMAGE, tools::GROUPS];
+    for tool in all.concat().iter().chain(&[tools::SKOPEO, tools::SYSCTL]) {
+        fake.write(&tool.path().to_string_lossy(), "");
+    }
+    fake.program("docker", "echo 28.5.2");
+    assert!(fake.plan(Engine::Docker, &["docker"]).await.unwrap().is_empty());
+
+    fake.program("docker", "echo permission denied >&2; exit 1");
+    let plan = fake.plan(Engine::Docker, &[]).await.unwrap();
+    assert!(matches!(&plan.lines()[..], [only] if only.starts_with("add ")));
+
+    // A client alone proves nothing.
+    fake.program("docker", "echo Cannot connect >&2; exit 1");
+    let problem = fake.plan(Engine::Docker, &["docker"]).await.unwrap_err();
+    assert!(problem.what.contains("docker.io"), "{problem}");
+
+    fake.program("dockerd", "");
+    let plan = fake.plan(Engine::Docker, &["docker"]).await.unwrap();
+    assert!(matches!(&plan.lines()[..], [only] if only.starts_with("start ")));
+}
