@@ -153,7 +153,7 @@ impl Command {
     /// Kills background processes that still hold its output open a few seconds after it has ended.
     /// By default, they count as part of the program. Daemons with their own session survive,
     /// but are not waited for.
-    pub(crate) fn kill_leftovers(mut self) -> Self {
+    pub fn kill_leftovers(mut self) -> Self {
         self.kills_leftovers = true;
         self
     }

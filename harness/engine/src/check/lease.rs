@@ -11,6 +11,7 @@ use crate::event::names::{COMPONENT_LEASES, OTHER_LEASES};
 use crate::fault::VerbExt;
 use crate::history::{History, LastFault};
 use crate::model::{Doubt, Judgement, Obstacle, Service, Topology};
+use crate::probe::watch::without_uuid;
 use crate::syntax::diagnostic::nearest;
 use crate::syntax::table::{Field, Words};
 use crate::syntax::{Node, Problems, name, quoted};
@@ -118,12 +119,20 @@ impl Definition for HolderChanged {
         };
         Ok(match history.holder(lease, Timestamp::MAX) {
             None => Judgement::False(format!("nobody holds the Lease {lease}")),
-            Some(now) if now == before => Judgement::False(format!(
+            Some(now) if is_same_holder(now, before, history) => Judgement::False(format!(
                 "{now} still holds the Lease {lease}, as before `{verb}`"
             )),
             Some(_) => Judgement::True,
         })
     }
+}
+
+/// `NAME-UUID` stands for one holder only if `NAME` is a pod. Otherwise, all may share that name.
+fn is_same_holder(one: &str, other: &str, history: &History) -> bool {
+    let name = without_uuid(one, '-');
+    let mut pods = history.pods.keys();
+    one == other
+        || name == without_uuid(other, '-') && pods.any(|it| it.rsplit('/').next() == Some(name))
 }
 
 /// The lease of a component has moved to another machine since the latest fault.
@@ -188,8 +197,22 @@ impl written::Check {
 
 #[cfg(test)]
 mod tests {
+    use super::is_same_holder;
+    use crate::check::tests::story::Story;
     use crate::scenario::written_tests::assert_documented;
     use crate::written::Check;
+
+    #[test]
+    fn another_uuid_is_another_holder_unless_it_follows_the_name_of_a_pod() {
+        let story = Story::default().pod(1.0, "ops/db-0", None, 1.0);
+        for (name, is_same) in [("db-0", true), ("controller", false)] {
+            let identity = |digit| format!("{name}-0123456{digit}-89ab-cdef-0123-456789abcdef");
+            assert_eq!(
+                is_same_holder(&identity(1), &identity(2), &story.0),
+                is_same
+            );
+        }
+    }
 
     #[test]
     fn constructors_equal_their_yaml() {

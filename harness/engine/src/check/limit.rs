@@ -302,11 +302,16 @@ impl Traffic {
 /// The first outage that is too long, if there is one.
 fn outage(on: &Traffic, bound: Duration, history: &History, since: f64) -> Option<Violation> {
     let requests = on.requests(history);
-    let excused = match on {
-        Traffic::App(app) => clients::excused(app, history),
-        _ => Vec::new(),
-    };
-    let outages = Outage::among(requests, since, history.now).into_iter();
+    let mut from = since;
+    let mut excused = Vec::new();
+    if let Traffic::App(client @ App::Client(..)) = on {
+        // It sends one write at a time. If that one hangs at `since`, the rest of its time counts.
+        let under_way = requests.get(requests.partition_point(|it| it.done < since));
+        from = under_way.map_or(since, |it| it.sent.min(since));
+        excused = clients::excused(client, history);
+        excused.push((f64::NEG_INFINITY, since));
+    }
+    let outages = Outage::among(requests, from, history.now).into_iter();
     let mut outages = outages.flat_map(|outage| clients::unexcused(outage, &excused));
     let outage = outages.find(|outage| outage.seconds() >= bound.as_secs_f64())?;
     let what = match on {

@@ -129,7 +129,7 @@ impl ObjectHas {
             }
         };
         let objects = kind.read(client, &self.namespace, &self.which).await?;
-        if objects.is_empty() && self.wanted == Wanted::Delete {
+        if objects.is_empty() {
             kind.require_namespace(client, &self.namespace).await?;
         }
         Ok(self.judge_all(&objects, kind.resource.kind == "Secret"))

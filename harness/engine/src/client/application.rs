@@ -30,7 +30,7 @@ use crate::record::{Recorder, Span};
 /// The pause before a client is asked again at the start.
 const PAUSE: Duration = Duration::from_millis(250);
 /// The most seconds that a write gets to reach the replica which a client reads from.
-const LONGEST_LAG: u64 = 15;
+const LONGEST_LAG: u64 = 30;
 /// A client that has had no acknowledgement for this many seconds has no old primary any more.
 const LONGEST_SILENCE: f64 = 120.0;
 /// How long a write that seems lost gets to appear after all.
@@ -192,7 +192,7 @@ impl Application {
                 .copied()
                 .rfind(is_acknowledged);
             if latest.is_some_and(|it| !is_among(&it, &found.by_all) && !self.is_final(&it)) {
-                self.lag.update(|lag| (lag + 1).min(LONGEST_LAG));
+                self.lag.update(|lag| (2 * lag).min(LONGEST_LAG));
                 return Err(self.not_whole(writer, &audit));
             }
         }

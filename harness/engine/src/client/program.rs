@@ -65,6 +65,7 @@ impl Running {
         let theirs = theirs.into_std()?;
         theirs.set_nonblocking(false)?;
         let command = command.talk_over(theirs.into()).deadline(Duration::MAX);
+        let command = command.kill_leftovers();
         Ok(Self {
             lines: BufReader::new(ours),
             ended: AbortOnDropHandle::new(tokio::spawn(command.output())),
@@ -104,10 +105,18 @@ impl Program {
         let excused = self.excused;
         let running = self.running()?;
         let mut line = Vec::new();
-        if running.lines.read_until(b'\n', &mut line).await.is_ok() && line.ends_with(b"\n") {
-            return Ok(String::from_utf8_lossy(&line).trim().to_owned());
-        }
-        Err(match (&mut running.ended).await {
+        let ended = tokio::select! {
+            biased;
+            read = running.lines.read_until(b'\n', &mut line) => {
+                if read.is_ok() && line.ends_with(b"\n") {
+                    return Ok(String::from_utf8_lossy(&line).trim().to_owned());
+                }
+                (&mut running.ended).await
+            }
+            // A process that it has left behind may keep its output open.
+            ended = &mut running.ended => ended,
+        };
+        Err(match ended {
             Ok(Ok(_)) => Stop::Crashed("it has ended before its input did".to_owned()),
             Ok(Err(error)) if has_status(&error, excused) => Stop::Gone(error.to_string()),
             Ok(Err(error)) => Stop::Crashed(error.to_string()),

@@ -199,6 +199,34 @@ async fn the_last_writes_of_a_client_that_never_writes_again_count_as_lost() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_store_whose_reads_lag_by_twenty_seconds_is_not_accused() {
+    struct Lagging(Numbers);
+    impl Client for Lagging {
+        async fn write(&mut self, number: u64) -> Outcome {
+            let numbers = Arc::clone(&self.0);
+            tokio::spawn(async move {
+                sleep(Duration::from_secs(20)).await;
+                numbers.lock().unwrap().insert(number);
+            });
+            Outcome::Acknowledged { primary: None }
+        }
+
+        async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
+            Ok(self.0.lock().unwrap().iter().copied().collect())
+        }
+    }
+    let numbers = Numbers::default();
+    let bench = Bench::new(&[Factory::new(move |_| Lagging(Arc::clone(&numbers)))], 4);
+    bench.start().await.unwrap();
+    for _ in 0..6 {
+        if let Ok(audit) = bench.audit().await {
+            return assert_eq!(audit.lost, 0);
+        }
+    }
+    panic!("no audit has come to an end");
+}
+
+#[tokio::test(start_paused = true)]
 async fn clients_that_do_not_see_each_other_are_never_whole() {
     let apart = [(); 2].map(|()| store(&Numbers::default(), |_| (true, OK)));
     let bench = Bench::new(&apart, 4);
@@ -263,6 +291,7 @@ async fn a_program_that_ends_or_says_something_else_has_crashed() {
     for (write, read, expected) in [
         ("echo oops >&2; exit 3", "echo ok", "oops"),
         ("exit 0", "echo ok", "ended before its input"),
+        ("sleep 600 2>&- & echo oops >&2; exit 3", "echo ok", "oops"),
         (
             "printf 'unknown\\nok\\n'",
             "echo ok",

@@ -157,7 +157,10 @@ impl Outline {
             network_plugin: recipe.kubernetes.network_plugin.to_string(),
             memory: topology.memory(),
             load_balancer: load_balancer(topology, &recipe.load_balancer),
-            workload: recipe.workload.to_string(),
+            workload: match &scenario.workload {
+                own if own.parts.is_empty() => recipe.workload.to_string(),
+                own => format!("{}, and for this scenario {own}", recipe.workload),
+            },
             adaptations: recipe.adaptations.clone(),
         });
         Self {

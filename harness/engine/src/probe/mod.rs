@@ -18,7 +18,7 @@ mod restarts;
 mod route;
 mod stream;
 mod virtual_address;
-mod watch;
+pub(crate) mod watch;
 mod writer;
 
 use std::collections::BTreeSet;

@@ -101,7 +101,7 @@ impl Kind {
             return Ok(());
         }
         let reason = format!(
-            "the API has no namespace `{name}`; if it is meant to be gone, check `namespace/{name}`"
+            "the API has no namespace `{name}`; to wait for it or its end, check `namespace/{name}`"
         );
         Err(Doubt::new(Obstacle::Quorate, reason))
     }

@@ -146,3 +146,38 @@ pub(crate) fn attempt(line: &str) -> Option<(f64, &str)> {
     let (latency, error) = line.split_once(' ').unwrap_or((line, ""));
     Some((latency.parse().ok()?, error))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Read, Write};
+    use std::net::TcpListener;
+    use std::process::Stdio;
+
+    use super::*;
+
+    #[test]
+    fn a_reused_connection_knows_where_a_response_ends() {
+        let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n";
+        for (response, expected) in [
+            (format!("{chunked}\r\n"), ""),
+            (format!("{chunked}Digest: a\r\n\r\n"), ""),
+            (format!("HTTP/1.1 103 Early Hints\r\n\r\n{chunked}\r\n"), ""),
+            (chunked.to_owned(), "the open connection hangs"),
+        ] {
+            let server = TcpListener::bind("127.0.0.1:0").unwrap();
+            let url = format!("http://{}/", server.local_addr().unwrap());
+            let mut perl = std::process::Command::new("perl");
+            let perl = perl.args(["-e", REUSED, &url]).stdout(Stdio::piped());
+            let mut client = perl.spawn().unwrap();
+            let (mut connection, _) = server.accept().unwrap();
+            connection.read_exact(&mut [0; 3]).unwrap();
+            connection.write_all(response.as_bytes()).unwrap();
+            let mut lines = BufReader::new(client.stdout.take().unwrap()).lines();
+            let line = lines.next().unwrap().unwrap();
+            client.kill().unwrap();
+            client.wait().unwrap();
+            let (_, error) = attempt(line.as_str()).unwrap();
+            assert_eq!(error.split(':').next(), Some(expected), "{response}");
+        }
+    }
+}

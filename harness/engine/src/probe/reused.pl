@@ -78,6 +78,8 @@ sub request {
     until (is_complete($response)) {
         if (IO::Select->new($socket)->can_read(0.1)) {
             sysread $socket, $response, 65536, length $response or last;
+            # An interim response, such as 103 Early Hints, is not the answer.
+            1 while $response =~ s{\AHTTP/1\.. 1\d\d.*?\r?\n\r?\n}{}s;
         }
         next if now() < $overdue;
         report($TIMEOUT, $HANGS);
@@ -90,7 +92,7 @@ sub is_complete {
     my ($head, $body) = split /\r?\n\r?\n/, $_[0], 2;
     return 0 if !defined $body;
     return 1 if $head =~ m{^HTTP/1\.. [23]04};
-    return scalar $body =~ /(\A|\r\n)0\r\n\r\n\z/ if $head =~ /^transfer-encoding: *chunked/im;
+    return scalar $body =~ /(\A|\r\n)0\r\n([\w-]+:.*\r\n)*\r\n\z/ if $head =~ /^transfer-encoding: *chunked/im;
     return $head =~ /^content-length: *(\d+)/im && length $body >= $1;
 }
 

@@ -291,17 +291,17 @@ fn other_lease(lease: &Lease, deleted: bool) -> Option<What> {
     let holder = holder.filter(|holder| !deleted && !holder.is_empty());
     (!is_component && !elects_nobody).then(|| What::Lease {
         lease: name,
-        holder: holder.map(|holder| without_uuid(holder).to_owned()),
+        holder: holder.map(|it| without_uuid(it, '_').to_owned()),
     })
 }
 
-/// A program that restarts in the same pod gets another UUID. Its Lease has not moved.
-fn without_uuid(identity: &str) -> &str {
+/// The identity of a Lease's holder without the UUID after `separator`. A program that restarts in
+/// the same pod gets another UUID, but its Lease has not moved.
+pub(crate) fn without_uuid(identity: &str, separator: char) -> &str {
     let is_uuid = |id: &str| id.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
-    match identity.rsplit_once('_') {
-        Some((host, id)) if is_uuid(id) => host,
-        _ => identity,
-    }
+    let mut ends = identity.match_indices(separator).map(|(at, _)| at);
+    let end = ends.find(|at| is_uuid(&identity[at + 1..]));
+    end.map_or(identity, |end| &identity[..end])
 }
 
 fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<What> {

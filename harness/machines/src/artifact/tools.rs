@@ -37,7 +37,11 @@ pub(crate) const VAGRANT: Tool = tool("vagrant", "vagrant", "create machines");
 pub(crate) const MACHINES: &[Tool] = &[
     VAGRANT,
     tool("ssh", "openssh-client", "run commands on machines"),
-    tool("ssh-keygen", "openssh-client", "create the ssh key for machines"),
+    tool(
+        "ssh-keygen",
+        "openssh-client",
+        "create the ssh key for machines",
+    ),
     tool("ip", "iproute2", "see which networks are in use"),
     tool("setpriv", "util-linux", "stop its programs if it is killed"),
 ];
@@ -82,7 +86,11 @@ pub(crate) const DOCKER: Tool = tool("docker", "docker.io", CONTAINERS);
 /// Only needed if no daemon answers.
 pub(crate) const DOCKER_DAEMON: Tool = tool("dockerd", "docker.io", CONTAINERS);
 /// For the kernel settings that containers change.
-pub(crate) const SYSCTL: Tool = tool("sysctl", "procps", "restore the kernel settings of this host");
+pub(crate) const SYSCTL: Tool = tool(
+    "sysctl",
+    "procps",
+    "restore the kernel settings of this host",
+);
 
 /// For the provider libvirt.
 pub(crate) const LIBVIRT: &[Tool] = &[
@@ -99,7 +107,11 @@ pub(crate) const PLUGIN_BUILD: &[Tool] = &[
     tool("/usr/include/stdlib.h", "libc6-dev", BUILD_PLUGIN),
     tool("make", "make", BUILD_PLUGIN),
     tool("pkg-config", "pkg-config", BUILD_PLUGIN),
-    tool("/usr/include/libvirt/libvirt.h", "libvirt-dev", BUILD_PLUGIN),
+    tool(
+        "/usr/include/libvirt/libvirt.h",
+        "libvirt-dev",
+        BUILD_PLUGIN,
+    ),
 ];
 
 /// For joining the group of a provider.

@@ -54,7 +54,10 @@ mod tests {
             let mut site = Site::default();
             site.files.extend([
                 (format!("/{VERSION}/{name}"), content.into()),
-                (format!("/{VERSION}/vagrant_{VERSION}_SHA256SUMS"), sums.into()),
+                (
+                    format!("/{VERSION}/vagrant_{VERSION}_SHA256SUMS"),
+                    sums.into(),
+                ),
             ]);
             let (url, _site) = site.serve();
             let folder = tempfile::tempdir().unwrap();

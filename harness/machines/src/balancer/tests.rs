@@ -105,6 +105,17 @@ fn each_balancer_can_have_its_own_file_of_keepalived() {
 }
 
 #[test]
+fn a_slave_is_a_backup() {
+    let file = "vrrp_instance api {\n state SLAVE\n virtual_router_id 1\n priority 9\n}";
+    let balancer = with_files("stacked-3-vip", &[("keepalived.conf", file)]).unwrap();
+    let text = &files_of(&balancer, "balancer2")[1].text;
+    assert!(
+        text.contains("state BACKUP") && !text.contains("SLAVE"),
+        "{text}"
+    );
+}
+
+#[test]
 fn a_worker_listens_on_the_same_port_of_localhost_as_the_masters() {
     let included =
         "upstream a { server m:6443; server n:6443; }\nserver { listen 8443; proxy_pass a; }";

@@ -536,6 +536,23 @@ fn a_pause_between_writes_counts_from_the_time_the_invariants_apply() {
 }
 
 #[test]
+fn a_write_that_hangs_when_the_steps_begin_is_a_pause_from_then_on() {
+    let write = |seconds: f64| What::ClientWrite {
+        of: "db".to_owned(),
+        from: None,
+        outcome: crate::event::WriteOutcome::Acknowledged,
+        latency_ms: seconds * 1e3,
+        server: None,
+        error: None,
+    };
+    let story = Story::default().add(5.0, write(0.0)).add(40.0, write(34.0));
+    let client = Traffic::App(App::Client("db".to_owned(), None));
+    let below = |seconds| Invariant::OutageBelow(client.clone(), Duration::from_secs(seconds));
+    assert_eq!(began(&below(30), &story.0, 10.0), Some(10.0));
+    assert_eq!(began(&below(31), &story.0, 10.0), None);
+}
+
+#[test]
 fn a_reused_connection_has_its_own_outages() {
     let app = App::ReusedConnection;
     let answered = Story::default().add(

@@ -304,7 +304,13 @@ fn adapt_rank(
     is_first: Option<bool>,
     draft: &mut Draft,
 ) -> Result<(), Refusal> {
-    let mut directives = instance.all("state").chain(instance.all("priority"));
+    // keepalived complains about this word, and then does the same.
+    let is_misnamed = |it: &&Directive<'_>| it.value().eq_ignore_ascii_case("slave");
+    for directive in instance.all("state").filter(is_misnamed) {
+        draft.replace(&directive.setting(), "state BACKUP", "BACKUP");
+    }
+    let states = instance.all("state").filter(|it| !is_misnamed(it));
+    let mut directives = states.chain(instance.all("priority"));
     let Some(is_first) = is_first else {
         return directives.try_for_each(|directive| directive.take(draft));
     };

@@ -302,7 +302,9 @@ impl<'a> Scripts<'a> {
             .iter()
             .any(|it| it.as_str() == name);
         let fix = if is_balancer && !names_own_program {
-            format!("name your file for {name} too, with `{name}: FILE` under `load-balancer`")
+            format!(
+                "name your file for {name}, and none for another balancer, with `{name}: FILE` under `load-balancer`"
+            )
         } else if name == Service::KubeApiserver.as_str() && self.machine.role != Role::Master {
             "extend the topology `stacked-3-vip-on-masters`".to_owned()
         } else {

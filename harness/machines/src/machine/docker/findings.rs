@@ -79,11 +79,13 @@ async fn daemon(host: &Host) -> Finding {
             "the Docker daemon does not answer",
             "start it with `quorate setup`, or with `sudo systemctl start docker`",
         ),
-        Daemon::Answers(version) if parse_version(&version).is_some_and(|it| it < OLDEST) => problem(
-            Status::TooOld,
-            &format!("Docker {version} is too old"),
-            "install Docker 20.10 or newer",
-        ),
+        Daemon::Answers(version) if parse_version(&version).is_some_and(|it| it < OLDEST) => {
+            problem(
+                Status::TooOld,
+                &format!("Docker {version} is too old"),
+                "install Docker 20.10 or newer",
+            )
+        }
         Daemon::Answers(version) => Finding::ok("docker", format!("Docker {version}")),
     }
 }

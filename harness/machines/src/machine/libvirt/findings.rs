@@ -84,7 +84,11 @@ async fn pool(host: &Host) -> Option<Finding> {
 
 pub(in crate::machine) async fn has_plugin(host: &Host) -> bool {
     let plugins = host.run("vagrant", &["plugin", "list"]).await;
-    plugins.is_ok_and(|it| it.stdout.lines().any(|line| line.trim().starts_with(PLUGIN)))
+    plugins.is_ok_and(|it| {
+        it.stdout
+            .lines()
+            .any(|line| line.trim().starts_with(PLUGIN))
+    })
 }
 
 async fn plugin(host: &Host) -> Finding {

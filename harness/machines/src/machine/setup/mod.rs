@@ -7,13 +7,12 @@ mod group;
 #[cfg(test)]
 mod tests;
 
+use std::error::Error;
 use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
-
-
 
 pub use self::group::{User, enter_new_groups};
 use super::docker::findings::Daemon;
@@ -22,7 +21,7 @@ use super::libvirt::findings::has_plugin;
 use super::tools::VAGRANT_SITE;
 use crate::artifact::tools::{self, Tool};
 use crate::artifact::vagrant;
-use crate::problem::{Error, Problem};
+use crate::problem::Problem;
 
 /// Exists as long as a Docker daemon runs that `quorate setup` has started.
 const STARTED_DOCKER: &str = "/run/quorate-docker";
@@ -174,7 +173,7 @@ impl Plan {
     }
 
     /// Makes the changes. If it is interrupted, a new plan has the rest.
-    pub async fn carry_out(&self) -> Result<(), Error> {
+    pub async fn carry_out(&self) -> Result<(), Box<dyn Error>> {
         let names = self.packages.iter().map(|it| OsString::from(it.package));
         let mut packages: Vec<OsString> = names.collect();
         if self.downloads_vagrant {
@@ -214,7 +213,7 @@ impl fmt::Display for Plan {
 }
 
 /// Stops the Docker daemon if [`Plan::carry_out`] has started it, and says whether it had.
-pub fn stop_docker() -> Result<bool, Error> {
+pub fn stop_docker() -> Result<bool, Box<dyn Error>> {
     let was_started = Path::new(STARTED_DOCKER).is_dir();
     if was_started {
         script("stop Docker", "stop-docker", [STARTED_DOCKER])?;
@@ -257,8 +256,10 @@ fn script(
     what: &str,
     verb: &str,
     arguments: impl IntoIterator<Item = impl AsRef<OsStr>>,
-) -> Result<(), Error> {
-    let mut file = tempfile::Builder::new().prefix("quorate-setup-").tempfile()?;
+) -> Result<(), Box<dyn Error>> {
+    let mut file = tempfile::Builder::new()
+        .prefix("quorate-setup-")
+        .tempfile()?;
     file.write_all(include_bytes!("setup.sh"))?;
     let mut bash = as_root("bash")?;
     Ok(run(what, bash.arg(file.path()).arg(verb).args(arguments))?)

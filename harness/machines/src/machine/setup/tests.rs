@@ -69,7 +69,12 @@ async fn only_what_is_missing_is_changed() {
         fake.write(&tool.path().to_string_lossy(), "");
     }
     fake.program("docker", "echo 28.5.2");
-    assert!(fake.plan(Engine::Docker, &["docker"]).await.unwrap().is_empty());
+    assert!(
+        fake.plan(Engine::Docker, &["docker"])
+            .await
+            .unwrap()
+            .is_empty()
+    );
 
     fake.program("docker", "echo permission denied >&2; exit 1");
     let plan = fake.plan(Engine::Docker, &[]).await.unwrap();

@@ -1,0 +1,57 @@
+//! A member of the group docker becomes root without sudo.
+
+#![allow(clippy::unwrap_used)]
+
+use std::io::{BufRead, BufReader};
+use std::time::Duration;
+
+use duct::{Expression, cmd};
+
+const SCRIPT: &str = include_str!("../../harness/machines/src/process/as-root.sh");
+
+/// Runs Bash commands as root, for a user who has no other privilege than that group.
+fn as_root(commands: &str) -> Expression {
+    let mut words = vec!["setpriv"];
+    if rustix::process::geteuid().is_root() {
+        words.extend(["--reuid=nobody", "--regid=docker", "--clear-groups"]);
+    }
+    // sudo does not work with this option.
+    words.extend(["--no-new-privs", "bash", "-c", SCRIPT, "as-root"]);
+    words.extend(["bash", "-c", commands]);
+    cmd(words[0], &words[1..])
+        .dir("/")
+        .env("HOME", "/nonexistent")
+}
+
+#[test]
+fn the_program_can_mount_and_its_status_comes_back() {
+    let commands = "id --user; unshare --mount true && exit 3";
+    let output = as_root(commands)
+        .stdout_capture()
+        .unchecked()
+        .run()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(3));
+    assert_eq!(output.stdout, b"0\n");
+}
+
+#[test]
+fn the_program_ends_when_quorate_is_killed() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = std::fs::File::create(folder.path().join("lock")).unwrap();
+    let commands = format!(
+        "flock {}/lock bash -c 'echo locked; sleep 600'",
+        folder.path().display()
+    );
+    let running = as_root(&commands).reader().unwrap();
+    BufReader::new(&running)
+        .read_line(&mut String::new())
+        .unwrap();
+    file.try_lock().unwrap_err();
+    running.kill().unwrap();
+    let has_ended = (0..300).any(|_| {
+        std::thread::sleep(Duration::from_millis(100));
+        file.try_lock().is_ok()
+    });
+    assert!(has_ended);
+}
