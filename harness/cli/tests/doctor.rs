@@ -59,7 +59,6 @@ impl Fake {
             "proc/cpuinfo",
             "processor\t: 0\nflags\t\t: fpu vme sse2 vmx aes\n",
         );
-        fake.file("usr/share/keyrings/debian-archive-keyring.gpg", "");
         fake.file("proc/sys/kernel/osrelease", "6.1.0-38-amd64\n");
         fake
     }

@@ -1,13 +1,16 @@
 //! `quorate setup`: installs what this host lacks.
 
 use std::io::{IsTerminal, Write};
+use std::process::ExitCode;
 
 use super::Exit;
+use crate::machine::doctor::examine;
 use crate::machine::host::Host;
 use crate::machine::setup::{self, Engine, Plan, User};
 use crate::output;
 use crate::problem::Problem;
 use crate::process::Command;
+use crate::scenario::{self, LoadOptions};
 
 /// Install what this host needs to build clusters
 ///
@@ -17,7 +20,7 @@ use crate::process::Command;
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Exit codes:
-  0  this host has everything
+  0  this host is ready
   1  everything is installed, but `quorate doctor` finds a problem
   2  something could not be installed, or you did not agree")]
 pub(crate) struct Args {
@@ -50,7 +53,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     }
     let plan = Plan::new(&Host::here(), args.provider, User::current().as_ref()).await?;
     if plan.is_empty() {
-        return super::print_text("this host has everything that Quorate needs\n");
+        return confirm(args.provider).await;
     }
     write!(output::stderr(), "This will change your system:\n{plan}")?;
     if !args.yes {
@@ -61,6 +64,17 @@ pub(crate) async fn run(args: Args) -> Exit {
     let doctor = Command::new(std::env::current_exe()?);
     let doctor = doctor.args(["doctor", "--provider", args.provider.name()]);
     Err(doctor.exec().into())
+}
+
+/// Says whether a host that has everything can run a scenario.
+async fn confirm(engine: Engine) -> Exit {
+    let topology = scenario::load_topology(None, &LoadOptions::default())?;
+    let examination = examine(&Host::here(), Some(engine.name()), &topology).await?;
+    if examination.takes.is_some() {
+        return super::print_text("this host is ready\n");
+    }
+    super::print(&examination, false)?;
+    Ok(ExitCode::from(1))
 }
 
 /// Fails unless the user agrees.

@@ -49,11 +49,6 @@ pub(crate) const MACHINES: &[Tool] = &[
 pub(crate) const TREE: &[Tool] = &[
     tool("mmdebstrap", "mmdebstrap", BUILD),
     tool("unshare", "util-linux", BUILD),
-    tool(
-        "/usr/share/keyrings/debian-archive-keyring.gpg",
-        "debian-archive-keyring",
-        "verify Debian's packages",
-    ),
 ];
 /// For the node image.
 pub(crate) const IMAGE: &[Tool] = &[

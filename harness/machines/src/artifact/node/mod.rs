@@ -43,6 +43,8 @@ const TREE_FILES: &[(&str, &str)] = &[
     ("packages.txt", include_str!("packages.txt")),
     ("files.txt", include_str!("files.txt")),
     ("crictl.yaml", include_str!("files/crictl.yaml")),
+    // From Debian's package debian-archive-keyring: the keys of the machines' release.
+    ("debian-keys.asc", include_str!("files/debian-keys.asc")),
     ("dpkg-quorate", include_str!("dpkg-quorate")),
     ("journald.conf", include_str!("files/journald.conf")),
     (

@@ -26,7 +26,14 @@ take_lock() {
 
 install_packages() {
   local from=() line
-  if [ -s "$sources" ]; then from=("$sources"); fi
+  if [ -s "$sources" ]; then
+    from=("$sources")
+  else
+    # Other distributions have no keys of Debian, or only old ones. If mmdebstrap missed those here, it would trust nothing else.
+    install -D -m 644 -t "$work/keys" "$tools/debian-keys.asc"
+    cp /usr/share/keyrings/debian-archive-keyring.gpg "$work/keys/" 2> /dev/null || true
+    from=(--keyring="$work/keys")
+  fi
   # The proxy and other download settings of the host.
   apt-config dump | sed -n '/^Acquire::.*;$/p' > "$work/apt.conf"
   mmdebstrap --mode=root --variant=apt --format=directory --include="$(paste -sd , "$tools/packages.txt")" \

@@ -7,6 +7,9 @@ use rustix::process::{Gid, getegid, geteuid, getgroups};
 
 use super::Engine;
 
+/// The variable with the group that Quorate has tried to enter. It never tries that twice.
+const ENTERED: &str = "QUORATE_ENTERED_GROUP";
+
 /// A user other than root.
 #[derive(Debug)]
 pub struct User {
@@ -14,18 +17,25 @@ pub struct User {
     pub name: String,
     /// The groups that a new login would have.
     pub groups: Vec<String>,
+    /// Whether they have called `sudo`, so that Quorate is root.
+    pub uses_sudo: bool,
 }
 
 impl User {
     /// The user who runs Quorate, or who has called `sudo` to run it.
     pub fn current() -> Option<Self> {
-        let name = if geteuid().is_root() {
+        let uses_sudo = geteuid().is_root();
+        let name = if uses_sudo {
             std::env::var("SUDO_USER").ok().filter(|it| it != "root")?
         } else {
             id(&["--user"])?.pop()?
         };
         let groups = id(&["--groups", "--", &name])?;
-        Some(Self { name, groups })
+        Some(Self {
+            name,
+            groups,
+            uses_sudo,
+        })
     }
 
     pub(super) fn is_in(&self, group: &str) -> bool {
@@ -41,7 +51,7 @@ fn id(arguments: &[&str]) -> Option<Vec<String>> {
     Some(names.split_whitespace().map(str::to_owned).collect())
 }
 
-/// Starts Quorate again if the user has joined the group of a provider since they logged in. So
+/// Starts Quorate again if the user has joined the group of its provider since they logged in. So
 /// nobody has to log in again after `quorate setup`. Returns if that is not needed, or fails.
 pub fn enter_new_groups() {
     let Some(group) = new_group() else { return };
@@ -53,23 +63,29 @@ pub fn enter_new_groups() {
     if let Some(command) = command {
         let error = Command::new("sg")
             .args([group, "-c", &format!("exec {command}")])
+            .env(ENTERED, group)
             .exec();
         tracing::debug!(%error, group, "cannot enter the group");
     }
 }
 
-/// A group that the user has joined, but that this process does not have.
+/// The group of the provider, if the user has joined it, but this process does not have it. On some
+/// systems, `sg` can add only one.
 fn new_group() -> Option<&'static str> {
-    if geteuid().is_root() {
+    let libvirt = Engine::Libvirt.name();
+    let mut words = std::env::args_os().chain(std::env::var_os("QUORATE_PROVIDER"));
+    let wants_libvirt = words.any(|it| it == libvirt || it == "--provider=libvirt");
+    let name = if wants_libvirt {
+        libvirt
+    } else {
+        Engine::Docker.name()
+    };
+    if geteuid().is_root() || std::env::var_os(ENTERED).is_some_and(|it| it == name) {
         return None;
     }
-    let mut own = getgroups().ok()?;
-    own.push(getegid());
-    let file = std::fs::read_to_string("/etc/group").ok()?;
-    let is_missing = |name: &&str| gid(&file, name).is_some_and(|gid| !own.contains(&gid));
-    let names = [Engine::Docker, Engine::Libvirt].map(Engine::name);
-    let mut missing = names.into_iter().filter(is_missing);
-    missing.find(|name| User::current().is_some_and(|user| user.is_in(name)))
+    let gid = gid(&std::fs::read_to_string("/etc/group").ok()?, name)?;
+    let has_it = getegid() == gid || getgroups().ok()?.contains(&gid);
+    (!has_it && User::current()?.is_in(name)).then_some(name)
 }
 
 /// The id of a group in `/etc/group`, whose lines are `NAME:PASSWORD:ID:MEMBERS`.

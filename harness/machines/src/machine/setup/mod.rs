@@ -77,8 +77,14 @@ impl Plan {
             plan.need(host, tools);
         }
         match engine {
-            Engine::Docker => plan.need_docker(host).await?,
+            Engine::Docker => plan.need_docker(host, user).await?,
             Engine::Libvirt => plan.need_libvirt(host, system).await,
+        }
+        if plan.builds_plugin && user.is_some_and(|user| user.uses_sudo) {
+            return Err(Problem::new(
+                "Vagrant would install its plugin for root, and not for you",
+                "run `quorate setup` without `sudo`: it calls `sudo` itself",
+            ));
         }
         if plan.joins.is_some() {
             plan.need(host, tools::GROUPS);
@@ -109,11 +115,11 @@ impl Plan {
         }
     }
 
-    async fn need_docker(&mut self, host: &Host) -> Result<(), Problem> {
+    async fn need_docker(&mut self, host: &Host, user: Option<&User>) -> Result<(), Problem> {
         self.need(host, &[tools::DOCKER, tools::SYSCTL]);
         match Daemon::ask(host).await {
             // Root can use it in any case, but the user who has called sudo may not.
-            Daemon::Answers(_) if !rustix::process::geteuid().is_root() => self.joins = None,
+            Daemon::Answers(_) if user.is_some_and(|it| !it.uses_sudo) => self.joins = None,
             Daemon::Answers(_) | Daemon::Forbidden => {}
             Daemon::Silent => {
                 if let Ok(address) = std::env::var("DOCKER_HOST") {

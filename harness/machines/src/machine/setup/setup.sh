@@ -9,6 +9,8 @@
 # shellcheck disable=SC2016 # messages quote commands
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
+# Ubuntu would restart services of the user's after an installation.
+export NEEDRESTART_SUSPEND=1
 umask 022
 
 die() {
@@ -19,10 +21,12 @@ die() {
 apt_get() { apt-get --yes --quiet=2 -o DPkg::Lock::Timeout=300 -o Dpkg::Use-Pty=0 "$@"; }
 
 install_packages() {
-  # Finishes an installation that was interrupted.
-  [[ -z $(dpkg --audit 2>&1) ]] || dpkg --configure --pending --force-confold || true
-  # The package lists may be missing, or so old that the files are gone.
-  apt_get install --no-install-recommends --no-remove --download-only "$@" 2> /dev/null || apt_get update
+  if [[ -n $(dpkg --audit 2>&1) ]]; then
+    echo 'finishing an installation that was interrupted'
+    dpkg --configure --pending --force-confold || true
+  fi
+  # The package lists may be missing, or so old that the files are gone. A source that fails may not be one that is needed.
+  apt_get install --no-install-recommends --no-remove --download-only "$@" 2> /dev/null || apt_get update || true
   apt_get install --no-install-recommends --no-remove "$@"
   # Since Debian 13, the client has its own package.
   if [[ " $* " == *' docker.io '* ]] && ! command -v docker > /dev/null; then install_packages docker-cli; fi
@@ -38,11 +42,12 @@ own_daemon() {
 
 start_docker() {
   local tries
-  mkdir -p "$folder"
   if [[ -d /run/systemd/system ]]; then
     systemctl start docker || die 'see `journalctl --unit docker`'
+    mkdir -p "$folder"
     return
   fi
+  mkdir -p "$folder"
   # Installing the package may have started it.
   if answers; then return; fi
   own_daemon > /dev/null || rm -f "$folder/pid"

@@ -36,6 +36,7 @@ impl Fake {
         let user = User {
             name: "ada".to_owned(),
             groups: groups.iter().map(ToString::to_string).collect(),
+            uses_sudo: false,
         };
         let host = Host::at(self.0.path(), self.0.path().join("bin"));
         Plan::new(&host, engine, Some(&user)).await
