@@ -159,6 +159,11 @@ fn combinations() -> Vec<Json> {
         assert_valid(&check);
         all.extend([json!(invariant), json!(check)]);
     }
+    for traffic in [Traffic::http("http://master1/"), Traffic::lookup("master1")] {
+        let invariant = Invariant::latency_p99_below(traffic, std::time::Duration::from_secs(1));
+        assert_valid(&invariant);
+        all.push(json!(invariant));
+    }
     all
 }
 

@@ -106,7 +106,8 @@ fn each_balancer_can_have_its_own_file_of_keepalived() {
 
 #[test]
 fn a_slave_is_a_backup() {
-    let file = "vrrp_instance api {\n state SLAVE\n virtual_router_id 1\n priority 9\n}";
+    let file =
+        "vrrp_instance a {\nstate SLAVE\nvirtual_router_id 1\nvirtual_ipaddress { 10.0.0.1 }\n}";
     let balancer = with_files("stacked-3-vip", &[("keepalived.conf", file)]).unwrap();
     let text = &files_of(&balancer, "balancer2")[1].text;
     assert!(

@@ -2,6 +2,7 @@
 //! KVM and memory.
 
 use super::URI;
+use crate::artifact::tools::LIBVIRT;
 use crate::machine::finding::{Finding, Status};
 use crate::machine::host::Host;
 use crate::machine::{memory, tools};
@@ -12,11 +13,13 @@ const INSTALL: &str = "install it with `quorate setup --provider libvirt`";
 
 pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("virsh") {
+        let packages: Vec<&str> = LIBVIRT.iter().map(|tool| tool.package).collect();
+        let packages = packages.join(" ");
         return vec![Finding::new(
             "libvirt",
             Status::Missing,
             "virsh is not on the PATH",
-            INSTALL,
+            format!("{INSTALL}, or with `sudo apt-get install {packages}`"),
         )];
     }
     let mut findings = vec![daemon(host).await];
