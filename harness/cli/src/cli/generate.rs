@@ -44,8 +44,11 @@ fn print_completions(shell: Shell) -> Exit {
 }
 
 fn write_manual(folder: &Path) -> Exit {
+    // clap_mangen would leave out the description of every option that `-h` hides.
+    let cli = Cli::command()
+        .mut_subcommands(|command| command.mut_args(|arg| arg.hide_short_help(false)));
     std::fs::create_dir_all(folder)
-        .and_then(|()| clap_mangen::generate_to(Cli::command(), folder))
+        .and_then(|()| clap_mangen::generate_to(cli, folder))
         .map_err(|error| format!("cannot write to {}: {error}", folder.display()))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -55,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_has_a_manual_page() {
+    fn the_manual_describes_every_command_and_its_rare_options() {
         let folder = tempfile::tempdir().unwrap();
         let pages = folder.path().join("man1");
         write_manual(&pages).unwrap();
@@ -65,6 +68,8 @@ mod tests {
             let page = format!("quorate-{}.1", command.get_name());
             assert!(pages.join(&page).exists(), "{page} is missing");
         }
+        let run = std::fs::read_to_string(pages.join("quorate-run.1")).unwrap();
+        assert!(run.contains("delete runs older than this"), "{run}");
     }
 
     #[test]
