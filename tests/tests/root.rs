@@ -11,13 +11,17 @@ const SCRIPT: &str = include_str!("../../harness/machines/src/process/as-root.sh
 
 /// Runs Bash commands as root, for a user who has no other privilege than that group.
 fn as_root(commands: &str) -> Expression {
+    through_docker(&["bash", "-c", commands])
+}
+
+fn through_docker(command: &[&str]) -> Expression {
     let mut words = vec!["setpriv"];
     if rustix::process::geteuid().is_root() {
         words.extend(["--reuid=nobody", "--regid=docker", "--clear-groups"]);
     }
     // sudo does not work with this option.
     words.extend(["--no-new-privs", "bash", "-c", SCRIPT, "as-root"]);
-    words.extend(["bash", "-c", commands]);
+    words.extend(command);
     cmd(words[0], &words[1..])
         .dir("/")
         .env("HOME", "/nonexistent")
@@ -33,6 +37,13 @@ fn the_program_can_mount_and_its_status_comes_back() {
         .unwrap();
     assert_eq!(output.status.code(), Some(3));
     assert_eq!(output.stdout, b"0\n");
+}
+
+#[test]
+fn a_program_may_end_at_once() {
+    for _ in 0..3 {
+        through_docker(&["true"]).run().unwrap();
+    }
 }
 
 #[test]

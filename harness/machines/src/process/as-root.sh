@@ -22,9 +22,9 @@ fi
 supervisor='
   trap "exit 143" TERM INT
   exec 3<&0
-  "$@" < /dev/null 3<&- &
   { cat <&3; kill $$; } > /dev/null 2>&1 &
-  wait %1'
+  "$@" < /dev/null 3<&- &
+  wait $!'
 
 # A pipe that is also open for writing never ends.
 exec "${docker[@]}" run --rm --interactive --log-driver none --volume /:/host --network host --userns host \

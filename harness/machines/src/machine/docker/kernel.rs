@@ -45,17 +45,18 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem
 
 /// Tries a queueing discipline in a temporary network namespace. Returns the error if it fails.
 async fn try_queue(host: &Host, queue: &[&str]) -> Option<String> {
-    // Users may be unable to try: `tc` is not on their PATH on Debian, and Ubuntu restricts user
-    // namespaces.
+    // Users may be unable to try, because Ubuntu restricts user namespaces.
     if has_module(host, &format!("sch_{}", queue[0])) {
         return None;
     }
+    // On Debian, it is not on the PATH of users.
+    let tc = if host.has("tc") { "tc" } else { "/sbin/tc" };
     // Without root, this needs a user namespace.
     let add = [
         "--user",
         "--map-root-user",
         "--net",
-        "tc",
+        tc,
         "qdisc",
         "add",
         "dev",
