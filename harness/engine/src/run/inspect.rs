@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
@@ -98,7 +98,9 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client, world: &dyn World) -> R
     let dns = dns
         .map_err(|error| Failure::Failed(format!("cannot get the Deployment coredns: {error}")))?;
     let Some(dns) = dns else { return Ok(()) };
-    let wanted = dns.spec.replicas.unwrap_or(1);
+    // The user chooses the version of k8s-openapi's types. Before 1.37, `spec` is optional.
+    let spec: Option<DeploymentSpec> = Option::from(dns.spec);
+    let wanted = spec.and_then(|spec| spec.replicas).unwrap_or(1);
     let ready = dns
         .status
         .and_then(|status| status.ready_replicas)
