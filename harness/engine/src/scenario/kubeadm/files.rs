@@ -176,7 +176,9 @@ impl Reader<'_> {
                 continue;
             };
             let files = &self.found.kubeadm.files;
-            let is_file = files.iter().any(|file| Path::new(&file.path) == host);
+            let is_file = files
+                .iter()
+                .any(|file| Path::new(&file.path) == Path::new(host));
             let has_file = files.iter().any(|it| Path::new(&it.path).starts_with(host));
             let is_folder = match field("pathType").filter(|it| !it.is_empty()) {
                 Some(path_type) => path_type.starts_with("Directory"),
@@ -185,7 +187,7 @@ impl Reader<'_> {
                         && ![host, mount].contains(&"/etc/localtime")
                 }
             };
-            let treatment = if Path::new(mount) == PKI {
+            let treatment = if Path::new(mount) == Path::new(PKI) {
                 Treatment::replaced("the certificates of the new cluster")
             } else if has_file || is_folder {
                 taken.push(json!({
