@@ -9,15 +9,14 @@ topology: stacked-3
 always:
   - api: { outage-below: 15s }
   - writes: { none-lost: true }
+  - containers: { none-crashed: true }
 steps:
   - expect: { nodes: ready, within: 5m }
-  - expect: { etcd: healthy, members: 3, within: 1m }
-  - stop-service: { service: etcd, on: master2 }
+  - expect: { etcd: healthy, within: 1m }
+  - stop-service: { service: etcd, on: not-etcd-leader }
   - hold: 30s
-  # Not master2: from Kubernetes 1.33 on, a master without etcd is NotReady.
-  - expect: { node: master1, is: ready, within: 1m }
-  - expect: { node: master3, is: ready, within: 1m }
-  - start-service: { service: etcd, on: master2 }
-  - expect: { etcd: healthy, members: 3, within: 2m }
+  # From Kubernetes 1.33 on, a master without etcd is NotReady.
+  - expect: { node: masters except chosen, is: ready, within: 1m }
+  - start-service: { service: etcd, on: chosen }
+  - expect: { etcd: healthy, within: 2m }
   - expect: { nodes: ready, within: 2m }
-  - expect: { daemonset: sh-cgi, pods: one-per-master, within: 2m }

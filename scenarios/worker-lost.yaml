@@ -6,7 +6,8 @@ description: |
 
   A failure means that losing a worker costs more than its capacity: the application was down, its pods did not move,
   the API suffered, or the worker did not recover.
-topology: { extends: stacked-3-workers, workload: web }
+topology: stacked-3-workers
+workload: web
 always:
   - http: { url: "http://master1:30081/", outage-below: 10s }
   - api: { outage-below: 5s }

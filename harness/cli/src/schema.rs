@@ -18,6 +18,8 @@ pub(crate) enum Kind {
     Cluster,
     Report,
     Baseline,
+    /// report.json of a series of runs
+    Series,
     /// Output of `quorate doctor --json`
     Doctor,
     /// Output of `quorate plan --json`
@@ -32,6 +34,7 @@ impl Kind {
             Self::Cluster => CLUSTER.schema(),
             Self::Report => derived::<Report<Summary>>(),
             Self::Baseline => derived::<Baseline>(),
+            Self::Series => derived::<quorate_reports::series::Page>(),
             Self::Doctor => derived::<Examination>(),
             Self::Plan => derived::<Outline>(),
         };

@@ -56,6 +56,14 @@ impl Source {
         })
     }
 
+    /// The same file, with paths that are relative to another folder.
+    pub fn in_folder(self: Arc<Self>, folder: &Path) -> Arc<Self> {
+        Arc::new(Self {
+            folder: folder.to_owned(),
+            ..Arc::unwrap_or_clone(self)
+        })
+    }
+
     /// The Rust file of a location. Paths in it are relative to the current folder, which is that
     /// of the package in a test. If the file is not on this host, it has empty lines.
     pub fn of_code(at: &Location<'_>) -> Arc<Self> {
@@ -64,11 +72,7 @@ impl Source {
         let read = |folder: &Path| std::fs::read_to_string(folder.join(at.file())).ok();
         let text = current.ancestors().find_map(read);
         let text = text.unwrap_or_else(|| "\n".repeat(at.line() as usize));
-        let source = Arc::unwrap_or_clone(Self::new(Path::new(at.file()), &text));
-        Arc::new(Self {
-            folder: current,
-            ..source
-        })
+        Self::new(Path::new(at.file()), &text).in_folder(&current)
     }
 
     /// Reads a file that something in `folder` refers to.

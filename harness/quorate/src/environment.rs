@@ -30,9 +30,9 @@ impl Environment {
         let load = LoadOptions {
             network: variable("QUORATE_NETWORK")?,
             kubernetes_version: variable("QUORATE_KUBERNETES_VERSION")?,
-            upgraded_from: None,
             network_plugin: variable("QUORATE_NETWORK_PLUGIN")?,
             cluster: variable("QUORATE_CLUSTER")?,
+            ..LoadOptions::default()
         };
         let sources = Sources {
             kubernetes_from: list("QUORATE_KUBERNETES_FROM")?,

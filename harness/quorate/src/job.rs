@@ -14,7 +14,7 @@ use quorate_machines::paths;
 use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_reports::report::terminal::Mode;
-use quorate_reports::series::{Conclusion, Series};
+use quorate_reports::series::{Conclusion, Goal, Plan, Reference, Series};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -151,18 +151,25 @@ impl Job {
 
     /// Runs the scenario once, or as often as its baseline needs.
     async fn run_series(&mut self, cancel: &CancellationToken) -> Result {
-        let mut series =
-            Series::new(&self.scenario, self.baseline.as_deref()).map_err(Error::broken)?;
-        for _ in 0..series.default_count().map_err(Error::broken)? {
+        let reference =
+            Reference::read(&self.scenario, self.baseline.as_deref()).map_err(Error::broken)?;
+        let count = reference.default_count().map_err(Error::broken)?;
+        let plan = Plan::new(Goal::List(vec![self.scenario.name.clone(); count]));
+        let mut series = Series::start(plan, None).map_err(Error::broken)?;
+        series.reference = reference;
+        while let Some(task) = series.next_task() {
             if cancel.is_cancelled() {
                 return Err(Error::new(Verdict::Interrupted, "before the run began"));
             }
             let session = self.open(cancel)?;
-            if let Some(cluster) = series.run(session, None, Mode::Normal).await {
+            let mut cluster = None;
+            let ran = series.run(task, session, &mut cluster, Mode::Normal).await;
+            if let Some(cluster) = cluster {
                 cluster.leave().map_err(Error::broken)?;
             }
+            ran.map_err(Error::broken)?;
         }
-        self.conclude(&series)
+        self.conclude(&mut series)
     }
 
     /// What happens to the cluster of a run.
@@ -185,7 +192,7 @@ impl Job {
     }
 
     /// Writes the reports, and turns the worst run into the result of the test.
-    fn conclude(&self, series: &Series) -> Result {
+    fn conclude(&self, series: &mut Series) -> Result {
         let mut summary = None;
         if let Some(folder) = &self.environment.summaries {
             std::fs::create_dir_all(folder).map_err(Error::broken)?;

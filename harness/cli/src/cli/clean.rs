@@ -67,6 +67,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         for deleted in retention.apply()? {
             let _ = writeln!(out, "{deleted}");
         }
+        quorate_reports::series::tidy()?;
     }
     if let Some(idle) = args.unused_for {
         for removal in

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use ipnet::Ipv4Net;
@@ -21,6 +22,8 @@ mod baseline;
 mod clean;
 mod compare;
 mod doctor;
+mod driver;
+mod explore;
 mod fetch;
 mod generate;
 mod init;
@@ -33,6 +36,7 @@ mod run;
 mod runs;
 mod scenarios;
 mod schema;
+mod series;
 mod serve;
 mod setup;
 mod software;
@@ -55,10 +59,12 @@ struct Cli {
 enum Command {
     Scenarios(scenarios::Args),
     Run(Box<run::Args>),
+    Explore(Box<explore::Args>),
     Ssh(ssh::Args),
     Serve(serve::Args),
     Runs(runs::Args),
     Report(report::Args),
+    Series(series::Args),
     Logs(logs::Args),
     Baseline(baseline::Args),
     Compare(compare::Args),
@@ -89,6 +95,13 @@ fn network(text: &str) -> Result<Ipv4Net, &'static str> {
         .map_err(|_| "write an address and a prefix length, such as `172.27.12.0/24`")
 }
 
+/// Reads `--for`.
+fn time(text: &str) -> Result<Duration, &'static str> {
+    let time = crate::run::retention::age(text).ok();
+    time.filter(|it| !it.is_zero() && *it != Duration::MAX)
+        .ok_or("write it as `30m` or `8h`")
+}
+
 /// Runs the command with the arguments of the process.
 pub fn main() -> ExitCode {
     if let Ok(filter) = EnvFilter::try_from_env("QUORATE_LOG") {
@@ -104,10 +117,12 @@ pub fn main() -> ExitCode {
     let exit = match cli.command {
         Command::Scenarios(args) => scenarios::run(&args),
         Command::Run(args) => block_on(run::run(*args)),
+        Command::Explore(args) => block_on(explore::run(*args)),
         Command::Ssh(args) => ssh::run(&args),
         Command::Serve(args) => block_on(serve::run(args)),
         Command::Runs(args) => runs::run(&args),
         Command::Report(args) => report::run(&args),
+        Command::Series(args) => series::run(&args),
         Command::Logs(args) => logs::run(&args),
         Command::Baseline(args) => baseline::run(&args),
         Command::Compare(args) => compare::run(&args),

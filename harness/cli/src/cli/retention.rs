@@ -1,6 +1,9 @@
 //! The options for how long to keep old runs.
 
+use std::error::Error;
 use std::time::Duration;
+
+use quorate_reports::series;
 
 use crate::run::retention::{AGE, Retention, SIZE, age, size};
 
@@ -17,10 +20,13 @@ pub(crate) struct Args {
 }
 
 impl Args {
-    pub(super) fn limits(&self) -> Retention {
-        Retention {
+    /// Deletes old runs, and the series that have none left.
+    pub(super) fn apply(&self) -> Result<(), Box<dyn Error>> {
+        let retention = Retention {
             age: self.keep_age,
             size: self.keep_size,
-        }
+        };
+        retention.apply()?;
+        Ok(series::tidy()?)
     }
 }

@@ -51,6 +51,8 @@ pub enum Invariant {
     WatchNoneMissed,
     /// The watch through the balancer delivers nothing twice.
     WatchNoneRepeated,
+    /// No container crashes on a machine that no fault has hit.
+    NoneCrashed,
     /// A check is always true, and is evaluated at least once.
     Stays(Check),
 }
@@ -194,8 +196,17 @@ static WATCH: Table = Table {
     ],
 };
 
-/// The keys whose values are limits. All but `watch` and `lookup` can also be checks.
-static LIMITS: [Field; 6] = [
+static CONTAINERS: Table = Table {
+    what: "`containers`",
+    fields: &[Field::optional(
+        "none-crashed: true",
+        "No container ends and is restarted on a machine that no fault has hit",
+        true_schema,
+    )],
+};
+
+/// The keys whose values are limits. `api`, `writes`, `http` and `tcp` can also be checks.
+static LIMITS: [Field; 7] = [
     Field::required(
         "api: { outage-below: 15s }",
         "Limits on requests to the API",
@@ -210,6 +221,11 @@ static LIMITS: [Field; 6] = [
         "watch: { none-missed: true }",
         "Guarantees for a long-lived watch through the balancer",
         || limits_schema(&WATCH),
+    ),
+    Field::required(
+        "containers: { none-crashed: true }",
+        "Guarantees for the containers of all pods",
+        || limits_schema(&CONTAINERS),
     ),
     Field::required(
         "http: { url: \"http://shop.example.com/health\", outage-below: 10s }",
@@ -241,6 +257,7 @@ fn table(key: &Field) -> &'static Table {
         "api" => &API,
         "writes" => &WRITES,
         "watch" => &WATCH,
+        "containers" => &CONTAINERS,
         "http" => &app::HTTP,
         "tcp" => &app::TCP,
         _ => &app::LOOKUP,
@@ -359,6 +376,8 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         }
         "writes" => Traffic::Writes,
         "watch" => Traffic::Watch,
+        // Its limit has no client.
+        "containers" => Traffic::Writes,
         // If the application is invalid, the file is rejected, but errors in its limits are still
         // reported.
         "http" | "tcp" | "lookup" => app::decode(&table.fields[0], &fields, scope, problems)
@@ -457,6 +476,9 @@ fn decode_limit(
             TRUE.decode(node, problems)?;
             Invariant::RefusedAbsent(on.application()?.to_owned())
         }
+        "none-crashed" => TRUE
+            .decode(node, problems)
+            .map(|()| Invariant::NoneCrashed)?,
         "none-missed" => TRUE
             .decode(node, problems)
             .map(|()| Invariant::WatchNoneMissed)?,
@@ -491,7 +513,7 @@ impl Invariant {
             }
             Self::WritesNoneLost(None) => Some(&Traffic::Writes),
             Self::WatchNoneMissed | Self::WatchNoneRepeated => Some(&Traffic::Watch),
-            Self::WritesNoneLost(Some(_)) | Self::RefusedAbsent(_) | Self::Stays(_) => None,
+            Self::WritesNoneLost(Some(_)) | Self::RefusedAbsent(_) | Self::NoneCrashed | Self::Stays(_) => None,
         }
     }
 
@@ -579,6 +601,7 @@ impl fmt::Display for Invariant {
             ),
             Self::WatchNoneMissed => write!(f, "a watch misses no acknowledged write to the API"),
             Self::WatchNoneRepeated => write!(f, "a watch repeats no write to the API"),
+            Self::NoneCrashed => write!(f, "no container crashes unless its machine was hit"),
             Self::Stays(check) => write!(f, "{check}"),
         }
     }
@@ -678,6 +701,13 @@ impl written::Invariant {
     /// YAML: `watch: { none-repeated: true }`
     pub fn watch_repeats_nothing() -> Self {
         Self(json!({ "watch": { "none-repeated": true } }))
+    }
+
+    /// No container crashes on a machine that no fault has hit.
+    ///
+    /// YAML: `containers: { none-crashed: true }`
+    pub fn no_container_crashes() -> Self {
+        Self(json!({ "containers": { "none-crashed": true } }))
     }
 
     /// Every interruption or delay of a watch is shorter than this. An outage of the API counts

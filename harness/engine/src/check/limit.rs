@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use super::evidence::{ANSWER, is_older};
+use super::evidence::{ANSWER, is_older, watched};
 use super::invariant::{Invariant, Traffic, Violation};
-use super::{api, app, clients, stream, writes};
+use super::{api, app, clients, containers, stream, writes};
 use crate::event::names;
 use crate::history::{BlindSpot, History, Outage, Request, between, percentile};
 use crate::model::{App, Doubt, Obstacle};
@@ -27,7 +27,7 @@ impl Invariant {
     /// and writes may be missing for a while.
     pub(crate) fn recent_violation(&self, history: &History, since: f64) -> Option<Violation> {
         match self {
-            Self::WatchNoneMissed | Self::WatchNoneRepeated => self.violation(history, since),
+            Self::WatchNoneMissed | Self::WatchNoneRepeated | Self::NoneCrashed => self.violation(history, since),
             Self::OutageBelow(_, bound) => {
                 // This runs after every event, so it must not get slower with the age of the run.
                 let recent = history.now - bound.as_secs_f64() - ANSWER * f64::from(slowness());
@@ -58,6 +58,7 @@ impl Invariant {
             Self::RefusedAbsent(of) => writes::refused_present(history, of).map(Violation::from),
             Self::WatchNoneMissed => stream::missed(history).map(Violation::from),
             Self::WatchNoneRepeated => stream::repeated(history).map(Violation::from),
+            Self::NoneCrashed => containers::crashed(history, since),
             Self::Stays(_) => None,
         }
     }
@@ -91,6 +92,9 @@ impl Invariant {
         since: f64,
         ended: f64,
     ) -> Result<(), Doubt> {
+        if *self == Self::NoneCrashed {
+            return watched(names::CONTAINERS, history, ended);
+        }
         self.has_begun(history)?;
         let Some(on) = self.traffic() else {
             return Ok(());

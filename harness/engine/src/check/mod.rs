@@ -11,6 +11,7 @@ mod app;
 mod certificates;
 mod clients;
 mod command;
+mod containers;
 mod controllers;
 mod daemonset;
 mod definition;

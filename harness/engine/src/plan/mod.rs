@@ -48,7 +48,14 @@ pub fn check(scenario: &Scenario) -> Problems {
 /// # Errors
 /// All errors and warnings about the files.
 pub fn load(file: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
-    let mut loaded = scenario::load(file, options)?;
+    checked(scenario::load(file, options)?)
+}
+
+/// Checks the steps of a scenario that was read.
+///
+/// # Errors
+/// All errors and warnings about it.
+pub fn checked(mut loaded: Loaded) -> Result<Loaded, Problems> {
     loaded.warnings.extend(check(&loaded.scenario));
     if loaded.warnings.has_errors() {
         Err(loaded.warnings)

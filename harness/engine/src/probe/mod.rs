@@ -157,6 +157,8 @@ pub(crate) struct Subjects<'a> {
     pub(crate) leases: bool,
     /// Whether to watch for restarts of the control plane.
     pub(crate) restarts: bool,
+    /// Whether to watch for containers that end.
+    pub(crate) exits: bool,
     /// How many writes per second keep the cluster busy.
     pub(crate) writes: Option<u32>,
 }
@@ -181,6 +183,9 @@ impl Observers {
         watch::start(&mut tasks, &balancer, subjects.all_namespaces, &context);
         if subjects.leases {
             tasks.spawn(watch::other_leases(balancer.clone(), context.clone()));
+        }
+        if subjects.exits {
+            tasks.spawn(watch::exits(balancer.clone(), context.clone()));
         }
         let certificates = ServerCertificates::default();
         let connector = access.balancer_connector().await?;

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::answer::chain;
 use super::{ObserverContext, REPEAT};
 use crate::check::Replicated;
-use crate::event::names::{COMPONENT_LEASES, DAEMON_SETS, LEASES, NODES, OTHER_LEASES, PODS};
+use crate::event::names::{COMPONENT_LEASES, CONTAINERS, DAEMON_SETS, LEASES, NODES, OTHER_LEASES, PODS};
 use crate::event::{self, Ready, What};
 use crate::model::Service;
 use crate::process::slowness;
@@ -74,6 +74,11 @@ pub(super) fn start(
 /// Watches the Leases in all namespaces until cancelled.
 pub(super) async fn other_leases(client: Client, context: ObserverContext) {
     watch(OTHER_LEASES, Api::all(client), other_lease, context).await;
+}
+
+/// Watches for containers that end, in all namespaces, until cancelled.
+pub(super) async fn exits(client: Client, context: ObserverContext) {
+    watch(CONTAINERS, Api::all(client), exit, context).await;
 }
 
 fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
@@ -331,6 +336,23 @@ pub(crate) fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
             }
             _ => None,
         })
+}
+
+/// The container of a pod that has ended last, among those that kubelet starts again.
+fn exit(pod: &Pod, _deleted: bool) -> Option<What> {
+    let node = pod.spec.as_ref()?.node_name.as_deref()?;
+    let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
+    let exits = containers.iter().filter_map(|container| {
+        let last = container.last_state.as_ref()?.terminated.as_ref()?;
+        Some(event::Exit {
+            pod: key(pod),
+            container: container.name.clone(),
+            node: machine(node),
+            code: last.exit_code,
+            ended: last.finished_at.as_ref()?.0,
+        })
+    });
+    exits.max_by_key(|exit| exit.ended).map(What::Exit)
 }
 
 fn pod(pod: &Pod, deleted: bool) -> Option<What> {

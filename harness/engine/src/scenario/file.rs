@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use super::{
     Action, LoadOptions, Procedure, RustTest, Scenario, background, clients, cluster, library,
-    shipped, step, topology, upgrade, workload,
+    overrides, shipped, step, topology, upgrade, workload,
 };
 use crate::check::invariant;
 use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, relocate};
 use crate::syntax::{
-    Field, Node, Place, Problems, Scope, Source, Table, at_most, finish, name, target, text,
+    Field, Node, Place, Problems, Scope, Source, Table, Value, at_most, file, finish, name, target, text,
     text_schema, yaml,
 };
 
@@ -96,6 +96,24 @@ pub fn load(path: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
     }
 }
 
+/// Reads a scenario from a text. `path` names it in reports, and the paths in it are relative to
+/// `folder`.
+///
+/// # Errors
+/// All errors and warnings about the text and its files.
+pub fn load_text(
+    text: &str,
+    path: &Path,
+    folder: &Path,
+    options: &LoadOptions,
+) -> Result<Loaded, Problems> {
+    let source = Source::new(path, text).in_folder(folder);
+    let (scenario, warnings) = finish(|problems| {
+        decode_scenario(&yaml::parse(&source, problems)?, false, options, problems)
+    })?;
+    Ok(Loaded { scenario, warnings })
+}
+
 /// Reads the topology of a file, which may also be a scenario, or the default topology.
 ///
 /// # Errors
@@ -157,22 +175,34 @@ pub(super) fn decode_scenario(
     options: &LoadOptions,
     problems: &mut Problems,
 ) -> Option<Scenario> {
-    let fields = SCENARIO.open(node, problems)?;
+    let mut node = node.clone();
+    let mut options = options.clone();
+    if node.get("workload").is_some() {
+        for change in options.overrides.extract_if(.., |it| it.is_about_workload()) {
+            change.apply(&mut node, problems)?;
+        }
+    }
+    let options = &options;
+    let fields = SCENARIO.open(&node, problems)?;
     let name = fields.read("name", problems, |n, p| {
         name::decode_label(n, "a scenario", p)
     });
     fields.read("description", problems, text);
     let mut scope = Scope::default();
     let mut topology = fields.read("topology", problems, |node, problems| {
+        // Another topology takes the changes of the command line.
+        let unchanged = LoadOptions::default();
+        let is_replaced = options.topology.is_some();
+        let options = if is_replaced { &unchanged } else { options };
         let mut topology = topology::decode(node, options, &mut scope, problems)?;
         if node.entries().is_some() && node.get("name").is_none() {
             topology.name.clone_from(name.as_ref()?);
         }
         Some(topology)
     });
-    if let Some(cluster) = &options.cluster {
+    if options.cluster.is_some() || options.topology.is_some() {
         scope = Scope::default();
-        let found = cluster::decode_file(cluster, &mut scope, problems);
+        let found = replacement(options, &mut scope, problems);
         // The topology says what the scenario needs.
         if let (Some(wanted), Some(found), Some(node)) = (&topology, &found, fields.get("topology"))
         {
@@ -241,6 +271,28 @@ pub(super) fn decode_scenario(
         }
     }
     Some(scenario)
+}
+
+/// The cluster or the topology that the command line names.
+fn replacement(
+    options: &LoadOptions,
+    scope: &mut Scope,
+    problems: &mut Problems,
+) -> Option<Topology> {
+    if let Some(cluster) = &options.cluster {
+        return cluster::decode_file(cluster, scope, problems);
+    }
+    let path = options.topology.as_ref()?;
+    let written = path.display().to_string();
+    let node = if written.contains(['/', '.']) {
+        yaml::parse(&file::read(path, problems)?, problems)?
+    } else {
+        Node {
+            place: overrides::command_line(&written).line(0),
+            value: Value::Scalar(written),
+        }
+    };
+    topology::decode(&node, options, scope, problems)
 }
 
 fn has_commands(step: &Node) -> bool {

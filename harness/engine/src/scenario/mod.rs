@@ -20,9 +20,11 @@ pub(crate) mod manifest;
 mod network;
 mod network_plugin;
 mod options;
+mod overrides;
 mod procedure;
 mod shipped;
 mod step;
+mod template;
 mod topology;
 mod upgrade;
 mod workload;
@@ -55,8 +57,10 @@ pub(crate) use code::place;
 pub use code::{Declaration, Written, WrittenClients};
 pub use file::Loaded;
 pub use file::SCENARIO;
-pub use file::{load, load_topology, validate};
+pub use file::{load, load_text, load_topology, validate};
 pub use options::LoadOptions;
+pub use overrides::Override;
+pub use template::Template;
 pub use procedure::Procedure;
 pub(crate) use procedure::Snapshot;
 pub use procedure::UpgradeStep;
@@ -160,6 +164,13 @@ impl Scenario {
         objects.any(|object| object.kind == kind && object.qualified_name() == name)
     }
 
+    /// Whether the machines revert all of its faults by themselves if Quorate is gone.
+    pub fn faults_end_themselves(&self) -> bool {
+        let faults = self.steps.iter().filter_map(Step::fault);
+        let mut changes = faults.filter_map(|fault| fault.verb.spec().changes);
+        changes.all(|it| it.ends_itself)
+    }
+
     /// Fails if it would run on a cluster of the user's that must not be broken.
     pub fn may_break_cluster(&self) -> Result<(), Problem> {
         match self.topology.attachment() {
@@ -233,6 +244,7 @@ impl Scenario {
             leases: self.test.is_some()
                 || self.checks().any(|(_, check)| check.is::<HolderChanged>()),
             restarts: self.has_procedure(),
+            exits: self.invariants().contains(&Invariant::NoneCrashed),
             writes: self.load.writes,
         }
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use ipnet::Ipv4Net;
 
+use super::overrides::Override;
 use crate::model::{KubernetesVersion, NetworkPlugin};
 
 /// What the command line overrides.
@@ -19,4 +20,8 @@ pub struct LoadOptions {
     pub network_plugin: Option<NetworkPlugin>,
     /// The file of a cluster that somebody else built, to run on instead of the topology.
     pub cluster: Option<PathBuf>,
+    /// The name or the file of a topology, to run on instead of the scenario's.
+    pub topology: Option<PathBuf>,
+    /// Changes values of the topology, or of the scenario's own workload if it has one.
+    pub overrides: Vec<Override>,
 }

@@ -65,8 +65,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
                 3,
                 "kill-etcd-leader",
                 "Does the API survive when the etcd leader dies?"
-            )
-            .in_suite(),
+            ),
             scenario!(7, "kill-positions", "Does it matter which master dies?"),
             scenario!(
                 4,
@@ -116,7 +115,8 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
                 4,
                 "dns-lost",
                 "Does the cluster's DNS survive when a master dies?"
-            ),
+            )
+            .in_suite(),
             scenario!(
                 4,
                 "external-etcd",
@@ -211,7 +211,8 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
                 2,
                 "stop-etcd",
                 "Does the API survive when one etcd member stops?"
-            ),
+            )
+            .in_suite(),
             scenario!(
                 4,
                 "readyz",

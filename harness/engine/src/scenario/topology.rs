@@ -72,11 +72,15 @@ pub(super) fn decode(
     scope: &mut Scope,
     problems: &mut Problems,
 ) -> Option<Topology> {
-    let MergedTopology { node, complete } = &match node.entries() {
+    let MergedTopology { mut node, complete } = match node.entries() {
         Some(_) => library::expand(node, &mut Vec::new(), problems),
         None => library::find(node, &mut Vec::new(), problems)?,
     };
-    let fields = TOPOLOGY.open_part(node, *complete, problems)?;
+    for change in &options.overrides {
+        change.apply(&mut node, problems)?;
+    }
+    let node = &node;
+    let fields = TOPOLOGY.open_part(node, complete, problems)?;
     let name = fields.read("name", problems, |n, p| {
         name::decode_label(n, "a topology", p)
     });
@@ -94,7 +98,7 @@ pub(super) fn decode(
     let on = fields.get("load-balancer").and_then(|node| node.get("on"));
     scope.balancers_on_workers = on.is_some();
     let machines = fields.read("machines", problems, |node, problems| {
-        let machines = machine::decode(node, network, *complete, scope, problems);
+        let machines = machine::decode(node, network, complete, scope, problems);
         machine::check_roles(
             node,
             scope,
@@ -132,7 +136,7 @@ pub(super) fn decode(
         None => workload::default(problems),
     };
     // A base that was not found may have another workload.
-    scope.workload = workload.clone().filter(|_| *complete);
+    scope.workload = workload.clone().filter(|_| complete);
     let recipe = Recipe {
         any_network: fields.get("network").is_none(),
         domain,

@@ -61,6 +61,11 @@ pub(super) static CHART: Table = Table {
             || one_or_list(&text_schema()),
         ),
         Field::optional(
+            "set: { replicas: 3 }",
+            "Single values, as for `helm --set`. They win over `values`",
+            || json!({ "type": "object" }),
+        ),
+        Field::optional(
             "release: shop",
             "Name of the release. Default: the last part of `chart`",
             name::label_schema,
@@ -266,6 +271,7 @@ impl Reader<'_> {
                 repo: None,
                 version: None,
                 values: Vec::new(),
+                set: Vec::new(),
             }));
         }
         let files = manifests_in(&folder, place, problems)?;
@@ -366,6 +372,7 @@ fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
     });
     let values = fields.get("values").map(one_or_many).unwrap_or_default();
     let values: Vec<_> = values.iter().map(|it| existing(it, problems)).collect();
+    let set = fields.read("set", problems, assignments);
     let node = fields.get("chart")?;
     let written = text(node, problems)?;
     let is_remote = repo.is_some()
@@ -384,7 +391,29 @@ fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
         repo,
         version,
         values: values.into_iter().collect::<Option<_>>()?,
+        set: set.unwrap_or_default(),
     })
+}
+
+/// The values of a mapping as `helm --set` takes them, such as `image.tag=v2`.
+fn assignments(node: &Node, problems: &mut Problems) -> Option<Vec<String>> {
+    let Some(entries) = node.entries() else {
+        node.expected("a mapping", problems)
+            .fix("write `set: { replicas: 3 }`, and put lists into the file of `values`");
+        return None;
+    };
+    let mut all = Vec::new();
+    for entry in entries {
+        let key = &entry.key;
+        if let Some(value) = entry.value.scalar() {
+            let escaped = value.replace('\\', "\\\\").replace(',', "\\,");
+            all.push(format!("{key}={escaped}"));
+        } else {
+            let below = assignments(&entry.value, problems)?;
+            all.extend(below.iter().map(|it| format!("{key}.{it}")));
+        }
+    }
+    Some(all)
 }
 
 fn local_chart(node: &Node, problems: &mut Problems) -> Option<PathBuf> {

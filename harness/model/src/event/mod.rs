@@ -409,6 +409,34 @@ impl fmt::Display for Crash {
     }
 }
 
+/// The end of a container that should have kept running.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Exit {
+    /// Its pod, after the namespace and a slash unless that is `default`.
+    pub pod: String,
+    /// Its name.
+    pub container: String,
+    /// The machine of its node.
+    pub node: String,
+    /// Its exit code.
+    pub code: i32,
+    /// When it ended, by the node's clock.
+    pub ended: Timestamp,
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            pod,
+            container,
+            node,
+            code,
+            ..
+        } = self;
+        write!(f, "{container} in pod {pod} on {node} exited with {code}")
+    }
+}
+
 /// What happened. Machines and nodes have the names of the topology.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(
@@ -612,6 +640,8 @@ pub enum What {
         /// When it was acquired, by the holder's clock.
         acquired: Option<Timestamp>,
     },
+    /// A container has ended, and kubelet starts it again.
+    Exit(Exit),
     /// Any other Lease has a new holder.
     Lease {
         /// The name of the Lease: `NAME`, or `NAMESPACE/NAME` outside of `default`.

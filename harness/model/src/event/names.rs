@@ -8,6 +8,8 @@ pub const LEASES: &str = "node leases";
 pub const COMPONENT_LEASES: &str = "component leases";
 /// The watch of all other Leases.
 pub const OTHER_LEASES: &str = "other leases";
+/// The watch of all pods, for containers that end.
+pub const CONTAINERS: &str = "containers";
 /// The watch of DaemonSets.
 pub const DAEMON_SETS: &str = "daemonsets";
 /// The watch of pods.

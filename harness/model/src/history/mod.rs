@@ -12,7 +12,7 @@ use std::ops::Deref;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::event::{
-    Etcd, EtcdHash, Event, Pod, Ready, Readyz, StreamState, Test, What, WritesAudit,
+    Etcd, EtcdHash, Event, Exit, Pod, Ready, Readyz, StreamState, Test, What, WritesAudit,
 };
 use crate::model::Doubt;
 use crate::model::Verb;
@@ -35,6 +35,9 @@ pub struct History {
     pub nodes: BTreeMap<String, NodeStatus>,
     /// Existing pods by name.
     pub pods: BTreeMap<String, Pod>,
+    /// The containers that have ended, each with its time in seconds since the run started. That
+    /// is negative if it was before.
+    pub exits: Vec<(f64, Exit)>,
     /// The names of all DaemonSets.
     pub daemon_sets: BTreeSet<String>,
     /// Etcd members by the machine they are on.
@@ -243,6 +246,15 @@ impl History {
         holder.as_deref()
     }
 
+    /// Which machine held the lease of each control plane component at this time of the host's
+    /// clock.
+    pub fn leaders_at(&self, at: Timestamp) -> BTreeMap<String, String> {
+        let before = self.leaders_since.iter().rfind(|(since, _)| *since <= at);
+        before
+            .map(|(_, leaders)| leaders.clone())
+            .unwrap_or_default()
+    }
+
     /// The state of a machine, if it was seen to be off or paused.
     pub fn halted(&self, machine: &str) -> Option<State> {
         self.machines
@@ -393,6 +405,10 @@ impl History {
             What::NodeLease { node, renewed } => self.lease(event, node, *renewed),
             What::Pod(pod) if pod.phase == "absent" => _ = self.pods.remove(&pod.pod),
             What::Pod(pod) => _ = self.pods.insert(pod.pod.clone(), pod.clone()),
+            What::Exit(exit) => {
+                let age = event.wall.duration_since(exit.ended).as_secs_f64();
+                self.exits.push((event.at - age.max(0.0), exit.clone()));
+            }
             What::DaemonSet {
                 name, exists: true, ..
             } => _ = self.daemon_sets.insert(name.clone()),
@@ -583,10 +599,7 @@ impl History {
             .as_ref()
             .is_some_and(|last| last.step == *step);
         if !verb.reverts() && !same {
-            let before = self.leaders_since.iter().rfind(|(since, _)| since <= begun);
-            let leaders = before
-                .map(|(_, leaders)| leaders.clone())
-                .unwrap_or_default();
+            let leaders = self.leaders_at(*begun);
             self.last_fault = Some(LastFault {
                 step: *step,
                 verb: verb.clone(),

@@ -87,6 +87,8 @@ pub struct Chart {
     pub version: Option<String>,
     /// The files with its values.
     pub values: Vec<PathBuf>,
+    /// Single values, as `helm --set` takes them.
+    pub set: Vec<String>,
 }
 
 /// Objects of Kubernetes as YAML.

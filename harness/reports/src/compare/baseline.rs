@@ -40,15 +40,15 @@ pub struct Baseline {
 impl Baseline {
     /// The baseline of those runs that passed. Others ended early, so their numbers cannot be
     /// compared. All must have the same scenario and settings.
-    pub fn of(runs: &[Summary]) -> Result<Self, String> {
+    pub fn of<'a>(runs: impl IntoIterator<Item = &'a Summary>) -> Result<Self, String> {
         Self::combined(
-            runs.iter()
+            runs.into_iter()
                 .filter(|run| run.verdict == Verdict::Passed)
                 .map(Self::of_run),
         )
     }
 
-    fn of_run(summary: &Summary) -> Self {
+    pub(crate) fn of_run(summary: &Summary) -> Self {
         let mut made_of = summary.settings.clone();
         made_of.insert("quorate".to_owned(), summary.run.version.clone());
         made_of.extend(
@@ -98,7 +98,7 @@ impl Baseline {
     }
 
     /// Adds the runs of another baseline. The limits of this one take precedence.
-    pub(super) fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         let runs = self.runs.len();
         self.runs.extend_from_slice(&other.runs);
         for (id, entry) in &other.figures {
@@ -115,7 +115,7 @@ impl Baseline {
     }
 
     /// What differs between the runs of both: the scenario, and settings sorted by name.
-    pub(super) fn differences(&self, other: &Self) -> Vec<Difference> {
+    pub(crate) fn differences(&self, other: &Self) -> Vec<Difference> {
         let scenarios = ("scenario", Some(&self.scenario), Some(&other.scenario));
         let names: BTreeSet<&String> = self.made_of.keys().chain(other.made_of.keys()).collect();
         let settings = names.into_iter().map(|name| {

@@ -72,6 +72,15 @@ impl Rule {
         }
     }
 
+    fn entry(self, value: f64) -> BaselineEntry {
+        BaselineEntry {
+            unit: self.unit,
+            worse: self.worse,
+            allow: self.allow,
+            samples: FlowSeq(vec![Some(value)]),
+        }
+    }
+
     fn of(name: Name) -> Self {
         let seconds = |percent, at_least| Self::higher_is_worse(Unit::Seconds, percent, at_least);
         match name {
@@ -93,9 +102,14 @@ const OUTAGE: Rule = Rule::higher_is_worse(Unit::Seconds, 25.0, 1.0);
 const FAILED_REQUESTS: Rule = Rule::higher_is_worse(Unit::Percent, 25.0, 1.0);
 const MEDIAN_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 25.0, 10.0);
 const P99_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 50.0, 100.0);
-const WATCHES_CUT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
+const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
 /// A write or a watch that hangs is only given up after some seconds.
 const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
+
+/// Whether a run has failed, as a figure.
+pub(crate) fn failed(has_failed: bool) -> BaselineEntry {
+    Rule::higher_is_worse(Unit::Times, 0.0, 0.1).entry(has_failed.into())
+}
 
 /// All figures of a run, in display order. Their names are for example `bring-up` or
 /// `step-3.fault-to-not-ready`.
@@ -104,12 +118,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     let mut add = |id: &str, value: f64, rule: Rule| {
         let entry = figures
             .entry(id.to_owned())
-            .or_insert_with(|| BaselineEntry {
-                unit: rule.unit,
-                worse: rule.worse,
-                allow: rule.allow,
-                samples: FlowSeq(vec![Some(value)]),
-            });
+            .or_insert_with(|| rule.entry(value));
         // If a step acts on several machines, the slowest counts: a random target may differ in
         // every run.
         let sample = &mut entry.samples.0[0];
@@ -129,13 +138,17 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
             add("api.median-latency", latency.median, MEDIAN_LATENCY);
             add("api.p99-latency", latency.p99, P99_LATENCY);
         }
-        add("watches-cut", summary.watch_cuts as f64, WATCHES_CUT);
+        add("watches-cut", summary.watch_cuts as f64, COUNT);
     }
     if let Some(writes) = &summary.observed.writes {
         add("writes.longest-gap", writes.longest_gap, GAP);
     }
     if let Some(watch) = &summary.observed.watch {
         add("watch.longest-gap", watch.longest_gap, GAP);
+    }
+    if summary.api.is_some() {
+        let elections = summary.observed.leader_elections;
+        add("etcd.elections", elections as f64, COUNT);
     }
     let clients = summary.applications.iter().flat_map(|it| &it.clients);
     for app in summary.apps.iter().chain(clients) {

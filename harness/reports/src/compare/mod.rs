@@ -6,10 +6,9 @@
 //! event log of the new runs stores.
 
 pub mod baseline;
-mod figure;
+pub(crate) mod figure;
 pub mod judge;
-mod permutation;
-pub mod series;
+pub(crate) mod permutation;
 
 #[cfg(test)]
 mod testing;

@@ -26,7 +26,7 @@ const SEED: u64 = 0x0051_756f_7261_7465;
 const EPSILON: f64 = 1e-9;
 
 /// The adjusted p-value of each figure. The last `after` of `runs` samples are the new ones.
-pub(super) fn p_values(
+pub(crate) fn p_values(
     figures: &IndexMap<String, BaselineEntry>,
     runs: usize,
     after: usize,

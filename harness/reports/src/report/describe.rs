@@ -228,6 +228,7 @@ impl Describer {
                     holder.as_deref().unwrap_or("nobody")
                 )
             }
+            What::Exit(exit) => exit.to_string(),
             What::Etcd(etcd) => self.describe_etcd(etcd),
             What::EtcdHash(hash) => describe_hash(hash)?,
             What::Readyz(server) => describe_api_server(server),

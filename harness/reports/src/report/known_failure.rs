@@ -130,7 +130,6 @@ mod tests {
     use console::strip_ansi_codes;
 
     use super::*;
-    use crate::compare::series;
     use crate::history::Log;
     use crate::report::{html, json, junit, markdown, testing, text};
 
@@ -212,15 +211,5 @@ mod tests {
         });
         *last.unwrap() = Verdict::Broken;
         assert_eq!(Summary::of(&events).counts_as(), Verdict::Failed);
-    }
-
-    #[test]
-    fn every_repetition_must_fail_there() {
-        let mut runs = vec![Summary::of(&reproduced()); 2];
-        assert_eq!(series::verdict(&runs), Verdict::Passed);
-        runs.push(Summary::of(&marked(testing::passed(), 0)));
-        assert_eq!(series::verdict(&runs), Verdict::Failed);
-        let title = &series::lines(&runs)[0];
-        assert_eq!(title, "3 runs: 2 known failure, 1 unexpected pass");
     }
 }

@@ -17,7 +17,7 @@ pub mod logs;
 pub mod markdown;
 pub mod numbers;
 pub(crate) mod observed;
-mod paint;
+pub(crate) mod paint;
 pub mod regression;
 pub(crate) mod requests;
 pub(crate) mod restarts;

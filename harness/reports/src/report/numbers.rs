@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::span::{Fault, Outcome, Span};
+use super::span::{Fault, Outcome, Span, leaders};
 use crate::event::{CHECK_INVARIANTS, Phase, Ready, rounded};
 use crate::history::{History, percentile};
 use crate::model::named::named;
@@ -182,16 +182,6 @@ fn time_to_another(holders: &[(f64, String)], machine: &str, from: f64, until: f
     before.last().filter(|(_, holder)| *holder == machine)?;
     let (at, _) = after.iter().find(|(_, holder)| *holder != machine)?;
     (*at <= until).then_some(at - from)
-}
-
-/// Since when which machine had the leader of etcd.
-fn leaders(history: &History) -> Vec<(f64, String)> {
-    let machine = |id: &String| history.members.get(id).cloned().unwrap_or_default();
-    history
-        .elections
-        .iter()
-        .map(|election| (election.at, machine(&election.leader)))
-        .collect()
 }
 
 /// The median time between two renewals of a node's lease.

@@ -4,7 +4,7 @@ use anstyle::{AnsiColor, Style};
 
 use super::span::Outcome;
 
-pub(super) fn bold(text: &str) -> String {
+pub(crate) fn bold(text: &str) -> String {
     with(Style::new().bold(), text)
 }
 
@@ -24,7 +24,7 @@ pub(super) fn mark(outcome: Outcome) -> String {
     with(color(outcome), symbol)
 }
 
-pub(super) fn verdict(outcome: Outcome, headline: &str) -> String {
+pub(crate) fn verdict(outcome: Outcome, headline: &str) -> String {
     with(color(outcome).bold(), &headline.to_uppercase())
 }
 

@@ -122,7 +122,7 @@ pub(crate) fn spread(
 }
 
 /// A value with its unit.
-fn value(value: f64, unit: Unit) -> String {
+pub(crate) fn value(value: f64, unit: Unit) -> String {
     format!("{} {}", number(value, unit), unit.as_str())
 }
 

@@ -12,7 +12,7 @@ use crate::history::{Outage, Request, between, percentile};
 const SAME_SPELL: f64 = 5.0;
 /// From this many seconds on, an outage is a trouble of its own. Shorter ones happen by chance
 /// while a share of the requests fails.
-pub(super) const NOTABLE: f64 = 1.0;
+pub(crate) const NOTABLE: f64 = 1.0;
 
 /// Requests during the steps of the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -116,7 +116,7 @@ pub struct Latency {
 impl Requests {
     /// The numbers for requests that were sent after `from` and ended before `to`, if there were
     /// any.
-    pub(super) fn among(requests: &[Request], from: f64, to: f64) -> Option<Self> {
+    pub(crate) fn among(requests: &[Request], from: f64, to: f64) -> Option<Self> {
         let (good, bad): (Vec<_>, Vec<_>) =
             between(requests, from, to).partition(|request| request.ok);
         let samples = good.len() + bad.len();

@@ -1,12 +1,13 @@
 //! Facts and numbers of a run as rows of tables.
 
 use super::applications::Application;
-use super::numbers::Number;
+use super::numbers::{Name, Number};
 use super::observed::{Watch, Writes};
 use super::requests::Requests;
 use super::span::Fault;
 use super::summary::Summary;
 use super::words::{label, time};
+use crate::model::Service;
 
 /// The run itself: a name and a value in each row.
 pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
@@ -49,7 +50,7 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
 /// All numbers of a run. Each row has a name, the number with its unit, and details, which are
 /// often empty.
 pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
-    let mut rows: Vec<[String; 3]> = summary.numbers.iter().map(duration).collect();
+    let mut rows: Vec<[String; 3]> = summary.numbers.iter().map(|it| duration(it, &summary.faults)).collect();
     rows.extend(summary.api.iter().flat_map(api));
     let during = summary
         .steps
@@ -129,14 +130,22 @@ fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
 }
 
 /// A duration, with the machine and the step that it belongs to.
-fn duration(number: &Number) -> [String; 3] {
-    let step = number
+fn duration(number: &Number, faults: &[Fault]) -> [String; 3] {
+    let mut details = number
         .step
         .map_or_else(String::new, |step| format!("step {}", step + 1));
+    let is_its = |it: &&Fault| it.step == number.step && Some(&it.machine) == number.machine.as_ref();
+    let led = faults.iter().find(is_its).map_or(&[][..], |it| &it.led);
+    if number.name == Name::FaultToNotReady && !led.is_empty() {
+        details += &format!(": it led {}", led.join(" and "));
+        if led.iter().any(|it| it == Service::KubeControllerManager.as_str()) {
+            details += ". A new controller manager starts the grace period again";
+        }
+    }
     [
         label(None, number.machine.as_deref(), number.name.title()),
         time(number.seconds),
-        step,
+        details,
     ]
 }
 

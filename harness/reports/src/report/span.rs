@@ -1,6 +1,7 @@
 //! What a run did: pieces of work, the steps of the scenario, and faults, each with its title. The
 //! HTML page shows these titles beside each step.
 
+use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +12,7 @@ use crate::fault;
 use crate::fault::Verb;
 use crate::fault::VerbExt;
 use crate::history::History;
+use crate::model::Service;
 use crate::model::named::named;
 
 named! {
@@ -118,6 +120,46 @@ pub struct Fault {
     pub title: String,
     /// Whether it reverted a fault.
     pub reverts: bool,
+    /// What the machine led when the fault hit it: `etcd`, `kube-controller-manager` and
+    /// `kube-scheduler`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub led: Vec<String>,
+}
+
+impl Fault {
+    /// Its description, with what the machine led.
+    pub(crate) fn with_leadership(&self) -> String {
+        match &self.led[..] {
+            [] => self.title.clone(),
+            led => format!("{} (it led {})", self.title, led.join(" and ")),
+        }
+    }
+}
+
+/// Since when which machine had the leader of etcd.
+pub(super) fn leaders(history: &History) -> Vec<(f64, String)> {
+    let machine = |id: &String| history.members.get(id).cloned().unwrap_or_default();
+    history
+        .elections
+        .iter()
+        .map(|election| (election.at, machine(&election.leader)))
+        .collect()
+}
+
+/// What a machine led at a time of the run, which was `wall` by the host's clock.
+fn led(history: &History, machine: &str, at: f64, wall: Timestamp) -> Vec<String> {
+    let mut holders = history.leaders_at(wall);
+    let etcd = leaders(history).into_iter().rfind(|(since, _)| *since < at);
+    holders.extend(etcd.map(|(_, leader)| (Service::Etcd.to_string(), leader)));
+    let services = [
+        Service::Etcd,
+        Service::KubeControllerManager,
+        Service::KubeScheduler,
+    ];
+    let names = services.iter().map(ToString::to_string);
+    names
+        .filter(|name| holders.get(name).is_some_and(|it| it == machine))
+        .collect()
 }
 
 /// All faults and reverts, in the order in which they began.
@@ -128,6 +170,7 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<Fault> {
             verb,
             machine,
             reverted,
+            begun: wall,
             ..
         } = &event.what
         else {
@@ -146,6 +189,11 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<Fault> {
             machine: machine.clone(),
             title: title(verb, machine, reverted),
             reverts: verb.reverts(),
+            led: if verb.reverts() {
+                Vec::new()
+            } else {
+                led(history, machine, begun, *wall)
+            },
         })
     };
     let mut faults: Vec<Fault> = events.iter().filter_map(fault).collect();

@@ -67,7 +67,7 @@ impl Summary {
     }
 
     /// The start and the end of the time in which requests count.
-    fn measured_time(&self) -> (f64, f64) {
+    pub(crate) fn measured_time(&self) -> (f64, f64) {
         let end = self.run.seconds;
         let starts = |phase| {
             let spans = self.spans.iter().filter(move |span| span.phase == phase);

@@ -198,6 +198,7 @@ impl Renderer<'_> {
         for values in &chart.values {
             add_files(values, &mut hash)?;
         }
+        hash.update(chart.set.join("\n"));
         let folder = tempfile::tempdir()?;
         let mut files = Path::new(&chart.reference);
         if !files.is_absolute() {
@@ -261,6 +262,7 @@ pub(super) fn chart_arguments(chart: &Chart) -> Vec<String> {
     let mut arguments: Vec<_> = values
         .map(|it| format!("--values={}", it.display()))
         .collect();
+    arguments.extend(chart.set.iter().map(|it| format!("--set={it}")));
     arguments.extend(chart_options(chart));
     arguments.extend([
         "--".to_owned(),

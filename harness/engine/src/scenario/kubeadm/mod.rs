@@ -43,25 +43,26 @@ struct Reader<'a> {
 }
 
 pub(super) fn schema() -> Json {
-    let documents = json!({ "type": "array", "items": { "type": "object" } });
-    json!({ "anyOf": [text_schema(), { "type": "object" }, documents] })
+    let one = json!({ "anyOf": [text_schema(), { "type": "object" }] });
+    json!({ "anyOf": [one, { "type": "array", "items": one }] })
 }
 
-/// Reads the path of a file, one document, or a list of documents.
+/// Reads the path of a file, one document, or a list of these.
 pub(super) fn decode(
     node: &Node,
     surroundings: &Surroundings,
     problems: &mut Problems,
 ) -> Option<Configuration> {
-    let documents = match &node.value {
-        Value::Scalar(path) => {
+    let mut documents = Vec::new();
+    for node in node.items().unwrap_or(std::slice::from_ref(node)) {
+        if let Value::Scalar(path) = &node.value {
             let path = node.place.source.folder().join(path);
             let source = file::read_named(&path, &node.place, "kubeadm file", problems)?;
-            yaml::documents(&source, problems)?
+            documents.extend(yaml::documents(&source, problems)?);
+        } else {
+            documents.push(node.clone());
         }
-        Value::List(documents) => documents.clone(),
-        Value::Null | Value::Map(_) => vec![node.clone()],
-    };
+    }
     if documents.is_empty() {
         problems
             .error(&node.place, "this kubeadm configuration is empty")

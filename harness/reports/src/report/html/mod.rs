@@ -33,7 +33,7 @@ use crate::report::Summary;
 /// Longer lists of events omit changes that Quorate only observed.
 const MAX_LINES: usize = 1500;
 const TEMPLATE: &str = include_str!("report.html");
-const STYLE: &str = include_str!("report.css");
+pub(crate) const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
 
 /// The page of a run.
@@ -85,7 +85,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         data => script_data(&history, started, end),
         policy => policy(),
     };
-    environment(started, end)?
+    template(started, end)?
         .get_template("report.html")?
         .render(variables)
 }
@@ -117,8 +117,8 @@ fn script_data(history: &History, started: Timestamp, end: f64) -> Value {
     Value::from_safe_string(data.to_string().replace('<', "\\u003c"))
 }
 
-/// The template, with filters for times.
-fn environment(started: Timestamp, end: f64) -> Result<Environment<'static>, minijinja::Error> {
+/// What the templates of all pages share.
+pub(crate) fn environment() -> Result<Environment<'static>, minijinja::Error> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     environment.set_syntax(
@@ -127,6 +127,13 @@ fn environment(started: Timestamp, end: f64) -> Result<Environment<'static>, min
             .lstrip_blocks(true)
             .build()?,
     );
+    environment.add_filter("time", time);
+    Ok(environment)
+}
+
+/// The template of a run, with filters for its times.
+fn template(started: Timestamp, end: f64) -> Result<Environment<'static>, minijinja::Error> {
+    let mut environment = environment()?;
     environment.add_filter("percent", move |seconds: f64| {
         format!("{:.4}", 100.0 * seconds / end)
     });
@@ -140,12 +147,11 @@ fn environment(started: Timestamp, end: f64) -> Result<Environment<'static>, min
         format!(":~:text={}&text={}", text("%FT%T"), text("%FT%R"))
     });
     environment.add_filter("moment", moment);
-    environment.add_filter("time", time);
     environment.add_template("report.html", TEMPLATE)?;
     Ok(environment)
 }
 
-fn value(of: &impl Serialize) -> Value {
+pub(crate) fn value(of: &impl Serialize) -> Value {
     Value::from(Serde(of))
 }
 

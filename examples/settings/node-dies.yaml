@@ -1,0 +1,6 @@
+name: node-dies
+description: A master loses power. Kubernetes keeps sending traffic to its pods until the node is NotReady.
+topology: stacked-3
+steps:
+  - kill: one-master
+  - expect: { node: chosen, is: not-ready, within: 2m }

@@ -1,0 +1,166 @@
+//! `quorate explore`: looks for sequences of faults that a cluster does not survive.
+
+use std::error::Error;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quorate_reports::series::explore::{Exploration, Schedule};
+use quorate_reports::series::{Goal, Plan, Task};
+use tokio_util::sync::CancellationToken;
+
+use super::driver::{self, CLUSTER, SERIES};
+use super::{Exit, print_problems};
+use crate::output;
+use crate::plan;
+use crate::problem::Problem;
+use crate::run::Ending;
+use crate::scenario::{self, LoadOptions, Loaded, Problems, Scenario, Template};
+
+/// The scenario for users who name none.
+const DEFAULT: &str = include_str!("explore.yaml");
+
+/// Search for sequences of faults that a cluster does not survive
+///
+/// Quorate tries all pairs of faults that the cluster should survive, and then longer sequences at
+/// random. It repeats and shrinks each failure, and writes it as a scenario file.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Examples:
+  quorate explore --for 1h                        # the default cluster
+  quorate explore --topology cluster.yaml         # your settings, for a night
+  quorate explore shop.yaml --partition 1/2       # your application, on the first of two hosts
+
+Exit codes:
+  0    no schedule has failed
+  1    a schedule has failed
+  2    a run was broken: Quorate or the host could not do its job, or the input is invalid
+  130  interrupted")]
+pub(crate) struct Args {
+    /// Take the cluster, the clients and the invariants from this scenario
+    ///
+    /// Its steps before the first fault run too. Default: stacked-3, where the API must not be down
+    /// for 30 s, no write may be lost, and no container may crash unless its machine was hit.
+    #[arg(value_name = "SCENARIO")]
+    scenario: Option<PathBuf>,
+    /// Start no more runs after this time
+    #[arg(long = "for", value_name = "TIME", default_value = "8h", value_parser = super::time, help_heading = SERIES)]
+    limit: Duration,
+    /// Try the schedules in the order of an earlier search
+    #[arg(long, value_name = "NUMBER", conflicts_with = "resume", help_heading = SERIES)]
+    seed: Option<u64>,
+    /// Use this topology instead of the scenario's: a name or a file
+    #[arg(long, value_name = "TOPOLOGY", help_heading = CLUSTER)]
+    topology: Option<PathBuf>,
+    #[command(flatten)]
+    common: driver::Args,
+}
+
+pub(crate) async fn run(args: Args) -> Exit {
+    let common = &args.common;
+    let load = common.load_options(args.topology.as_deref());
+    driver::check_overrides(&load)?;
+    let base = base(args.scenario.as_deref(), &load)?;
+    let options = common.written(&load);
+    let mut search = Search {
+        exploration: Exploration::new(&base, Template::of(&base)?, options.clone()),
+        load,
+    };
+    let skipped = search.leave_out_faults().await?;
+    let plan = Plan {
+        goal: Goal::Explore(search.exploration.clone()),
+        partition: common.partition.unwrap_or_default(),
+        options,
+        fingerprint: Plan::fingerprint([&base]),
+        skipped,
+    };
+    let mut series = common.open(plan, args.seed).await?;
+    series.limit = Some(args.limit);
+    let _ = writeln!(output::stderr(), "exploring with --seed {}", series.seed());
+    let folder = series.folder().ok_or("bug: the search has no folder")?;
+    let folder = folder.join("schedules");
+    std::fs::create_dir_all(&folder)?;
+    let prepare = |task: &Task| {
+        let Task::Schedule(schedule) = task else {
+            return Err("bug: the task is not a schedule".into());
+        };
+        let file = folder.join(schedule.name() + ".yaml");
+        let scenario = search.load(schedule, &file)?;
+        std::fs::write(file, &scenario.text)?;
+        Ok((scenario, common.options(&search.load, Ending::Leave)))
+    };
+    common.drive(series, prepare).await
+}
+
+/// The scenario that has the invariants.
+fn base(file: Option<&Path>, load: &LoadOptions) -> Result<Scenario, Box<dyn Error>> {
+    let Loaded { scenario, warnings } = match file {
+        Some(file) => plan::load(file, load)?,
+        None => {
+            let folder = Path::new("<shipped>");
+            scenario::load_text(DEFAULT, &folder.join("explore.yaml"), folder, load)?
+        }
+    };
+    print_problems(&warnings);
+    scenario.may_break_cluster()?;
+    if scenario.always.is_empty() {
+        let fix = "list what must hold under `always`, such as `api: { outage-below: 15s }`";
+        return Err(Problem::new("the scenario has no invariants", fix).into());
+    }
+    if scenario.always.iter().any(|it| it.known_failure.is_some()) {
+        let problem = "an invariant with a known failure cannot tell a new failure from that one";
+        return Err(Problem::new(problem, "explore with a copy that lacks this invariant").into());
+    }
+    Ok(scenario)
+}
+
+struct Search {
+    exploration: Exploration,
+    load: LoadOptions,
+}
+
+impl Search {
+    /// The scenario of a schedule. `file` names it in reports.
+    fn load(&self, schedule: &Schedule, file: &Path) -> Result<Scenario, Problems> {
+        let text = self.exploration.scenario(schedule);
+        let folder = self.exploration.template.path.parent();
+        let loaded = scenario::load_text(&text, file, folder.unwrap_or(file), &self.load)?;
+        Ok(plan::checked(loaded)?.scenario)
+    }
+
+    /// Leaves out the faults that cannot run on this cluster. Returns why.
+    async fn leave_out_faults(&mut self) -> Result<Vec<String>, Box<dyn Error>> {
+        let mut skipped = Vec::new();
+        for sample in self.exploration.samples() {
+            if let Some(reason) = self.obstacle(&sample).await? {
+                skipped.push(format!("`{}`: {reason}", sample.kind()));
+                self.exploration.exclude(&sample);
+            }
+        }
+        if self.exploration.samples().is_empty() {
+            let reasons: String = skipped.iter().map(|it| format!("\nskipped {it}")).collect();
+            return Err(Problem::new(
+                format!("there is no fault that this cluster should survive{reasons}"),
+                "use a cluster with three masters, or with two workers",
+            )
+            .into());
+        }
+        Ok(skipped)
+    }
+
+    /// Why a schedule cannot run, if it cannot.
+    async fn obstacle(&self, schedule: &Schedule) -> Result<Option<String>, Box<dyn Error>> {
+        let problems = match self.load(schedule, Path::new("schedule.yaml")) {
+            Err(problems) => problems,
+            Ok(scenario) if scenario.topology.attachment().is_none() => return Ok(None),
+            Ok(scenario) if !scenario.faults_end_themselves() => {
+                let reason = "on your own cluster, it would not end by itself if this host died";
+                return Ok(Some(reason.to_owned()));
+            }
+            Ok(scenario) => plan::unsupported(&scenario, None, &CancellationToken::new())
+                .await
+                .map_err(|error| error.to_string())?,
+        };
+        Ok(problems.iter().next().map(|it| it.message().to_owned()))
+    }
+}

@@ -1,0 +1,110 @@
+//! A scenario file without its faults, so that other steps can take their place.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Scenario, shipped};
+use crate::syntax::{Node, Problems, Source, Value, finish, yaml};
+
+/// Everything in a scenario file but its name, its description, and its steps from the first fault
+/// on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Template {
+    /// The file.
+    pub path: PathBuf,
+    /// Its other keys as lines of YAML.
+    keys: Vec<String>,
+    /// The steps before its first fault, each as a line of YAML.
+    preparation: Vec<String>,
+}
+
+impl Template {
+    /// The template of a scenario that was read from a file.
+    ///
+    /// # Errors
+    /// If its text is not valid YAML.
+    pub fn of(scenario: &Scenario) -> Result<Self, Problems> {
+        let source = Source::new(&scenario.path, &scenario.text);
+        let (node, _) = finish(|problems| yaml::parse(&source, problems))?;
+        let mut keys = Vec::new();
+        for entry in node.entries().unwrap_or_default() {
+            match (entry.key.as_str(), entry.value.items()) {
+                ("name" | "description" | "steps", _) => {}
+                (key, Some(items @ [_, ..])) => {
+                    keys.push(format!("{key}:"));
+                    keys.extend(items.iter().map(|it| format!("  - {}", item(it))));
+                }
+                (key, _) => keys.push(format!("{key}: {}", flow(&entry.value))),
+            }
+        }
+        let steps = node.get("steps").and_then(Node::items).unwrap_or_default();
+        let preparation = (steps.iter().zip(&scenario.steps))
+            .take_while(|(_, step)| step.fault().is_none() && step.upgrade().is_none())
+            .map(|(node, _)| item(node));
+        Ok(Self {
+            path: scenario.path.clone(),
+            keys,
+            preparation: preparation.collect(),
+        })
+    }
+
+    /// Whether it ships with Quorate, so that it refers to no files.
+    pub fn is_shipped(&self) -> bool {
+        shipped::Shipped::all().any(|it| Path::new(it.name) == self.path)
+            || self.path.starts_with("<shipped>")
+    }
+
+    /// The text of a scenario with these steps, which are lines of YAML.
+    pub fn fill(&self, name: &str, description: &str, steps: &[String]) -> String {
+        let mut lines = vec![format!("name: {name}"), "description: |".to_owned()];
+        let indented = description.lines().map(|line| format!("  {line}"));
+        lines.extend(indented.map(|line| line.trim_end().to_owned()));
+        lines.extend(self.keys.iter().cloned());
+        lines.push("steps:".to_owned());
+        let steps = self.preparation.iter().chain(steps);
+        lines.extend(steps.map(|step| format!("  - {step}")));
+        lines.join("\n") + "\n"
+    }
+}
+
+/// An item of a list on one line. A mapping with one key needs no braces there.
+fn item(node: &Node) -> String {
+    match node.entries() {
+        Some([entry]) => format!("{}: {}", scalar(&entry.key), flow(&entry.value)),
+        _ => flow(node),
+    }
+}
+
+/// A value on one line.
+fn flow(node: &Node) -> String {
+    match &node.value {
+        Value::Null => "null".to_owned(),
+        Value::Scalar(text) => scalar(text),
+        Value::List(items) => {
+            let items: Vec<_> = items.iter().map(flow).collect();
+            format!("[{}]", items.join(", "))
+        }
+        Value::Map(entries) => {
+            let entries: Vec<_> = entries
+                .iter()
+                .map(|it| format!("{}: {}", scalar(&it.key), flow(&it.value)))
+                .collect();
+            format!("{{ {} }}", entries.join(", "))
+        }
+    }
+}
+
+/// A text, in quotes if it needs them.
+fn scalar(text: &str) -> String {
+    let is_plain = text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '.')
+        && text
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-./_%".contains(c))
+        && !text.eq_ignore_ascii_case("null");
+    if is_plain {
+        text.to_owned()
+    } else {
+        serde_json::Value::from(text).to_string()
+    }
+}

@@ -1,0 +1,366 @@
+//! A schedule: a sequence of faults that a cluster should survive, and its steps in a scenario.
+
+use std::fmt;
+
+use quorate_engine::scenario::Scenario;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::model::Role;
+
+/// The seconds between a repair and the next fault. A balancer needs four to use a master again.
+const PAUSE: u32 = 5;
+/// Shrinking makes no fault shorter than this many seconds.
+pub(super) const SHORT: u32 = 15;
+/// The names of the machines that the faults hit.
+const NAMES: [&str; 4] = ["first", "second", "third", "fourth"];
+
+/// What a fault does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Kind {
+    Kill,
+    Pause,
+    Isolate,
+    /// Cuts a member off from the other members only.
+    Partition,
+    StopEtcd,
+    StopApiServer,
+}
+
+/// The machine that a fault hits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Aim {
+    EtcdLeader,
+    EtcdFollower,
+    ControllerManagerLeader,
+    VipHolder,
+    Worker,
+    /// The same as the fault before.
+    Same,
+}
+
+/// A fault in a schedule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Hit {
+    pub(super) kind: Kind,
+    pub(super) aim: Aim,
+    /// The time until its repair, or until a fault that overlaps it.
+    pub(super) seconds: u32,
+    /// Whether the fault before is still active. Otherwise, that has just been repaired.
+    pub(super) overlaps: bool,
+}
+
+/// A sequence of one to four faults.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Schedule(pub(super) Vec<Hit>);
+
+/// What decides which faults a cluster claims to survive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Shape {
+    members: usize,
+    masters: usize,
+    workers: usize,
+    has_external_etcd: bool,
+    /// The machines that can have the virtual address.
+    holders: usize,
+    has_balancers_on_masters: bool,
+}
+
+impl Kind {
+    pub(super) const ALL: [Self; 6] = [
+        Self::Kill,
+        Self::Pause,
+        Self::Isolate,
+        Self::Partition,
+        Self::StopEtcd,
+        Self::StopApiServer,
+    ];
+
+    fn stops_service(self) -> bool {
+        matches!(self, Self::StopEtcd | Self::StopApiServer)
+    }
+
+    fn word(self) -> &'static str {
+        match self {
+            Self::Kill => "kill",
+            Self::Pause => "pause",
+            Self::Isolate => "isolate",
+            Self::Partition => "partition",
+            Self::StopEtcd => "stop-etcd",
+            Self::StopApiServer => "stop-api",
+        }
+    }
+
+    /// What it does to a machine, in words.
+    fn phrase(self, machine: &str) -> String {
+        match self {
+            Self::Kill => format!("cut the power to {machine}"),
+            Self::Pause => format!("freeze {machine}"),
+            Self::Isolate => format!("unplug {machine}"),
+            Self::Partition => format!("cut {machine} off from the other members"),
+            Self::StopEtcd => format!("stop etcd on {machine}"),
+            Self::StopApiServer => format!("stop the API server on {machine}"),
+        }
+    }
+
+    fn inject(self, on: &str, shape: Shape) -> String {
+        let members = if shape.has_external_etcd {
+            "others"
+        } else {
+            "other-masters"
+        };
+        match self {
+            Self::Kill | Self::Pause | Self::Isolate => format!("{}: {on}", self.word()),
+            Self::Partition => format!("partition: {{ on: {on}, from: {members} }}"),
+            Self::StopEtcd => format!("stop-service: {{ service: etcd, on: {on} }}"),
+            Self::StopApiServer => format!("stop-service: {{ service: kube-apiserver, on: {on} }}"),
+        }
+    }
+
+    fn revert(self, on: &str) -> String {
+        match self {
+            Self::Kill => format!("start: {on}"),
+            Self::Pause => format!("resume: {on}"),
+            Self::Isolate | Self::Partition => format!("restore: {on}"),
+            Self::StopEtcd => format!("start-service: {{ service: etcd, on: {on} }}"),
+            Self::StopApiServer => {
+                format!("start-service: {{ service: kube-apiserver, on: {on} }}")
+            }
+        }
+    }
+}
+
+impl Aim {
+    pub(super) const ALL: [Self; 6] = [
+        Self::EtcdLeader,
+        Self::EtcdFollower,
+        Self::ControllerManagerLeader,
+        Self::VipHolder,
+        Self::Worker,
+        Self::Same,
+    ];
+
+    /// Its target in a scenario, a word for names, and a phrase.
+    fn words(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Self::EtcdLeader => ("etcd-leader", "leader", "the etcd leader"),
+            Self::EtcdFollower => ("not-etcd-leader", "follower", "an etcd follower"),
+            Self::ControllerManagerLeader => (
+                "controller-manager-leader",
+                "controller",
+                "the leading controller manager's master",
+            ),
+            Self::VipHolder => ("vip-holder", "vip", "the holder of the virtual address"),
+            Self::Worker => ("one-worker", "worker", "a worker"),
+            Self::Same => ("chosen", "it", "the same machine"),
+        }
+    }
+}
+
+impl Hit {
+    /// What it does, in words.
+    pub(super) fn phrase(self) -> String {
+        let (_, _, machine) = self.aim.words();
+        self.kind.phrase(machine)
+    }
+}
+
+impl Shape {
+    pub(super) fn of(scenario: &Scenario) -> Self {
+        let topology = &scenario.topology;
+        let has_address = topology.virtual_address().is_some();
+        Self {
+            members: topology.members().count(),
+            masters: topology.masters().count(),
+            workers: topology.of_role(Role::Worker).count(),
+            has_external_etcd: topology.external_etcd(),
+            holders: usize::from(has_address) * topology.address_candidates().count(),
+            has_balancers_on_masters: topology.roles().balancer == Role::Master,
+        }
+    }
+
+    /// The role of the machine that a fault is aimed at.
+    fn role(self, aim: Aim) -> Role {
+        match aim {
+            Aim::EtcdLeader | Aim::EtcdFollower if self.has_external_etcd => Role::Etcd,
+            Aim::VipHolder if !self.has_balancers_on_masters => Role::Balancer,
+            Aim::Worker => Role::Worker,
+            _ => Role::Master,
+        }
+    }
+
+    /// Whether a fault is worth aiming there. Others would repeat what one of these does.
+    fn offers(self, kind: Kind, aim: Aim) -> bool {
+        match aim {
+            Aim::EtcdLeader | Aim::EtcdFollower => kind != Kind::StopApiServer,
+            Aim::ControllerManagerLeader => matches!(kind, Kind::Kill | Kind::StopApiServer),
+            Aim::VipHolder => self.holders > 1 && matches!(kind, Kind::Kill | Kind::Isolate),
+            Aim::Worker => matches!(kind, Kind::Kill | Kind::Isolate),
+            Aim::Same => false,
+        }
+    }
+
+    /// Whether the cluster claims to survive these faults at once, each on another machine.
+    fn survives(self, faults: &[(Kind, Aim)]) -> bool {
+        let count = |is_lost: &dyn Fn(Kind, Role) -> bool| {
+            let lost = faults.iter().filter(|it| is_lost(it.0, self.role(it.1)));
+            lost.count()
+        };
+        let etcd = self.role(Aim::EtcdLeader);
+        let members = count(&|kind, role| role == etcd && kind != Kind::StopApiServer);
+        let has_spare = |role, all| {
+            let lost = count(&|_, its| its == role);
+            lost == 0 || lost < all
+        };
+        2 * members < self.members
+            && has_spare(Role::Master, self.masters)
+            && has_spare(Role::Worker, self.workers)
+            && has_spare(Role::Balancer, self.holders)
+    }
+}
+
+impl Schedule {
+    /// The index of the fault that has chosen the machine of this one.
+    fn chooser(&self, index: usize) -> usize {
+        let chooses = |hit: &Hit| hit.aim != Aim::Same;
+        self.0[..=index].iter().rposition(chooses).unwrap_or(0)
+    }
+
+    /// Whether its steps can work, and the cluster claims to survive them.
+    pub(super) fn fits(&self, shape: Shape) -> bool {
+        let hits = &self.0;
+        let is_offered = |index: usize| {
+            let aim = hits[self.chooser(index)].aim;
+            shape.offers(hits[index].kind, aim) && shape.survives(&[(hits[index].kind, aim)])
+        };
+        let can_overlap = |index: usize| {
+            let earlier = hits[index - 1];
+            let later = hits[index];
+            let aim = hits[self.chooser(index - 1)].aim;
+            let is_possible = if later.aim == Aim::Same {
+                let is_reachable = matches!(earlier.kind, Kind::Isolate | Kind::Partition);
+                if later.kind.stops_service() {
+                    is_reachable
+                } else {
+                    earlier.kind.stops_service()
+                }
+            } else {
+                shape.survives(&[(earlier.kind, aim), (later.kind, later.aim)])
+            };
+            is_possible && !earlier.overlaps
+        };
+        hits.first().is_some_and(|first| !first.overlaps)
+            && (0..hits.len()).all(is_offered)
+            && (1..hits.len()).all(|index| !hits[index].overlaps || can_overlap(index))
+    }
+
+    /// The schedules with one fault less, and then those with one shorter fault.
+    pub(super) fn smaller(&self) -> Vec<Self> {
+        let mut all = Vec::new();
+        for index in 0..self.0.len() {
+            let mut hits = self.0.clone();
+            let removed = hits.remove(index);
+            if let Some(next) = hits.get_mut(index) {
+                next.overlaps = false;
+                if next.aim == Aim::Same {
+                    next.aim = removed.aim;
+                }
+            }
+            all.extend((!hits.is_empty()).then_some(Self(hits)));
+        }
+        for index in (0..self.0.len()).filter(|index| self.0[*index].seconds > SHORT) {
+            let mut hits = self.0.clone();
+            hits[index].seconds = SHORT.max(hits[index].seconds / 2);
+            all.push(Self(hits));
+        }
+        all
+    }
+
+    /// Whether it hits machines in the same way as another schedule, among other things.
+    pub(super) fn resembles(&self, other: &Self) -> bool {
+        self.0.windows(other.0.len()).any(|hits| {
+            let mut pairs = hits.iter().zip(&other.0).enumerate();
+            pairs.all(|(index, (one, other))| {
+                one.aim == other.aim && (index == 0 || one.overlaps == other.overlaps)
+            })
+        })
+    }
+
+    /// The kind of its first fault, in a word.
+    pub fn kind(&self) -> &'static str {
+        self.0[0].kind.word()
+    }
+
+    /// A name for its scenario.
+    pub fn name(&self) -> String {
+        let each = self.0.iter().map(|hit| {
+            let (_, aim, _) = hit.aim.words();
+            format!("{}-{aim}", hit.kind.word())
+        });
+        let words = each.collect::<Vec<_>>().join("-");
+        let hash = Sha256::digest(self.to_string());
+        format!("{}-{hash:.4x}", format!("{words:.56}").trim_end_matches('-'))
+    }
+
+    /// Its steps, each as a line of YAML.
+    pub(super) fn steps(&self, shape: Shape) -> Vec<String> {
+        let mut steps = Vec::new();
+        let mut active = Vec::new();
+        for (index, hit) in self.0.iter().enumerate() {
+            if !hit.overlaps && !active.is_empty() {
+                steps.extend(self.repair(&std::mem::take(&mut active), shape));
+                steps.push(format!("hold: {PAUSE}s"));
+            }
+            let name = NAMES[self.chooser(index)];
+            let on = match hit.aim {
+                Aim::Same => name.to_owned(),
+                aim => format!("{} as {name}", aim.words().0),
+            };
+            steps.push(hit.kind.inject(&on, shape));
+            steps.push(format!("hold: {}s", hit.seconds));
+            active.push(index);
+        }
+        steps.extend(self.repair(&active, shape));
+        steps
+    }
+
+    /// Reverts faults, the latest first, and waits until the programs that they have ended serve
+    /// again. No cluster claims to survive another fault before that.
+    fn repair(&self, active: &[usize], shape: Shape) -> Vec<String> {
+        let mut reverts = Vec::new();
+        let mut waits = Vec::new();
+        for index in active.iter().rev() {
+            let kind = self.0[*index].kind;
+            let chooser = self.chooser(*index);
+            let name = NAMES[chooser];
+            reverts.push(kind.revert(name));
+            if kind == Kind::Kill || kind.stops_service() {
+                let check = match shape.role(self.0[chooser].aim) {
+                    Role::Master => format!("api: reachable, on: {name}"),
+                    Role::Etcd => "etcd: healthy".to_owned(),
+                    Role::Worker => format!("node: {name}, is: ready"),
+                    Role::Balancer => "api: reachable".to_owned(),
+                };
+                waits.push(format!("expect: {{ {check}, within: 5m }}"));
+            }
+        }
+        waits.dedup();
+        [reverts, waits].concat()
+    }
+}
+
+impl fmt::Display for Schedule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, hit) in self.0.iter().enumerate() {
+            let joint = match index {
+                0 => "",
+                _ if hit.overlaps => "; before that is repaired, ",
+                _ => "; just after the repair, ",
+            };
+            write!(f, "{joint}{} for {} s", hit.phrase(), hit.seconds)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,129 @@
+//! What clients felt during a run, as bars over time.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::event::rounded;
+use crate::history::History;
+use crate::report::Summary;
+use crate::report::requests::{NOTABLE, Requests};
+use crate::report::text::time;
+
+/// What clients felt during a run. Times are seconds since its first fault.
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Picture {
+    /// Until when clients were watched.
+    pub seconds: f64,
+    /// The times in which a fault was active, as start and end.
+    pub faults: Vec<(f64, f64)>,
+    /// The clients. Empty if the run has ended before its first step.
+    pub lanes: Vec<Lane>,
+}
+
+/// What one client felt.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Lane {
+    /// The client.
+    pub name: String,
+    /// The same as `bars`, in words.
+    pub felt: String,
+    /// The times in which its requests failed.
+    pub bars: Vec<Bar>,
+}
+
+/// A time in which requests failed.
+#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Bar {
+    /// When it began.
+    pub start: f64,
+    /// When it ended.
+    pub end: f64,
+    /// The share of requests that failed. In an outage, it is 1.
+    pub share: f64,
+}
+
+impl Bar {
+    /// As many seconds of an outage would have failed as many requests.
+    fn cost(&self) -> f64 {
+        (self.end - self.start) * self.share
+    }
+
+    pub(super) fn is_outage(&self) -> bool {
+        self.share >= 1.0
+    }
+}
+
+impl Picture {
+    pub(super) fn of(summary: &Summary, history: &History) -> Self {
+        let (from, to) = summary.measured_time();
+        let origin = summary.faults.first().map_or(from, |fault| fault.begun);
+        let writes = Requests::among(&history.writes, from, to);
+        let own = [("API", &summary.api), ("API writes", &writes)];
+        let own = own
+            .into_iter()
+            .filter_map(|(name, requests)| Some((name, requests.as_ref()?)));
+        let clients = summary.applications.iter().flat_map(|it| &it.clients);
+        let apps = summary.apps.iter().chain(clients);
+        let all = own.chain(apps.map(|app| (app.name.as_str(), &app.requests)));
+        let faults = summary.faults.iter().filter(|fault| !fault.reverts);
+        let faults = faults.map(|it| (it.begun, it.over.unwrap_or(to).min(to)));
+        Self {
+            seconds: rounded((to - origin).max(0.0)),
+            faults: faults
+                .map(|(start, end)| (rounded(start - origin), rounded(end - origin)))
+                .collect(),
+            lanes: all.map(|(name, it)| Lane::of(name, it, origin)).collect(),
+        }
+    }
+
+    /// The seconds of service that the worst-off client has lost.
+    pub(super) fn cost(&self) -> f64 {
+        let cost = |lane: &Lane| lane.bars.iter().map(Bar::cost).sum();
+        self.lanes.iter().map(cost).fold(0.0, f64::max)
+    }
+}
+
+impl Lane {
+    fn of(name: &str, requests: &Requests, origin: f64) -> Self {
+        let bar = |start: f64, end: f64, share| Bar {
+            start: rounded((start - origin).max(0.0)),
+            end: rounded((end - origin).max(0.0)),
+            share,
+        };
+        let outages = requests.outages.iter().filter(|it| it.seconds() >= NOTABLE);
+        let outages: Vec<Bar> = outages.map(|it| bar(it.start, it.end, 1.0)).collect();
+        let spells = requests.spells.iter().filter(|it| it.failed < it.samples);
+        let spells: Vec<Bar> = spells
+            .map(|it| bar(it.start, it.end, it.failed as f64 / it.samples as f64))
+            .collect();
+        Self {
+            name: name.to_owned(),
+            felt: felt(&outages, &spells, requests.failed),
+            bars: [spells, outages].concat(),
+        }
+    }
+}
+
+fn felt(outages: &[Bar], spells: &[Bar], failed: usize) -> String {
+    let seconds = |bars: &[Bar]| bars.iter().map(|it| it.end - it.start).sum::<f64>();
+    let mut parts = Vec::new();
+    if seconds(outages) > 0.0 {
+        parts.push(format!("down for {}", time(seconds(outages))));
+    }
+    if seconds(spells) >= NOTABLE {
+        let percent = 100.0 * spells.iter().map(Bar::cost).sum::<f64>() / seconds(spells);
+        parts.push(format!(
+            "{percent:.0} % failed for {}",
+            time(seconds(spells))
+        ));
+    }
+    match failed {
+        _ if !parts.is_empty() => parts.join(", "),
+        0 => "no errors".to_owned(),
+        1 => "1 error".to_owned(),
+        _ => format!("{failed} errors"),
+    }
+}

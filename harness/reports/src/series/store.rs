@@ -1,0 +1,148 @@
+//! The folder of a series. It lists each run before that begins, so nothing is lost if the series
+//! is killed. The results are in the folders of the runs.
+
+use std::error::Error;
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+use quorate_engine::run::store::EVENTS;
+use serde::{Deserialize, Serialize};
+
+use super::finished::Finished;
+use super::plan::{Done, Plan, Task};
+use crate::event::Verdict;
+use crate::paths;
+use crate::problem::Problem;
+
+/// The file with the [`Ledger`], in the folder of a series.
+pub(super) const LEDGER: &str = "series.json";
+
+/// What a series plans, and which runs it has begun.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Ledger {
+    pub(super) plan: Plan,
+    /// The seed of its random choices.
+    pub(super) seed: u64,
+    /// The id of each run, with its task.
+    pub(super) runs: Vec<(String, Task)>,
+}
+
+impl Ledger {
+    pub(super) fn read(folder: &Path) -> Result<Self, String> {
+        let path = folder.join(LEDGER);
+        let read = || -> Result<Self, Box<dyn Error>> {
+            Ok(serde_json::from_slice(&std::fs::read(&path)?)?)
+        };
+        read().map_err(|error| format!("cannot read {}: {error}", path.display()))
+    }
+
+    /// The folders of its runs, if its own is `folder`.
+    pub(super) fn folders(&self, folder: &Path) -> Vec<PathBuf> {
+        let state = folder.ancestors().nth(2).unwrap_or(folder);
+        let path = |(id, _): &(String, Task)| state.join("runs").join(id);
+        self.runs.iter().map(path).collect()
+    }
+
+    /// The runs that have a verdict. The others were interrupted, killed or deleted.
+    pub(super) fn done(&self, folder: &Path) -> Vec<Done> {
+        let runs = self.folders(folder).into_iter().zip(&self.runs);
+        let read = runs.filter_map(|(folder, (_, task))| {
+            Some(Done {
+                task: task.clone(),
+                run: Finished::read(&folder).ok()?,
+            })
+        });
+        read.filter(|it| it.run.summary.verdict != Verdict::Interrupted)
+            .collect()
+    }
+}
+
+/// The folder of a series that this process works on.
+#[derive(Debug)]
+pub(super) struct Store {
+    pub(super) folder: PathBuf,
+    /// The kernel releases it even if the process is killed.
+    _lock: File,
+}
+
+impl Store {
+    pub(super) fn create() -> Result<Self, Box<dyn Error>> {
+        let started = Timestamp::now().strftime("%Y%m%d-%H%M%S");
+        let folder = root().join(format!("{started}-{:04x}", rand::random::<u16>()));
+        std::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&folder)
+            .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+        Self::lock(folder)
+    }
+
+    /// The newest series with this plan.
+    pub(super) fn find(plan: &Plan) -> Result<Self, Box<dyn Error>> {
+        let has_plan = |folder: &PathBuf| Ledger::read(folder).is_ok_and(|it| it.plan == *plan);
+        let folder = all().into_iter().rfind(has_plan).ok_or_else(|| {
+            Problem::new(
+                "there is no series to resume: none had these options and these files",
+                "repeat the earlier command exactly, or leave out `--resume` to start a new series",
+            )
+        })?;
+        Self::lock(folder)
+    }
+
+    fn lock(folder: PathBuf) -> Result<Self, Box<dyn Error>> {
+        let lock = File::create(folder.join("lock"))?;
+        lock.try_lock().map_err(|_| {
+            Problem::new(
+                format!("the series in {} is still running", folder.display()),
+                "wait for it, or stop it with Ctrl-C",
+            )
+        })?;
+        Ok(Self {
+            folder,
+            _lock: lock,
+        })
+    }
+
+    /// Replaces the ledger. It is on disk when this returns, and never half written.
+    pub(super) fn save(&self, ledger: &Ledger) -> Result<(), String> {
+        let path = self.folder.join(LEDGER);
+        let write = || -> std::io::Result<()> {
+            let new = path.with_extension("new");
+            let mut file = File::create(&new)?;
+            file.write_all(&serde_json::to_vec(ledger)?)?;
+            file.sync_all()?;
+            std::fs::rename(new, &path)
+        };
+        write().map_err(|error| format!("{}: {}", path.display(), paths::explain(&error)))
+    }
+}
+
+fn root() -> PathBuf {
+    paths::state().join("series")
+}
+
+/// The folders of all series on this host, oldest first.
+pub fn all() -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(root()).into_iter().flatten().flatten();
+    let mut folders: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    folders.retain(|folder| folder.join(LEDGER).is_file());
+    folders.sort();
+    folders
+}
+
+/// Deletes the series whose runs have all been deleted.
+pub fn tidy() -> std::io::Result<()> {
+    for folder in all() {
+        let is_empty = Ledger::read(&folder).is_ok_and(|ledger| {
+            let mut runs = ledger.folders(&folder).into_iter();
+            !runs.any(|run| run.join(EVENTS).exists())
+        });
+        if is_empty && let Ok(store) = Store::lock(folder) {
+            std::fs::remove_dir_all(&store.folder)?;
+        }
+    }
+    Ok(())
+}

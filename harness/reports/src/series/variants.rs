@@ -1,0 +1,361 @@
+//! Which variant is better? They run in turns until the answer is clear.
+//! `docs/explanation/statistics.md` explains the method.
+
+use indexmap::IndexMap;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::compare::baseline::Baseline;
+use crate::compare::{Spread, Unit, figure, judge, permutation};
+use crate::event::Verdict;
+use crate::report::Summary;
+use crate::report::numbers::Name;
+use crate::report::regression::value;
+
+/// After this many runs of each variant, the series looks whether the answer is clear. It ends at
+/// the last number.
+const LOOKS: [usize; 4] = [5, 7, 10, 20];
+/// The accepted probability that one look finds a difference where there is none. With the look
+/// when the time is up, there are at most five, so that is 5 % for a series.
+const ALPHA: f64 = 0.01;
+/// The series gives up when this many runs of a variant were broken.
+const MOST_BROKEN: usize = 3;
+/// These measure Quorate and the host, not the cluster.
+const OVERHEAD: [Name; 3] = [
+    Name::CommandToFirstFault,
+    Name::BringUp,
+    Name::LastCheckToExit,
+];
+
+/// A scenario on several variants of a cluster.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Variants {
+    /// The name of the scenario.
+    pub scenario: String,
+    /// The names of the variants. All others are compared with the first.
+    pub names: Vec<String>,
+    /// How often each one runs. By default, until the answer is clear.
+    pub count: Option<usize>,
+}
+
+/// What the runs say about the variants.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Answer {
+    /// The conclusion in sentences.
+    pub conclusion: Vec<String>,
+    /// The settings and versions in which the variants differ.
+    pub differences: Vec<String>,
+    /// The numbers, those that differ first.
+    pub figures: Vec<Figure>,
+}
+
+/// One number in all runs.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Figure {
+    /// Its name, as in a baseline.
+    pub name: String,
+    /// Its unit.
+    pub unit: Unit,
+    /// Its highest value.
+    pub highest: f64,
+    /// Its values in each variant.
+    pub samples: Vec<Sample>,
+}
+
+/// The values of a number in one variant.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Sample {
+    /// The name of the variant.
+    pub variant: String,
+    /// The value in each run that has one.
+    pub dots: Vec<Dot>,
+    /// Their median.
+    pub median: Option<f64>,
+    /// The difference from the first variant, if both have values.
+    pub change: Option<Change>,
+    /// The median and the difference in words.
+    pub text: String,
+}
+
+/// A number in one run.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Dot {
+    /// The id of the run.
+    pub run: String,
+    /// The value.
+    pub value: f64,
+    /// What the machines led when the faults hit them, such as `etcd`.
+    pub led: Vec<String>,
+}
+
+/// How much higher a number is than in the first variant.
+#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Change {
+    /// The best estimate.
+    pub by: f64,
+    /// Its confidence interval of 95 %, for this number alone. Absent with too few runs.
+    pub interval: Option<(f64, f64)>,
+    /// What the runs show.
+    pub shown: Shown,
+}
+
+/// What runs show about a difference.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Shown {
+    /// It is no accident, and large enough to matter.
+    Different,
+    /// More runs are needed.
+    Unclear,
+    /// It is too small to matter, if it exists.
+    Alike,
+}
+
+impl Variants {
+    /// The variant whose turn it is, given the runs of each.
+    pub(super) fn next(&self, runs: &[Vec<&Summary>]) -> Option<usize> {
+        let counts: Vec<usize> = runs.iter().map(|it| judged(it).len()).collect();
+        let rounds = *counts.iter().min()?;
+        let mut each = runs.iter().zip(&counts);
+        let keeps_breaking = each.any(|(all, judged)| all.len() - judged >= MOST_BROKEN);
+        let is_look = LOOKS.contains(&rounds) && counts.iter().all(|it| *it == rounds);
+        let is_done = match self.count {
+            Some(count) => rounds >= count,
+            None => rounds >= LOOKS[LOOKS.len() - 1] || is_look && self.is_clear(runs),
+        };
+        if is_done || keeps_breaking {
+            return None;
+        }
+        // A B, B A: a host that gets slower hits all alike.
+        let mut waiting = (0..counts.len()).filter(|index| counts[*index] == rounds);
+        if rounds % 2 == 0 {
+            waiting.next()
+        } else {
+            waiting.next_back()
+        }
+    }
+
+    fn is_clear(&self, runs: &[Vec<&Summary>]) -> bool {
+        runs[1..].iter().all(|other| {
+            let changes = self.changes(&runs[0], other);
+            let clearest = changes.values().map(|change| change.shown).min();
+            clearest != Some(Shown::Unclear)
+        })
+    }
+
+    /// How each number of a variant differs from the first one.
+    fn changes(&self, first: &[&Summary], other: &[&Summary]) -> IndexMap<String, Change> {
+        let earlier = judged(first).len();
+        let all = table(&[judged(first), judged(other)].concat());
+        let runs = all.runs.len();
+        let p_values = permutation::p_values(&all.figures, runs, runs - earlier);
+        let alpha = ALPHA / (self.names.len() - 1) as f64;
+        let mut changes = IndexMap::new();
+        for ((name, entry), p) in all.figures.iter().zip(p_values) {
+            let (before, after) = entry.samples.0.split_at(earlier);
+            let [before, after] =
+                [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<_>>());
+            let Some((by, spread)) = judge::change(&before, &after).zip(Spread::of(before.clone()))
+            else {
+                continue;
+            };
+            let matters = |difference: f64| difference.abs() > entry.allow.of(spread.median);
+            let interval = interval(&before, &after);
+            let shown = match interval {
+                _ if p <= alpha && matters(by) => Shown::Different,
+                Some((low, high)) if !matters(low) && !matters(high) => Shown::Alike,
+                _ => Shown::Unclear,
+            };
+            let change = Change {
+                by,
+                interval,
+                shown,
+            };
+            changes.insert(name.clone(), change);
+        }
+        changes
+    }
+
+    pub(super) fn answer(&self, runs: &[Vec<&Summary>]) -> Answer {
+        let mut changes = vec![IndexMap::new()];
+        changes.extend(runs[1..].iter().map(|it| self.changes(&runs[0], it)));
+        let mut figures = Vec::new();
+        for (name, entry) in table(&judged(&runs.concat())).figures {
+            let each = self.names.iter().zip(runs).zip(&changes);
+            let samples: Vec<Sample> = each
+                .map(|((variant, runs), changes)| {
+                    let change = changes.get(&name).copied();
+                    Sample::of(variant, dots(&name, runs), change, entry.unit)
+                })
+                .collect();
+            let dots = samples.iter().flat_map(|sample| &sample.dots);
+            let highest = dots.map(|dot| dot.value).fold(0.0, f64::max);
+            if highest > 0.0 {
+                figures.push(Figure {
+                    name,
+                    unit: entry.unit,
+                    highest,
+                    samples,
+                });
+            }
+        }
+        figures.sort_by_key(Figure::shown);
+        Answer {
+            conclusion: self.conclusion(runs, &figures),
+            differences: self.differences(runs),
+            figures,
+        }
+    }
+
+    fn conclusion(&self, runs: &[Vec<&Summary>], figures: &[Figure]) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for figure in figures {
+            let first = &figure.samples[0];
+            for other in &figure.samples[1..] {
+                if let Some(Shown::Different) = other.change.map(|it| it.shown)
+                    && let Some((before, after)) = first.median.zip(other.median)
+                {
+                    sentences.push(format!(
+                        "{} is {} with {}, and {} with {}.",
+                        figure.name,
+                        value(after, figure.unit),
+                        other.variant,
+                        value(before, figure.unit),
+                        first.variant
+                    ));
+                }
+            }
+        }
+        if !sentences.is_empty() {
+            return sentences;
+        }
+        let rounds = runs.iter().map(|it| judged(it).len()).min().unwrap_or(0);
+        let detail = if rounds < LOOKS[0] {
+            format!(
+                "That takes at least {} runs of each variant, and one has only {rounds}.",
+                LOOKS[0]
+            )
+        } else if figures.iter().all(|it| it.shown() == Shown::Alike) {
+            "If there is one, it is too small to matter.".to_owned()
+        } else {
+            "More runs might show one in the numbers that are marked as unclear.".to_owned()
+        };
+        vec![format!("No difference that these runs can show. {detail}")]
+    }
+
+    /// What the runs themselves say about their clusters: an option may have overridden a variant.
+    fn differences(&self, runs: &[Vec<&Summary>]) -> Vec<String> {
+        let made = |runs: &[&Summary]| judged(runs).first().map(|it| Baseline::of_run(it));
+        let Some(first) = made(&runs[0]) else {
+            return Vec::new();
+        };
+        let mut lines = Vec::new();
+        for (name, runs) in self.names.iter().zip(runs).skip(1) {
+            let Some(other) = made(runs) else { continue };
+            let mut all = first.differences(&other);
+            all.retain(|it| it.setting != "topology");
+            if all.is_empty() {
+                lines.push(format!("{name} has the same settings as {}", self.names[0]));
+            }
+            lines.extend(all.iter().map(ToString::to_string));
+        }
+        lines
+    }
+}
+
+impl Figure {
+    /// The clearest difference of any variant.
+    pub(super) fn shown(&self) -> Shown {
+        let others = self.samples[1..].iter();
+        let shown = others.map(|it| it.change.map_or(Shown::Unclear, |change| change.shown));
+        shown.min().unwrap_or(Shown::Unclear)
+    }
+}
+
+impl Sample {
+    fn of(variant: &str, dots: Vec<Dot>, change: Option<Change>, unit: Unit) -> Self {
+        let median = Spread::of(dots.iter().map(|dot| dot.value).collect()).map(|it| it.median);
+        let signed = |number: f64| {
+            let sign = if number < 0.0 { "−" } else { "+" };
+            format!("{sign}{}", value(number.abs(), unit))
+        };
+        let mut text = median.map_or("no value".to_owned(), |median| value(median, unit));
+        if let Some(change) = change {
+            let interval = change.interval.map(|(low, high)| {
+                format!(" (between {} and {})", signed(low), signed(high))
+            });
+            let shown = match change.shown {
+                Shown::Different => "different",
+                Shown::Unclear => "unclear",
+                Shown::Alike => "alike",
+            };
+            let interval = interval.unwrap_or_default();
+            text += &format!(", {}{interval}: {shown}", signed(change.by));
+        }
+        Self {
+            variant: variant.to_owned(),
+            dots,
+            median,
+            change,
+            text,
+        }
+    }
+}
+
+/// The runs that say something about the cluster.
+fn judged<'a>(runs: &[&'a Summary]) -> Vec<&'a Summary> {
+    let is_judged = |run: &&Summary| matches!(run.verdict, Verdict::Passed | Verdict::Failed);
+    runs.iter().copied().filter(is_judged).collect()
+}
+
+/// The numbers of runs. One that has failed has ended early, so it has only the number `failed`.
+fn table(runs: &[&Summary]) -> Baseline {
+    let mut all = Baseline::of_run(&Summary::default());
+    all.runs.clear();
+    all.figures.clear();
+    for run in runs {
+        let mut own = Baseline::of_run(run);
+        let has_passed = run.verdict == Verdict::Passed;
+        let is_overhead = |name: &str| OVERHEAD.iter().any(|it| it.as_str() == name);
+        own.figures.retain(|name, _| has_passed && !is_overhead(name));
+        own.figures
+            .insert("failed".to_owned(), figure::failed(!has_passed));
+        all.add(&own);
+    }
+    all
+}
+
+fn dots(figure: &str, runs: &[&Summary]) -> Vec<Dot> {
+    let dot = |run: &Summary| {
+        let faults = run.faults.iter();
+        let mut led: Vec<String> = faults.flat_map(|fault| fault.led.clone()).collect();
+        led.sort();
+        led.dedup();
+        Some(Dot {
+            run: run.run.id.clone(),
+            value: table(&[run]).figures.get(figure)?.samples.0[0]?,
+            led,
+        })
+    };
+    judged(runs).into_iter().filter_map(dot).collect()
+}
+
+/// The confidence interval of 95 % for [`judge::change`], from the ranks of all differences
+/// (Hollander and Wolfe, Nonparametric Statistical Methods, section 4.3).
+fn interval(before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
+    let mut differences = judge::differences(before, after);
+    differences.sort_by(f64::total_cmp);
+    let pairs = differences.len() as f64;
+    let deviation = (pairs * (before.len() + after.len() + 1) as f64 / 12.0).sqrt();
+    let outside = ((pairs / 2.0 - 1.96 * deviation) as usize).checked_sub(1)?;
+    let high = differences[differences.len() - 1 - outside];
+    Some((differences[outside], high))
+}
+
+#[cfg(test)]
+mod tests;

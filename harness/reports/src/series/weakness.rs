@@ -1,0 +1,388 @@
+//! What to fix first. Each weakness has a pattern in the events, and is named only where a run
+//! shows that pattern.
+//!
+//! What each change bought is from `docs/explanation/what-to-set.md` and `findings.md`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::event::{Event, Verdict};
+use crate::history::{History, Outage, Request, between};
+use crate::model::Role;
+use crate::report::Summary;
+use crate::report::numbers::Name;
+use crate::report::span::Fault;
+use crate::report::text::time;
+
+/// The most weaknesses on a page.
+const MOST: usize = 5;
+/// A balancer with a good health check notices a broken master within this many seconds.
+const NOTICE: f64 = 15.0;
+/// The owner of the pods of the cluster's DNS.
+const DNS: &str = "deployment/kube-system/coredns";
+
+/// The weaknesses that Quorate recognizes. The first two are always the most urgent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// An application has lost acknowledged writes.
+    LostWrites,
+    /// A run has failed, and no other weakness explains that.
+    Failure,
+    /// The balancer sends requests to a broken master.
+    BlindBalancer,
+    /// All pods of the DNS run on one machine.
+    DnsOnOneMachine,
+    /// All pods of a Deployment run on one machine.
+    PodsOnOneMachine,
+    /// An application gets errors until Kubernetes notices a dead node.
+    SlowToNotice,
+    /// The API depends on a single balancer.
+    OneBalancer,
+}
+
+/// The pattern of a weakness in one run.
+#[derive(Debug, Clone)]
+pub(super) struct Sign {
+    pub(super) kind: Kind,
+    evidence: String,
+    /// The seconds of service that it has cost.
+    cost: f64,
+}
+
+/// Something to fix.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Weakness {
+    /// Which one it is.
+    pub kind: Kind,
+    /// What is wrong, in one sentence.
+    pub title: &'static str,
+    /// What the runs of this series show.
+    pub evidence: Vec<Evidence>,
+    /// What to change.
+    pub change: &'static str,
+    /// The option of `quorate run` that tries the change, if there is one for this cluster.
+    pub option: Option<&'static str>,
+    /// What the change bought when the authors of Quorate measured it.
+    pub bought: Option<&'static str>,
+}
+
+/// What a run shows.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Evidence {
+    /// The id of the run.
+    pub run: String,
+    /// Its scenario.
+    pub scenario: String,
+    /// What happened.
+    pub text: String,
+}
+
+/// The weaknesses that these runs show. Lost data and failed runs come first. The others follow by
+/// the number of scenarios that show them, and then by their cost.
+pub(super) fn ranked<'a>(runs: impl Iterator<Item = (&'a Summary, &'a [Sign])>) -> Vec<Weakness> {
+    let mut by_kind: BTreeMap<Kind, Vec<(&Summary, &Sign)>> = BTreeMap::new();
+    for (summary, signs) in runs {
+        for sign in signs {
+            by_kind.entry(sign.kind).or_default().push((summary, sign));
+        }
+    }
+    let mut all: Vec<_> = by_kind.into_iter().collect();
+    for (_, signs) in &mut all {
+        signs.sort_by(|one, other| other.1.cost.total_cmp(&one.1.cost));
+        let mut scenarios = BTreeSet::new();
+        signs.retain(|(summary, _)| scenarios.insert(&summary.run.scenario));
+    }
+    all.sort_by_key(|(kind, signs)| {
+        let has_failed = signs.iter().any(|it| it.0.verdict == Verdict::Failed);
+        let cost: f64 = signs.iter().map(|(_, sign)| sign.cost).sum();
+        let weight = (has_failed, signs.len(), cost as u64);
+        (*kind.min(&Kind::BlindBalancer), std::cmp::Reverse(weight))
+    });
+    let weakness = |(kind, signs): (Kind, Vec<(&Summary, &Sign)>)| {
+        let evidence = signs.iter().map(|(summary, sign)| Evidence {
+            run: summary.run.id.clone(),
+            scenario: summary.run.scenario.clone(),
+            text: sign.evidence.clone(),
+        });
+        Weakness {
+            evidence: evidence.collect(),
+            ..advice(kind, signs[0].0)
+        }
+    };
+    all.into_iter().take(MOST).map(weakness).collect()
+}
+
+/// What to do about a weakness of the cluster of this run.
+fn advice(kind: Kind, run: &Summary) -> Weakness {
+    let setting = |name: &str| run.settings.get(name).map(String::as_str);
+    let is_built = run.run.cluster.is_none();
+    let weakness = |title, change| Weakness {
+        kind,
+        title,
+        evidence: Vec::new(),
+        change,
+        option: None,
+        bought: None,
+    };
+    const BLIND: &str = "When a master breaks, the load balancer keeps sending users to it";
+    match kind {
+        Kind::LostWrites => Weakness {
+            bought: Some(
+                "With synchronous replication, CloudNativePG lost none of its commits instead of 851, and Patroni none instead of 25. \
+                 The price: nobody can write while no replica is reachable.",
+            ),
+            ..weakness(
+                "An application loses data that it had confirmed as saved",
+                "Let it confirm a write only when a second copy has it: synchronous replication.",
+            )
+        },
+        Kind::Failure => weakness(
+            "The cluster did not keep what a scenario demands",
+            "Quorate has no ready advice for this. Open the report of the run: it says what happened, and which logs to read.",
+        ),
+        Kind::BlindBalancer if setting("load-balancer.check") == Some("/readyz") => weakness(
+            BLIND,
+            "The balancer already asks each master for /readyz, but reacts too late. Let it ask more often, and give up on a master after fewer errors.",
+        ),
+        Kind::BlindBalancer => Weakness {
+            option: (setting("load-balancer.check").is_some()
+                && setting("load-balancer.files").is_none())
+            .then_some("--set load-balancer.check=readyz"),
+            bought: Some("@BLIND@"),
+            ..weakness(
+                BLIND,
+                "Let the balancer ask each master whether it works (an HTTPS check of /readyz), instead of only whether its port is open (a TCP check).",
+            )
+        },
+        Kind::DnsOnOneMachine => Weakness {
+            bought: Some("Names resolved again after 49 s instead of 6 minutes."),
+            ..weakness(
+                "If one machine dies, applications cannot find each other: it runs all of the cluster's DNS",
+                "Spread the DNS over two machines: kubectl --namespace kube-system rollout restart deployment coredns",
+            )
+        },
+        Kind::PodsOnOneMachine => weakness(
+            "If one machine dies, an application stops: all of its pods run there",
+            "Run two or more pods, and keep them on different machines with topologySpreadConstraints.",
+        ),
+        Kind::SlowToNotice => Weakness {
+            option: is_built.then_some(
+                "--set kubernetes.kubeadm.controllerManager.extraArgs.node-monitor-grace-period=20s",
+            ),
+            bought: Some("@NOTICE@"),
+            ..weakness(
+                "When a machine dies, users of an application get errors until Kubernetes notices",
+                "Let Kubernetes give up on a silent machine sooner: lower node-monitor-grace-period of the controller manager.",
+            )
+        },
+        Kind::OneBalancer => Weakness {
+            bought: Some("@BALANCER@"),
+            ..weakness(
+                "If the load balancer dies, nobody can manage the cluster: there is only one",
+                "Add a second balancer, and let keepalived move the address of the API between them, as in the topology stacked-3-vip.",
+            )
+        },
+    }
+}
+
+/// The patterns in a run. One that did not get a verdict proves nothing.
+pub(super) fn signs(events: &[Event], summary: &Summary, history: &History) -> Vec<Sign> {
+    if !matches!(summary.verdict, Verdict::Passed | Verdict::Failed) {
+        return Vec::new();
+    }
+    let mut signs = lost_writes(summary);
+    for incident in Incident::all(events, summary, history) {
+        signs.extend(incident.blind_balancer());
+        signs.extend(incident.one_balancer());
+        signs.extend(incident.slow_to_notice());
+        signs.extend(incident.pods_on_one_machine());
+    }
+    let explains = |sign: &Sign| matches!(sign.kind, Kind::LostWrites | Kind::DnsOnOneMachine);
+    let has_failed = summary.verdict == Verdict::Failed && summary.counts_as() == Verdict::Failed;
+    if has_failed && !signs.iter().any(explains) {
+        signs.push(Sign {
+            kind: Kind::Failure,
+            evidence: summary.why().to_owned(),
+            cost: 0.0,
+        });
+    }
+    signs
+}
+
+fn lost_writes(summary: &Summary) -> Vec<Sign> {
+    let mut signs = Vec::new();
+    for application in &summary.applications {
+        if let Some(read) = application.read_back.as_ref().filter(|it| it.lost > 0) {
+            signs.push(Sign {
+                kind: Kind::LostWrites,
+                evidence: format!(
+                    "{} lost {} of {} acknowledged writes",
+                    application.name, read.lost, read.acknowledged
+                ),
+                cost: read.lost as f64,
+            });
+        }
+    }
+    signs
+}
+
+/// A fault while no other one was active, so that it alone explains what clients felt.
+struct Incident<'a> {
+    events: &'a [Event],
+    summary: &'a Summary,
+    history: &'a History,
+    fault: &'a Fault,
+    /// When its repair began, or the steps ended.
+    until: f64,
+}
+
+impl<'a> Incident<'a> {
+    fn all(events: &'a [Event], summary: &'a Summary, history: &'a History) -> Vec<Self> {
+        let (_, end) = summary.measured_time();
+        let injected = || summary.faults.iter().filter(|fault| !fault.reverts);
+        let mut all = Vec::new();
+        for fault in injected() {
+            let mut later = summary.faults.iter().filter(|it| it.begun > fault.begun);
+            let next = later.find(|it| it.machine == fault.machine);
+            let until = next.map_or(end, |it| it.begun.min(end));
+            let until = until.min(fault.over.unwrap_or(until));
+            let overlaps =
+                |it: &&Fault| it.begun < until && it.over.is_none_or(|over| over > fault.begun);
+            if injected().filter(overlaps).count() == 1 {
+                all.push(Self {
+                    events,
+                    summary,
+                    history,
+                    fault,
+                    until,
+                });
+            }
+        }
+        all
+    }
+
+    fn seconds(&self) -> f64 {
+        self.until - self.fault.begun
+    }
+
+    /// The machines with a role, by the settings of the run.
+    fn machines(&self, role: Role) -> Vec<&str> {
+        let settings = self.summary.settings.iter();
+        let of_role = settings.filter(|(_, value)| value.split(',').next() == Some(role.as_str()));
+        of_role
+            .filter_map(|(name, _)| name.strip_prefix("machines."))
+            .collect()
+    }
+
+    fn sign(&self, kind: Kind, text: &str, cost: f64) -> Sign {
+        Sign {
+            kind,
+            evidence: format!("after `{}`, {text}", self.fault.title),
+            cost,
+        }
+    }
+
+    /// A part of the requests kept failing, long after a good check would have noticed, and not at
+    /// other masters.
+    fn blind_balancer(&self) -> Option<Sign> {
+        let master = self.fault.machine.as_str();
+        let requests = &self.history.requests;
+        let noticed = self.fault.begun + NOTICE;
+        let share = failed_share(requests, noticed, self.until)?;
+        let failed = || between(requests, noticed, self.until).filter(|it| !it.ok);
+        let elsewhere = failed().filter(|it| it.server.as_ref().is_some_and(|it| it != master));
+        let has_lasted = failed().any(|it| it.done >= self.until - 5.0);
+        let is_shown = self.machines(Role::Master).contains(&master)
+            && (0.1..0.7).contains(&share)
+            && 4 * elsewhere.count() < failed().count()
+            && has_lasted;
+        let text = format!(
+            "{:.0} % of all requests kept failing until the master was repaired, {} later",
+            100.0 * share,
+            time(self.seconds())
+        );
+        is_shown.then(|| self.sign(Kind::BlindBalancer, &text, share * self.seconds()))
+    }
+
+    /// The API was down for as long as the only balancer was.
+    fn one_balancer(&self) -> Option<Sign> {
+        let outages = Outage::among(&self.history.requests, self.fault.begun, self.until);
+        let down: f64 = outages.iter().map(Outage::seconds).sum();
+        let is_shown = self.machines(Role::Balancer) == [self.fault.machine.as_str()]
+            && down >= 5.0
+            && down >= 0.6 * self.seconds();
+        let text = format!(
+            "the API was down until the balancer was repaired, {} later",
+            time(self.seconds())
+        );
+        is_shown.then(|| self.sign(Kind::OneBalancer, &text, down))
+    }
+
+    /// Requests to an application failed until the node was NotReady, and then stopped failing.
+    fn slow_to_notice(&self) -> Option<Sign> {
+        let begun = self.fault.begun;
+        let number = self.summary.numbers.iter().find(|it| {
+            it.name == Name::FaultToNotReady
+                && it.step == self.fault.step
+                && it.machine.as_ref() == Some(&self.fault.machine)
+        })?;
+        let noticed = begun + number.seconds;
+        if number.seconds < 35.0 {
+            return None;
+        }
+        self.summary.apps.iter().find_map(|app| {
+            let requests = self.history.apps.get(&app.name)?;
+            let share = failed_share(requests, begun, noticed)?;
+            let before = failed_share(requests, noticed - 15.0, noticed)?;
+            let after = failed_share(requests, noticed + 5.0, self.until)?;
+            let text = format!(
+                "{:.0} % of the requests to {} failed until Kubernetes noticed, {} later",
+                100.0 * share,
+                app.name,
+                time(number.seconds)
+            );
+            let cost = share * number.seconds;
+            (before >= 0.1 && after < 0.05).then(|| self.sign(Kind::SlowToNotice, &text, cost))
+        })
+    }
+
+    /// Deployments that had all their ready pods on the dead machine, and none elsewhere later.
+    fn pods_on_one_machine(&self) -> Vec<Sign> {
+        let machine = &self.fault.machine;
+        let mut faults = self.history.faults.iter();
+        let is_dead = faults.any(|it| it.begun == self.fault.begun && it.verb.halts());
+        if !is_dead || self.seconds() < 30.0 {
+            return Vec::new();
+        }
+        let owners = |at: f64, is_here: bool| -> BTreeSet<String> {
+            let then = History::of(self.events.iter().take_while(|event| event.at <= at));
+            let ready = then.pods.into_values().filter(|pod| pod.ready);
+            let placed = ready.filter(|pod| (pod.node.as_ref() == Some(machine)) == is_here);
+            placed.map(|pod| pod.owner).collect()
+        };
+        let elsewhere = &owners(self.fault.begun, false) | &owners(self.until, false);
+        let stranded = &owners(self.fault.begun, true) - &elsewhere;
+        let sign = |owner: &String| {
+            let name = owner.strip_prefix("deployment/")?;
+            let text = format!("{name} had no pod for {}", time(self.seconds()));
+            let kind = match owner.as_str() {
+                DNS => Kind::DnsOnOneMachine,
+                _ => Kind::PodsOnOneMachine,
+            };
+            Some(self.sign(kind, &text, self.seconds()))
+        };
+        stranded.iter().filter_map(sign).collect()
+    }
+}
+
+/// The share of requests that failed in this time, if there were enough to tell.
+fn failed_share(requests: &[Request], from: f64, to: f64) -> Option<f64> {
+    let sent = between(requests, from, to);
+    let all = sent.clone().count();
+    (all >= 20).then(|| sent.filter(|it| !it.ok).count() as f64 / all as f64)
+}
