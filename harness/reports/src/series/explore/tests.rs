@@ -1,0 +1,178 @@
+use std::path::Path;
+
+use quorate_engine::plan;
+use quorate_engine::scenario::{LoadOptions, Rendering, load_text};
+
+use super::*;
+
+fn load(text: &str) -> Scenario {
+    let path = Path::new("shop.yaml");
+    let loaded = load_text(text, path, Path::new(""), &LoadOptions::default());
+    let loaded = loaded.and_then(plan::checked);
+    let loaded = loaded.unwrap_or_else(|it| panic!("{text}{}", it.render(Rendering::Plain)));
+    assert!(
+        loaded.warnings.is_empty(),
+        "{text}{}",
+        loaded.warnings.render(Rendering::Plain)
+    );
+    loaded.scenario
+}
+
+fn exploration(topology: &str) -> Exploration {
+    let scenario = load(&format!(
+        "name: shop\ntopology: {topology}\nalways: [{{ api: {{ outage-below: 8s }} }}]\n\
+         steps: [{{ expect: {{ nodes: ready, within: 5m }} }}, {{ kill: master1 }}, {{ hold: 1h }}]"
+    ));
+    Exploration::new(&scenario, Template::of(&scenario).unwrap(), Vec::new())
+}
+
+/// Runs a search in a world that decides each outcome, given the number of the run.
+fn search(
+    exploration: &Exploration,
+    runs: usize,
+    world: impl Fn(&Schedule, usize) -> Outcome,
+) -> Vec<Tried> {
+    let mut tried = Vec::new();
+    while tried.len() < runs
+        && let Some(schedule) = exploration.next(1, |_| true, &tried)
+    {
+        tried.push(Tried {
+            run: tried.len().to_string(),
+            outcome: world(&schedule, tried.len()),
+            why: "the API was down".to_owned(),
+            schedule,
+        });
+    }
+    tried
+}
+
+fn fails_if(condition: bool) -> Outcome {
+    if condition {
+        Outcome::Failed("the API answers".to_owned())
+    } else {
+        Outcome::Passed
+    }
+}
+
+/// Finding 6: a follower was cut off for long, and then the leader is lost.
+fn reconnects_late(schedule: &Schedule) -> bool {
+    schedule.0.windows(2).any(|pair| {
+        matches!(pair[0].kind, Kind::Partition | Kind::Isolate)
+            && pair[0].aim == Aim::EtcdFollower
+            && pair[0].seconds >= LONG
+            && pair[1].aim == Aim::EtcdLeader
+    })
+}
+
+#[test]
+fn schedules_are_valid_scenarios_on_every_kind_of_topology() {
+    for topology in [
+        "stacked-3",
+        "stacked-3-workers",
+        "stacked-3-vip",
+        "stacked-3-vip-on-masters",
+        "stacked-5",
+        "external-etcd",
+    ] {
+        let exploration = exploration(topology);
+        let count = exploration.pairs().len() + 50;
+        for schedule in exploration.candidates(1, |_| true).take(count) {
+            load(&exploration.scenario(&schedule));
+        }
+    }
+}
+
+#[test]
+fn two_members_are_lost_at_once_only_if_a_quorum_remains() {
+    let hit = |aim, seconds, overlaps| Hit {
+        kind: Kind::Kill,
+        aim,
+        seconds,
+        overlaps,
+    };
+    let both = Schedule(vec![
+        hit(Aim::EtcdFollower, LONG, false),
+        hit(Aim::EtcdLeader, SHORT, true),
+    ]);
+    assert!(!exploration("stacked-3").pairs().contains(&both));
+    assert!(exploration("stacked-5").pairs().contains(&both));
+    assert_eq!(exploration("single").samples(), []);
+}
+
+#[test]
+fn a_failure_is_repeated_and_written_as_a_scenario() {
+    let exploration = exploration("stacked-3");
+    let tried = search(&exploration, 80, |it, _| fails_if(reconnects_late(it)));
+    let coverage = exploration.coverage(&tried);
+    let [finding] = &coverage.findings[..] else {
+        panic!("{:#?}", coverage.findings);
+    };
+    assert_eq!((finding.faults, finding.failed.len()), (2, finding.runs));
+    assert!(!finding.similar.is_empty());
+    load(&finding.scenario);
+    insta::assert_snapshot!(finding.scenario);
+}
+
+#[test]
+fn a_long_schedule_shrinks_to_the_faults_that_matter() {
+    let exploration = exploration("stacked-3");
+    let is_long = |it: &Schedule| it.0.len() == 4 && reconnects_late(it);
+    let long = exploration.candidates(1, |_| true).find(is_long).unwrap();
+    let mut tried = Vec::new();
+    let mut next = Some(long);
+    while let Some(schedule) = next {
+        tried.push(Tried {
+            run: String::new(),
+            outcome: fails_if(reconnects_late(&schedule)),
+            why: String::new(),
+            schedule,
+        });
+        let all = Investigation::all(&tried, &|it| exploration.allows(it));
+        next = all.into_iter().find_map(|it| it.next);
+    }
+    let findings = exploration.coverage(&tried).findings;
+    assert_eq!(findings.len(), 1);
+    assert_eq!(findings[0].faults, 2);
+    assert!(tried.len() <= 30, "{} runs", tried.len());
+}
+
+#[test]
+fn an_accident_is_reported_as_rare_and_the_search_goes_on() {
+    let exploration = exploration("stacked-3");
+    let tried = search(&exploration, 12, |_, run| fails_if(run == 0));
+    let coverage = exploration.coverage(&tried);
+    let result = &coverage.findings[0].result;
+    assert!(result.contains("1 of 8 runs") && result.contains("too rare"));
+    assert_eq!(coverage.pairs - coverage.untried.len(), 5);
+}
+
+#[test]
+fn broken_runs_cover_nothing_and_end_the_search() {
+    let exploration = exploration("stacked-3");
+    let tried = search(&exploration, 100, |_, _| Outcome::Broken);
+    assert_eq!(tried.len(), MOST_BROKEN);
+    let coverage = exploration.coverage(&tried);
+    assert_eq!(coverage.untried.len(), coverage.pairs);
+    assert!(coverage.findings.is_empty());
+}
+
+#[test]
+fn parts_share_the_pairs_whatever_their_seeds() {
+    let exploration = exploration("stacked-3");
+    let pairs = exploration.pairs();
+    let part = |part: usize| {
+        let all = exploration.candidates(part as u64, move |index| index % 2 == part);
+        all.take_while(|it| it.0.len() == 2)
+    };
+    let both: Vec<Schedule> = part(0).chain(part(1)).collect();
+    assert!(both.len() == pairs.len() && pairs.iter().all(|it| both.contains(it)));
+}
+
+#[test]
+fn excluded_faults_never_occur() {
+    let mut exploration = exploration("stacked-3");
+    let kill = exploration.samples().remove(0);
+    exploration.exclude(&kill);
+    let mut hits = exploration.candidates(1, |_| true).take(200).flat_map(|it| it.0);
+    assert!(hits.all(|hit| hit.kind != Kind::Kill));
+}
