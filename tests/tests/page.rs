@@ -3,23 +3,27 @@
 
 #![allow(clippy::unwrap_used)]
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::browser::{Browser, DESKTOP, NARROW_PHONE, PHONE, Screen};
 use quorate_scenarios::fake_run::{self, jsonl, short};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
+
+fn quorate() -> OsString {
+    let quorate = std::env::var_os("NEXTEST_BIN_EXE_quorate-under-test");
+    quorate.unwrap_or_else(|| env!("CARGO_BIN_EXE_quorate-under-test").into())
+}
 
 /// Writes the report of an event log into an empty run folder.
 fn write_report(log: &[u8]) -> (TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let events = folder.path().join("events.jsonl");
     std::fs::write(&events, log).unwrap();
-    let quorate = std::env::var_os("NEXTEST_BIN_EXE_quorate-under-test");
-    let quorate = quorate.unwrap_or_else(|| env!("CARGO_BIN_EXE_quorate-under-test").into());
     let page = folder.path().join("report.html");
-    duct::cmd!(quorate, "report", events, "--format", "html")
+    duct::cmd!(quorate(), "report", events, "--format", "html")
         .stdout_path(&page)
         .run()
         .unwrap();
@@ -505,4 +509,68 @@ fn a_link_opens_a_log_at_the_right_time() {
         .as_f64()
         .unwrap();
     assert!(scrolled > 1000.0, "the log opened at the top ({scrolled})");
+}
+
+/// Opens the page of a series of real runs, each with its task. `goal` is that of its plan.
+fn open_series(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
+    let state = tempfile::tempdir().unwrap();
+    let recorded = quorate_scenarios::workspace().join("harness/reports/src/report/recorded");
+    for (name, _) in runs {
+        let run = state.path().join("runs").join(name);
+        std::fs::create_dir_all(&run).unwrap();
+        let log = recorded.join(format!("{name}.jsonl.gz"));
+        let unpack = duct::cmd!("gzip", "--decompress", "--stdout", log);
+        unpack.stdout_path(run.join("events.jsonl")).run().unwrap();
+    }
+    let series = state.path().join("series/1");
+    std::fs::create_dir_all(&series).unwrap();
+    let partition = json!({ "part": 1, "of": 1 });
+    let plan = json!({ "goal": goal, "partition": partition, "options": [], "fingerprint": "", "skipped": [] });
+    let ledger = json!({ "plan": plan, "seed": 1, "runs": runs });
+    std::fs::write(series.join("series.json"), ledger.to_string()).unwrap();
+    let write = duct::cmd!(quorate(), "series", &series, "--out", &series);
+    write.stdout_null().run().unwrap();
+    let mut browser = Browser::start();
+    for screen in [NARROW_PHONE, PHONE, DESKTOP] {
+        browser.open(&series.join("report.html"), screen);
+        let wide = browser.eval("document.documentElement.scrollWidth");
+        assert!(wide.as_u64().unwrap() <= screen.width.into(), "{screen:?}");
+        assert_eq!(browser.console(), Vec::<String>::new());
+    }
+    (state, browser)
+}
+
+#[test]
+fn the_page_of_a_suite_begins_with_what_to_fix() {
+    let names = ["balancer-lost", "frozen-tcp"];
+    let runs = [0, 1].map(|index| (names[index], json!({ "listed": index })));
+    let (state, mut browser) = open_series(&json!({ "list": names }), &runs);
+    let change = "document.querySelector('.advice strong')";
+    let text = browser.eval(&format!("{change}.textContent"));
+    assert!(text.as_str().unwrap().contains("/readyz"), "{text}");
+    let bottom = browser.eval(&format!("{change}.getBoundingClientRect().bottom"));
+    assert!(bottom.as_f64().unwrap() < DESKTOP.height.into());
+    let link = browser.eval("document.querySelector('.advice a').href");
+    let report = state.path().join("runs/frozen-tcp/report.html");
+    assert_eq!(link, format!("file://{}", report.display()));
+    let widths = "[...document.querySelectorAll('.strip')].map((it) => it.offsetWidth)";
+    assert_eq!(browser.eval(&format!("new Set({widths}).size")), 1);
+}
+
+#[test]
+fn the_page_of_variants_has_a_dot_for_each_run() {
+    let variants = json!({ "variants": { "scenario": "<b>", "names": ["tcp", "readyz"] } });
+    let runs = [
+        ("frozen-tcp", json!({ "variant": 0 })),
+        ("frozen-readyz", json!({ "variant": 1 })),
+    ];
+    let (_state, mut browser) = open_series(&variants, &runs);
+    let title = browser.eval("document.querySelector('h1').textContent");
+    assert_eq!(title, "Which variant is better in <b>?");
+    let places = browser.eval(
+        "[...[...document.querySelectorAll('.figure')].find((it) => it.textContent.includes('api.failed-requests'))
+            .querySelectorAll('.dot')].map((it) => it.offsetLeft)",
+    );
+    let [tcp, readyz] = [0, 1].map(|index| places[index].as_f64().unwrap());
+    assert!(readyz < tcp / 2.0, "{places}");
 }

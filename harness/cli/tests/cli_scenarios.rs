@@ -222,3 +222,32 @@ fn problems_in_shipped_files_have_positions() {
         "{printed}"
     );
 }
+
+#[test]
+fn series_that_cannot_work_are_refused_before_anything_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    for (args, expected) in [
+        (
+            "run stop-etcd --vary load-balancer.check=tcp",
+            "two or more values",
+        ),
+        (
+            "run stop-etcd --vary load-balancer.check=tcp,redy",
+            "found `redy`",
+        ),
+        ("run --suite --vary load-balancer.fall=1,3", "one scenario"),
+        (
+            "run stop-etcd --kubernetes 1.34 --vary kubernetes.version=1.33,1.34",
+            "overrides `kubernetes.version`",
+        ),
+        ("run --suite --for 10m", "only limits a comparison"),
+        ("run --suite --partition 3/2", "such as `1/3`"),
+        ("run stop-etcd --partition 2/2", "has no runs"),
+        ("run --suite --resume", "no series to resume"),
+        ("explore dns-lost", "has no invariants"),
+        ("series", "no series yet"),
+    ] {
+        let printed = error(&folder, &args.split(' ').collect::<Vec<_>>());
+        assert!(printed.contains(expected), "{args}: {printed}");
+    }
+}

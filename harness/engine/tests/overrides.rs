@@ -44,7 +44,10 @@ fn a_value_reaches_the_chart_of_the_scenario() {
     let keys = "topology: stacked-3\nworkload: [{ chart: ./shop, set: { hosts: \"a,b\" } }]";
     let scenario = load(keys, None, &["workload.0.set.db.replicas=3"]).unwrap();
     let chart = format!("{:?}", scenario.workload.parts[0].source);
-    assert!(chart.contains(r#"["hosts=a\\,b", "db.replicas=3"]"#), "{chart}");
+    assert!(
+        chart.contains(r#"["hosts=a\\,b", "db.replicas=3"]"#),
+        "{chart}"
+    );
 }
 
 #[test]
@@ -73,7 +76,12 @@ fn mistakes_are_shown_in_the_command_line() {
 #[test]
 fn a_template_keeps_everything_but_the_faults_and_what_follows() {
     let load = |text: &str| {
-        let loaded = load_text(text, Path::new("a.yaml"), Path::new(""), &LoadOptions::default());
+        let loaded = load_text(
+            text,
+            Path::new("a.yaml"),
+            Path::new(""),
+            &LoadOptions::default(),
+        );
         loaded.unwrap().scenario
     };
     let scenario = load(
@@ -86,5 +94,8 @@ fn a_template_keeps_everything_but_the_faults_and_what_follows() {
     let filled = load(&text);
     assert_eq!(filled.invariants(), scenario.invariants());
     assert_eq!(filled.steps.len(), 2);
-    assert!(text.contains(r#"command: "echo \"a: b\" # c\ntrue\n""#), "{text}");
+    assert!(
+        text.contains(r#"command: "echo \"a: b\" # c\ntrue\n""#),
+        "{text}"
+    );
 }

@@ -16,12 +16,11 @@ use super::software::SoftwareArgs;
 use super::{Exit, retention};
 use crate::event::Verdict;
 use crate::output;
-use crate::problem::Problem;
 use crate::process::Signals;
 use crate::record::Recorder;
 use crate::report::terminal::Mode;
 use crate::run::{Cluster, Ending, Options, Session};
-use crate::scenario::{LoadOptions, Override, Scenario};
+use crate::scenario::{LoadOptions, Scenario};
 
 pub(super) const CLUSTER: &str = "Cluster";
 pub(super) const SERIES: &str = "Several runs";
@@ -40,11 +39,8 @@ pub(super) struct Args {
     /// Run on your own cluster, described in this file (see `quorate attach`)
     ///
     /// Options for creating machines are then ignored.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["set", "topology"], help_heading = CLUSTER)]
+    #[arg(long, value_name = "FILE", conflicts_with = "topology", help_heading = CLUSTER)]
     pub(super) cluster: Option<PathBuf>,
-    /// Change a value of the topology, such as load-balancer.check=readyz
-    #[arg(long, value_name = "KEY=VALUE", help_heading = CLUSTER)]
-    set: Vec<Override>,
     /// Create the machines with this provider: docker, libvirt or virtualbox
     ///
     /// Default: the first one that works on this host.
@@ -97,7 +93,6 @@ impl Args {
         LoadOptions {
             cluster: self.cluster.clone(),
             topology: topology.map(Path::to_owned),
-            overrides: self.set.clone(),
             ..self.software.load_options(self.network)
         }
     }
@@ -105,14 +100,26 @@ impl Args {
     /// The options that influence how a cluster is built, to repeat a run.
     pub(super) fn written(&self, load: &LoadOptions) -> Vec<String> {
         let options = [
-            ("--topology", load.topology.as_ref().map(|it| it.display().to_string())),
+            (
+                "--topology",
+                load.topology.as_ref().map(|it| it.display().to_string()),
+            ),
             ("--provider", self.provider.clone()),
             ("--network", self.network.map(|network| network.to_string())),
-            ("--from", load.upgraded_from.as_ref().map(ToString::to_string)),
+            (
+                "--from",
+                load.upgraded_from.as_ref().map(ToString::to_string),
+            ),
             ("--box", self.vm_box.clone()),
         ];
-        let overrides = load.overrides.iter().map(|it| ("--set", Some(it.to_string())));
-        let options = options.into_iter().chain(overrides).chain(self.software.written());
+        let overrides = load
+            .overrides
+            .iter()
+            .map(|it| ("--set", Some(it.to_string())));
+        let options = options
+            .into_iter()
+            .chain(overrides)
+            .chain(self.software.written());
         options
             .filter_map(|(name, value)| Some([name.to_owned(), value?]))
             .flatten()
@@ -136,7 +143,11 @@ impl Args {
     }
 
     /// Starts a series, or finds the one to resume.
-    pub(super) async fn open(&self, plan: Plan, seed: Option<u64>) -> Result<Series, Box<dyn Error>> {
+    pub(super) async fn open(
+        &self,
+        plan: Plan,
+        seed: Option<u64>,
+    ) -> Result<Series, Box<dyn Error>> {
         let files = self.summary.iter().chain(&self.junit);
         for folder in files.filter_map(|file| file.parent()) {
             std::fs::create_dir_all(folder)
@@ -209,24 +220,6 @@ async fn release(cluster: Option<Cluster>, stays: bool) -> Result<(), Box<dyn Er
         output::stderr(),
         "the cluster keeps running for the next `quorate run --reuse`; `quorate clean {run}` removes it"
     );
-    Ok(())
-}
-
-/// Fails if an option would override a value that the command line sets, so that it has no effect.
-pub(super) fn check_overrides(load: &LoadOptions) -> Result<(), Problem> {
-    let options = [
-        ("kubernetes.version", load.kubernetes_version.is_some(), "--kubernetes-version"),
-        ("kubernetes.network-plugin", load.network_plugin.is_some(), "--network-plugin"),
-    ];
-    for (key, is_given, option) in options {
-        if is_given && load.overrides.iter().any(|it| it.key == key) {
-            let variable = format!("QUORATE{}", option[1..].replace('-', "_").to_uppercase());
-            return Err(Problem::new(
-                format!("{option} overrides `{key}`"),
-                format!("leave out that option, and unset {variable}"),
-            ));
-        }
-    }
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use crate::output;
 use crate::plan;
 use crate::problem::Problem;
 use crate::run::Ending;
-use crate::scenario::{self, LoadOptions, Loaded, Problems, Scenario, Template};
+use crate::scenario::{self, Action, LoadOptions, Loaded, Problems, Scenario, Template};
 
 /// The scenario for users who name none.
 const DEFAULT: &str = include_str!("explore.yaml");
@@ -59,13 +59,14 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: Args) -> Exit {
     let common = &args.common;
     let load = common.load_options(args.topology.as_deref());
-    driver::check_overrides(&load)?;
     let base = base(args.scenario.as_deref(), &load)?;
     let options = common.written(&load);
     let mut search = Search {
         exploration: Exploration::new(&base, Template::of(&base)?, options.clone()),
         load,
     };
+    let template = &search.exploration.template;
+    search.exploration.topology = args.topology.map(|it| as_named_in(template, &it));
     let skipped = search.leave_out_faults().await?;
     let plan = Plan {
         goal: Goal::Explore(search.exploration.clone()),
@@ -80,6 +81,14 @@ pub(crate) async fn run(args: Args) -> Exit {
     let folder = series.folder().ok_or("bug: the search has no folder")?;
     let folder = folder.join("schedules");
     std::fs::create_dir_all(&folder)?;
+    // What commands have prepared may be in their way the next time.
+    let mut preparation = base.steps.iter().take_while(|step| step.fault().is_none());
+    let has_commands = preparation.any(|step| matches!(step.action, Action::Run(_)));
+    let ending = if has_commands && base.finally.is_empty() {
+        Ending::Remove
+    } else {
+        Ending::Leave
+    };
     let prepare = |task: &Task| {
         let Task::Schedule(schedule) = task else {
             return Err("bug: the task is not a schedule".into());
@@ -87,7 +96,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         let file = folder.join(schedule.name() + ".yaml");
         let scenario = search.load(schedule, &file)?;
         std::fs::write(file, &scenario.text)?;
-        Ok((scenario, common.options(&search.load, Ending::Leave)))
+        Ok((scenario, common.options(&search.load, ending)))
     };
     common.drive(series, prepare).await
 }
@@ -114,6 +123,17 @@ fn base(file: Option<&Path>, load: &LoadOptions) -> Result<Scenario, Box<dyn Err
     Ok(scenario)
 }
 
+/// A topology of the command line, as a file beside the template would name it.
+fn as_named_in(template: &Template, topology: &Path) -> String {
+    let folder = template.folder();
+    let path = match topology.strip_prefix(folder) {
+        _ if template.is_shipped() => topology.to_owned(),
+        Ok(beside) => beside.to_owned(),
+        Err(_) => topology.canonicalize().unwrap_or(topology.to_owned()),
+    };
+    path.display().to_string()
+}
+
 struct Search {
     exploration: Exploration,
     load: LoadOptions,
@@ -123,8 +143,8 @@ impl Search {
     /// The scenario of a schedule. `file` names it in reports.
     fn load(&self, schedule: &Schedule, file: &Path) -> Result<Scenario, Problems> {
         let text = self.exploration.scenario(schedule);
-        let folder = self.exploration.template.path.parent();
-        let loaded = scenario::load_text(&text, file, folder.unwrap_or(file), &self.load)?;
+        let folder = self.exploration.template.folder();
+        let loaded = scenario::load_text(&text, file, folder, &self.load)?;
         Ok(plan::checked(loaded)?.scenario)
     }
 

@@ -60,12 +60,12 @@ pub(crate) struct Args {
     #[arg(short = 'n', long, value_name = "N", alias = "repeat", value_parser = count, help_heading = SERIES)]
     count: Option<usize>,
     /// Compare the runs with this baseline, which `quorate baseline` creates
-    #[arg(long, value_name = "FILE", help_heading = SERIES)]
+    #[arg(long, value_name = "FILE", conflicts_with = "partition", help_heading = SERIES)]
     baseline: Option<PathBuf>,
     /// Compare variants that differ in one value of the topology, such as load-balancer.fall=3,1
     #[arg(long, value_name = "KEY=A,B", conflicts_with = "cluster", help_heading = SERIES)]
     vary: Option<Override>,
-    /// Start no more runs after this time. Default for variants: 2h
+    /// Stop comparing variants after this time. Default: 2h
     #[arg(long = "for", value_name = "TIME", value_parser = super::time, help_heading = SERIES)]
     limit: Option<Duration>,
 
@@ -74,6 +74,9 @@ pub(crate) struct Args {
     /// Give it several times to compare topologies as variants.
     #[arg(long, value_name = "TOPOLOGY", help_heading = CLUSTER)]
     topology: Vec<PathBuf>,
+    /// Change a value of the topology, such as load-balancer.check=readyz
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "cluster", help_heading = CLUSTER)]
+    set: Vec<Override>,
     /// Keep the machines after the run, until `quorate clean RUN` removes them
     #[arg(long, conflicts_with_all = ["count", "fresh", "cluster"], help_heading = CLUSTER)]
     keep: bool,
@@ -88,10 +91,20 @@ pub(crate) struct Args {
     fresh: bool,
 
     /// Start an upgrade from this Kubernetes version, instead of the minor release before --to
-    #[arg(long, value_name = "VERSION", conflicts_with = "cluster", help_heading = "Software")]
+    #[arg(
+        long,
+        value_name = "VERSION",
+        conflicts_with = "cluster",
+        help_heading = "Software"
+    )]
     from: Option<KubernetesVersion>,
     /// Upgrade to this Kubernetes version (the same as --kubernetes-version)
-    #[arg(long, value_name = "VERSION", conflicts_with = "cluster", help_heading = "Software")]
+    #[arg(
+        long,
+        value_name = "VERSION",
+        conflicts_with = "cluster",
+        help_heading = "Software"
+    )]
     to: Option<KubernetesVersion>,
 
     #[command(flatten)]
@@ -109,6 +122,7 @@ impl Args {
     fn variants(&self) -> Result<Vec<Variant>, Problem> {
         let load = |topology: Option<&PathBuf>| LoadOptions {
             upgraded_from: self.from.clone(),
+            overrides: self.set.clone(),
             ..self.common.load_options(topology.map(PathBuf::as_path))
         };
         let mut variants = Vec::new();
@@ -138,7 +152,7 @@ impl Args {
         }
         let mut named: Vec<Variant> = Vec::new();
         for (mut name, load) in variants {
-            driver::check_overrides(&load)?;
+            check_overrides(&load)?;
             if named.iter().any(|it| it.name == name) {
                 name = format!("{name} ({})", named.len() + 1);
             }
@@ -154,6 +168,32 @@ impl Args {
             ..self.common.options(load, ending)
         }
     }
+}
+
+/// Fails if an option would override a value that the command line sets, so that it has no effect.
+fn check_overrides(load: &LoadOptions) -> Result<(), Problem> {
+    let options = [
+        (
+            "kubernetes.version",
+            load.kubernetes_version.is_some(),
+            "--kubernetes-version",
+        ),
+        (
+            "kubernetes.network-plugin",
+            load.network_plugin.is_some(),
+            "--network-plugin",
+        ),
+    ];
+    for (key, is_given, option) in options {
+        if is_given && load.overrides.iter().any(|it| it.key == key) {
+            let variable = format!("QUORATE{}", option[1..].replace('-', "_").to_uppercase());
+            return Err(Problem::new(
+                format!("{option} overrides `{key}`"),
+                format!("leave out that option, and unset {variable}"),
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn count(text: &str) -> Result<usize, &'static str> {
@@ -184,6 +224,10 @@ pub(crate) async fn run(mut args: Args) -> Exit {
 
 /// Runs the scenarios in order, and passes the cluster on to the next run where possible.
 async fn run_list(args: &Args, options: &LoadOptions) -> Exit {
+    if args.limit.is_some() {
+        let fix = "leave it out, or name variants with `--vary`";
+        return Err(Problem::new("`--for` only limits a comparison of variants", fix).into());
+    }
     let (files, skipped) = fitting(args, options).await?;
     let Some(scenarios) = load_all(files.iter().map(|file| (file, options))) else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
@@ -220,7 +264,6 @@ async fn run_list(args: &Args, options: &LoadOptions) -> Exit {
     };
     let mut series = args.common.open(plan, None).await?;
     series.reference = reference;
-    series.limit = args.limit;
     let share = args.reuse || scenarios.len() > 1 && !args.fresh;
     let prepare = |task: &Task| {
         let &Task::Listed(index) = task else {

@@ -513,7 +513,10 @@ impl Invariant {
             }
             Self::WritesNoneLost(None) => Some(&Traffic::Writes),
             Self::WatchNoneMissed | Self::WatchNoneRepeated => Some(&Traffic::Watch),
-            Self::WritesNoneLost(Some(_)) | Self::RefusedAbsent(_) | Self::NoneCrashed | Self::Stays(_) => None,
+            Self::WritesNoneLost(Some(_))
+            | Self::RefusedAbsent(_)
+            | Self::NoneCrashed
+            | Self::Stays(_) => None,
         }
     }
 
@@ -801,6 +804,7 @@ mod tests {
             Invariant::write_latency_p99_below(Duration::from_millis(500)),
             Invariant::watch_misses_nothing(),
             Invariant::watch_repeats_nothing(),
+            Invariant::no_container_crashes(),
             Invariant::watch_gap_below(Duration::from_secs(30)),
             Invariant::outage_below(Traffic::api(), Duration::from_secs(10)),
             Invariant::outage_below(

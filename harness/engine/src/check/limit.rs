@@ -27,7 +27,9 @@ impl Invariant {
     /// and writes may be missing for a while.
     pub(crate) fn recent_violation(&self, history: &History, since: f64) -> Option<Violation> {
         match self {
-            Self::WatchNoneMissed | Self::WatchNoneRepeated | Self::NoneCrashed => self.violation(history, since),
+            Self::WatchNoneMissed | Self::WatchNoneRepeated | Self::NoneCrashed => {
+                self.violation(history, since)
+            }
             Self::OutageBelow(_, bound) => {
                 // This runs after every event, so it must not get slower with the age of the run.
                 let recent = history.now - bound.as_secs_f64() - ANSWER * f64::from(slowness());

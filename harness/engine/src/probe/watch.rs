@@ -17,7 +17,9 @@ use tokio::time::Instant;
 use super::answer::chain;
 use super::{ObserverContext, REPEAT};
 use crate::check::Replicated;
-use crate::event::names::{COMPONENT_LEASES, CONTAINERS, DAEMON_SETS, LEASES, NODES, OTHER_LEASES, PODS};
+use crate::event::names::{
+    COMPONENT_LEASES, CONTAINERS, DAEMON_SETS, LEASES, NODES, OTHER_LEASES, PODS,
+};
 use crate::event::{self, Ready, What};
 use crate::model::Service;
 use crate::process::slowness;

@@ -12,8 +12,8 @@ use super::{
 use crate::check::invariant;
 use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, relocate};
 use crate::syntax::{
-    Field, Node, Place, Problems, Scope, Source, Table, Value, at_most, file, finish, name, target, text,
-    text_schema, yaml,
+    Field, Node, Place, Problems, Scope, Source, Table, Value, at_most, file, finish, name, target,
+    text, text_schema, yaml,
 };
 
 const MOST_INVARIANTS: usize = 100;
@@ -178,7 +178,10 @@ pub(super) fn decode_scenario(
     let mut node = node.clone();
     let mut options = options.clone();
     if node.get("workload").is_some() {
-        for change in options.overrides.extract_if(.., |it| it.is_about_workload()) {
+        for change in options
+            .overrides
+            .extract_if(.., |it| it.is_about_workload())
+        {
             change.apply(&mut node, problems)?;
         }
     }

@@ -60,12 +60,12 @@ pub use file::SCENARIO;
 pub use file::{load, load_text, load_topology, validate};
 pub use options::LoadOptions;
 pub use overrides::Override;
-pub use template::Template;
 pub use procedure::Procedure;
 pub(crate) use procedure::Snapshot;
 pub use procedure::UpgradeStep;
 pub use shipped::SCENARIOS;
 pub use shipped::Shipped;
+pub use template::Template;
 pub use topology::schema as topology_schema;
 
 /// A scenario and its topology.
@@ -143,10 +143,11 @@ impl Scenario {
     }
 
     /// Whether a check of the steps, the invariants or the gate is about an object outside the
-    /// `default` namespace.
+    /// `default` namespace, such as the pods of the DNS.
     pub(crate) fn needs_all_namespaces(&self) -> bool {
         let checks = self.checks().map(|(_, check)| check);
         self.test.is_some()
+            || self.needs_dns()
             || checks
                 .chain(&crate::check::network_checks(&self.topology))
                 .any(Check::needs_all_namespaces)

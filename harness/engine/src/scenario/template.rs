@@ -55,6 +55,25 @@ impl Template {
             || self.path.starts_with("<shipped>")
     }
 
+    /// The folder that its paths start from.
+    pub fn folder(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new(""))
+    }
+
+    /// The same on another topology: a name or a path.
+    #[must_use]
+    pub fn on(&self, topology: &str) -> Self {
+        let mut changed = self.clone();
+        for line in changed
+            .keys
+            .iter_mut()
+            .filter(|it| it.starts_with("topology: "))
+        {
+            *line = format!("topology: {}", scalar(topology));
+        }
+        changed
+    }
+
     /// The text of a scenario with these steps, which are lines of YAML.
     pub fn fill(&self, name: &str, description: &str, steps: &[String]) -> String {
         let mut lines = vec![format!("name: {name}"), "description: |".to_owned()];

@@ -106,9 +106,13 @@ const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
 /// A write or a watch that hangs is only given up after some seconds.
 const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
 
-/// Whether a run has failed, as a figure.
-pub(crate) fn failed(has_failed: bool) -> BaselineEntry {
-    Rule::higher_is_worse(Unit::Times, 0.0, 0.1).entry(has_failed.into())
+/// Whether something has happened in each of some runs, as 0 or 100 %.
+pub(crate) fn rate(happened: impl Iterator<Item = Option<bool>>) -> BaselineEntry {
+    let percent = |happened: bool| 100.0 * f64::from(happened);
+    BaselineEntry {
+        samples: FlowSeq(happened.map(|it| it.map(percent)).collect()),
+        ..Rule::higher_is_worse(Unit::Percent, 0.0, 10.0).entry(0.0)
+    }
 }
 
 /// All figures of a run, in display order. Their names are for example `bring-up` or

@@ -50,7 +50,11 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
 /// All numbers of a run. Each row has a name, the number with its unit, and details, which are
 /// often empty.
 pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
-    let mut rows: Vec<[String; 3]> = summary.numbers.iter().map(|it| duration(it, &summary.faults)).collect();
+    let mut rows: Vec<[String; 3]> = summary
+        .numbers
+        .iter()
+        .map(|it| duration(it, &summary.faults))
+        .collect();
     rows.extend(summary.api.iter().flat_map(api));
     let during = summary
         .steps
@@ -134,11 +138,15 @@ fn duration(number: &Number, faults: &[Fault]) -> [String; 3] {
     let mut details = number
         .step
         .map_or_else(String::new, |step| format!("step {}", step + 1));
-    let is_its = |it: &&Fault| it.step == number.step && Some(&it.machine) == number.machine.as_ref();
+    let is_its =
+        |it: &&Fault| it.step == number.step && Some(&it.machine) == number.machine.as_ref();
     let led = faults.iter().find(is_its).map_or(&[][..], |it| &it.led);
     if number.name == Name::FaultToNotReady && !led.is_empty() {
         details += &format!(": it led {}", led.join(" and "));
-        if led.iter().any(|it| it == Service::KubeControllerManager.as_str()) {
+        if led
+            .iter()
+            .any(|it| it == Service::KubeControllerManager.as_str())
+        {
             details += ". A new controller manager starts the grace period again";
         }
     }

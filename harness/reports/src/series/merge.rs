@@ -34,12 +34,24 @@ pub fn merge(folders: &[PathBuf], base: &Path) -> Result<Page, Box<dyn Error>> {
     }
     let (series, mut loose): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|it| it.join(LEDGER).is_file());
+    // The same part may have been copied twice.
+    let mut ids = BTreeSet::new();
     let mut parts = Vec::new();
+    let mut notes = Vec::new();
     for folder in series {
         let ledger = Ledger::read(&folder)?;
         let own = ledger.folders(&folder);
         loose.retain(|run| !own.contains(run));
+        if !ids.insert(folder.file_name().map(ToOwned::to_owned)) {
+            continue;
+        }
         let done = ledger.done(&folder);
+        if let without @ 1.. = own.len() - done.len() {
+            let id = folder.file_name().unwrap_or_default().display();
+            notes.push(format!(
+                "Left out {without} of the runs of series {id}: they have not ended, or their logs are missing."
+            ));
+        }
         parts.push((ledger.plan, done));
     }
     // Such as those of nextest. Beside variants or an exploration, they are somebody else's.
@@ -51,10 +63,19 @@ pub fn merge(folders: &[PathBuf], base: &Path) -> Result<Page, Box<dyn Error>> {
             parts.push((plan, vec![Done { task, run }]));
         }
     }
-    let missing = missing_parts(&parts);
+    notes.extend(missing_parts(&parts));
+    let differ = |one: &Plan, other: &Plan| {
+        !matches!(one.goal, Goal::List(_))
+            && (one.options != other.options || one.fingerprint != other.fingerprint)
+    };
+    if parts.iter().any(|it| differ(&parts[0].0, &it.0)) {
+        let note =
+            "The parts had different options, files or paths. Make sure that they tested the same.";
+        notes.push(note.to_owned());
+    }
     let (plan, done) = join(parts)?;
     let mut page = Page::of(&plan, &done, base);
-    page.notes.splice(0..0, missing);
+    page.notes.splice(0..0, notes);
     Ok(page)
 }
 
@@ -108,10 +129,5 @@ fn join(parts: Vec<(Plan, Vec<Done>)>) -> Result<(Plan, Vec<Done>), Problem> {
     }
     plan.skipped.sort();
     plan.skipped.dedup();
-    // The same part may have been copied twice.
-    let mut seen = BTreeSet::new();
-    if !matches!(plan.goal, Goal::List(_)) {
-        all.retain(|it| seen.insert(it.run.summary.run.id.clone()));
-    }
     Ok((plan, all))
 }

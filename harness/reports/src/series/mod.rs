@@ -101,19 +101,20 @@ impl Series {
         Ok(Self::new(ledger, store, Vec::new()))
     }
 
-    /// Goes on with the newest series that has this plan. First removes the machines and reverts
-    /// the faults that it has left if it was killed.
+    /// Goes on with the newest series that has this plan. First cleans up after runs that were
+    /// killed. Runs without a verdict about the cluster are repeated.
     pub async fn resume(plan: &Plan) -> Result<Self, Box<dyn Error>> {
         let store = Store::find(plan)?;
         let ledger = Ledger::read(&store.folder)?;
         for folder in Folder::all()? {
-            let is_own = ledger.runs.iter().any(|(run, _)| run == folder.run());
-            if is_own && folder.owner()? == Owner::Orphaned {
+            // The cluster of a killed run may belong to a run of an earlier command.
+            if !folder.is_test() && folder.owner().is_ok_and(|it| it == Owner::Orphaned) {
                 say(&format!("cleaning up after run {}", folder.run()));
                 folder.remove_orphan().await?.iter().for_each(|it| say(it));
             }
         }
-        let done = ledger.done(&store.folder);
+        let mut done = ledger.done(&store.folder);
+        done.retain(|it| it.run.summary.verdict != Verdict::Broken);
         for Done { run, .. } in &done {
             write_reports(&run.folder)?;
         }
@@ -163,7 +164,10 @@ impl Series {
             let left = self.spent() / done as f64 * planned.saturating_sub(done) as f64;
             text += &format!(", about {} left", minutes(left));
         } else if let Some(limit) = self.limit {
-            text += &format!(", up to {} left", minutes(limit.as_secs_f64() - self.spent()));
+            text += &format!(
+                ", up to {} left",
+                minutes(limit.as_secs_f64() - self.spent())
+            );
         }
         format!("{text}: {}", self.ledger.plan.describe(task))
     }
@@ -232,7 +236,10 @@ impl Series {
             std::fs::write(path, self.markdown(page.as_ref(), comparison.as_ref())?)?;
         }
         if let Some(path) = junit {
-            let runs = self.done.iter().map(|it| (&it.run.summary, &*it.run.folder));
+            let runs = self
+                .done
+                .iter()
+                .map(|it| (&it.run.summary, &*it.run.folder));
             junit::write(&runs.collect::<Vec<_>>(), std::fs::File::create(path)?)?;
         }
         self.print(mode, page.as_ref(), comparison.as_ref())?;

@@ -1,0 +1,199 @@
+//! Tests pages with the logs of real runs.
+
+use console::strip_ansi_codes;
+use serde_json::json;
+
+use super::weakness::Kind;
+use super::*;
+use crate::event::Event;
+use crate::report::testing::{self, recorded};
+
+fn kinds(events: &[Event]) -> Vec<Kind> {
+    let signs = Finished::of(Path::new("/"), events).signs;
+    signs.iter().map(|sign| sign.kind).collect()
+}
+
+fn page(goal: Goal, runs: Vec<(Task, Vec<Event>)>) -> Page {
+    let done = |(task, events): (Task, Vec<Event>)| {
+        let folder = Path::new("/state/runs").join(Summary::of(&events).run.id);
+        let run = Finished::of(&folder, &events);
+        Done { task, run }
+    };
+    let done: Vec<Done> = runs.into_iter().map(done).collect();
+    Page::of(&Plan::new(goal), &done, Path::new("/state/series/1"))
+}
+
+fn list(logs: Vec<Vec<Event>>) -> Page {
+    let names = logs.iter().map(|log| Summary::of(log).run.scenario);
+    let goal = Goal::List(names.collect());
+    page(goal, (0..).map(Task::Listed).zip(logs).collect())
+}
+
+fn text(page: &Page) -> String {
+    strip_ansi_codes(&page.lines(None).join("\n")).into_owned()
+}
+
+#[test]
+fn each_weakness_is_named_where_its_pattern_is_and_nowhere_else() {
+    for (name, expected) in [
+        ("frozen-tcp", &[Kind::BlindBalancer][..]),
+        ("frozen-readyz", &[]),
+        ("balancer-lost", &[Kind::OneBalancer]),
+        ("worker-lost", &[Kind::SlowToNotice]),
+        ("dns-together", &[Kind::DnsOnOneMachine]),
+        ("one-pod", &[Kind::PodsOnOneMachine]),
+        ("passed", &[]),
+        ("quorum-lost", &[]),
+        ("failed", &[Kind::Failure]),
+        ("broken", &[]),
+    ] {
+        assert_eq!(kinds(&recorded(name)), expected, "{name}");
+    }
+}
+
+#[test]
+fn lost_writes_of_an_application_come_before_everything_else() {
+    let mut lossy = testing::passed();
+    let end = lossy.len() - 1;
+    let write =
+        json!({ "kind": "client-write", "of": "db", "outcome": "acknowledged", "latency-ms": 1.0 });
+    let audit = What::WritesAudit(crate::event::WritesAudit {
+        of: Some("db".to_owned()),
+        acknowledged: 9,
+        lost: 2,
+        ..Default::default()
+    });
+    for what in [serde_json::from_value(write).unwrap(), audit] {
+        lossy.insert(
+            end,
+            Event {
+                what,
+                ..lossy[end].clone()
+            },
+        );
+    }
+    let page = list(vec![recorded("frozen-tcp"), testing::failed(), lossy]);
+    let kinds: Vec<Kind> = page.weaknesses.unwrap().iter().map(|it| it.kind).collect();
+    assert_eq!(
+        kinds,
+        [Kind::LostWrites, Kind::Failure, Kind::BlindBalancer]
+    );
+}
+
+#[test]
+fn the_page_of_a_suite() {
+    let names = ["balancer-lost", "worker-lost", "frozen-tcp", "broken"];
+    let page = list(names.map(recorded).to_vec());
+    insta::assert_snapshot!("suite", text(&page));
+    insta::assert_snapshot!("suite-markdown", page.markdown());
+}
+
+#[test]
+fn repetitions_have_figures() {
+    let page = list(vec![
+        testing::passed(),
+        testing::passed(),
+        testing::failed(),
+    ]);
+    insta::assert_snapshot!("repetitions", text(&page));
+}
+
+#[test]
+fn the_page_of_variants() {
+    let variants = Variants {
+        scenario: "frozen-leader".to_owned(),
+        names: vec!["tcp".to_owned(), "readyz".to_owned()],
+        count: None,
+    };
+    let both = [recorded("frozen-tcp"), recorded("frozen-readyz")];
+    let runs = (0..10).map(|run| (Task::Variant(run % 2), both[run % 2].clone()));
+    let page = page(Goal::Variants(variants), runs.collect());
+    insta::assert_snapshot!("variants", text(&page));
+}
+
+#[test]
+fn runs_that_are_missing_or_broken_are_no_good_news() {
+    let goal = Goal::List(vec!["a".to_owned(), "b".to_owned()]);
+    let text = text(&page(goal, vec![(Task::Listed(0), testing::broken())]));
+    for expected in ["nothing is known", "1 of 2 runs are missing: b."] {
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+/// Writes the state folder of a host that has begun to run a part of a list.
+fn host(folder: &Path, partition: &str, logs: &[&[Event]]) {
+    let mut ledger = Ledger {
+        plan: Plan {
+            partition: partition.parse().unwrap(),
+            ..Plan::new(Goal::List(vec!["kill".to_owned(); logs.len()]))
+        },
+        seed: 1,
+        runs: Vec::new(),
+    };
+    for (index, events) in logs.iter().enumerate() {
+        let run = folder.join(format!("runs/{index}"));
+        std::fs::create_dir_all(&run).unwrap();
+        std::fs::write(run.join(EVENTS), testing::jsonl(events)).unwrap();
+        ledger.runs.push((index.to_string(), Task::Listed(index)));
+    }
+    let series = folder.join("series").join(&partition[..1]);
+    std::fs::create_dir_all(&series).unwrap();
+    std::fs::write(series.join(store::LEDGER), json!(ledger).to_string()).unwrap();
+}
+
+#[test]
+fn parts_are_merged_and_what_is_missing_is_said() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path().canonicalize().unwrap();
+    let passed = testing::passed();
+    let killed = &passed[..passed.len() / 2];
+    host(&root.join("a"), "1/3", &[&passed, killed]);
+    host(&root.join("b b"), "3/3", &[&testing::failed()]);
+    host(&root.join("copy"), "3/3", &[&testing::failed()]);
+    let page = merge(std::slice::from_ref(&root), &root.join("out")).unwrap();
+    assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
+    assert_eq!(page.rows[0].link, "../b%20b/runs/0/report.html");
+    let notes = page.notes.join("\n");
+    for expected in ["Left out 1 of", "Part 2 of 3", "1 of 3 runs are missing"] {
+        assert!(notes.contains(expected), "{notes}");
+    }
+}
+
+#[test]
+fn runs_without_a_series_are_merged_too() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = [folder.path().to_owned()];
+    assert!(merge(&root, &root[0]).is_err());
+    host(&root[0], "1/1", &[&testing::passed(), &testing::failed()]);
+    std::fs::remove_dir_all(root[0].join("series")).unwrap();
+    let page = merge(&root, &root[0]).unwrap();
+    assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
+}
+
+#[test]
+fn the_worst_run_decides() {
+    let conclusion = |logs: &[Vec<Event>]| {
+        let plan = Plan::new(Goal::List(vec![String::new()]));
+        let ledger = Ledger {
+            plan,
+            seed: 1,
+            runs: Vec::new(),
+        };
+        let done = logs.iter().map(|log| Done {
+            task: Task::Listed(0),
+            run: Finished::of(Path::new("/"), log),
+        });
+        let mut series = Series::new(ledger, None, done.collect());
+        series.report(Mode::Json, None, None).unwrap().exit_code()
+    };
+    let logs = [
+        testing::passed(),
+        testing::failed(),
+        testing::broken(),
+        testing::interrupted(),
+    ];
+    assert_eq!(
+        [1, 2, 3, 4].map(|runs| conclusion(&logs[..runs])),
+        [0, 1, 2, 130]
+    );
+}

@@ -20,6 +20,8 @@ const LOOKS: [usize; 4] = [5, 7, 10, 20];
 const ALPHA: f64 = 0.01;
 /// The series gives up when this many runs of a variant were broken.
 const MOST_BROKEN: usize = 3;
+/// Ends the names of numbers that say in what share of the runs something has happened.
+const SHARE: &str = "-runs";
 /// These measure Quorate and the host, not the cluster.
 const OVERHEAD: [Name; 3] = [
     Name::CommandToFirstFault,
@@ -72,11 +74,11 @@ pub struct Sample {
     pub variant: String,
     /// The value in each run that has one.
     pub dots: Vec<Dot>,
-    /// Their median.
-    pub median: Option<f64>,
+    /// Their median. For a share of the runs, their mean.
+    pub typical: Option<f64>,
     /// The difference from the first variant, if both have values.
     pub change: Option<Change>,
-    /// The median and the difference in words.
+    /// That and the difference in words.
     pub text: String,
 }
 
@@ -124,11 +126,13 @@ impl Variants {
         let mut each = runs.iter().zip(&counts);
         let keeps_breaking = each.any(|(all, judged)| all.len() - judged >= MOST_BROKEN);
         let is_look = LOOKS.contains(&rounds) && counts.iter().all(|it| *it == rounds);
+        let mut all = runs.iter().flatten();
+        let is_hopeless = is_look && all.all(|it| it.verdict != Verdict::Passed);
         let is_done = match self.count {
             Some(count) => rounds >= count,
             None => rounds >= LOOKS[LOOKS.len() - 1] || is_look && self.is_clear(runs),
         };
-        if is_done || keeps_breaking {
+        if is_done || is_hopeless || keeps_breaking {
             return None;
         }
         // A B, B A: a host that gets slower hits all alike.
@@ -160,12 +164,13 @@ impl Variants {
             let (before, after) = entry.samples.0.split_at(earlier);
             let [before, after] =
                 [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<_>>());
-            let Some((by, spread)) = judge::change(&before, &after).zip(Spread::of(before.clone()))
+            let scale = Scale::of(name);
+            let Some((by, typical)) = scale.change(&before, &after).zip(scale.typical(&before))
             else {
                 continue;
             };
-            let matters = |difference: f64| difference.abs() > entry.allow.of(spread.median);
-            let interval = interval(&before, &after);
+            let matters = |difference: f64| difference.abs() > entry.allow.of(typical);
+            let interval = scale.interval(&before, &after);
             let shown = match interval {
                 _ if p <= alpha && matters(by) => Shown::Different,
                 Some((low, high)) if !matters(low) && !matters(high) => Shown::Alike,
@@ -186,11 +191,20 @@ impl Variants {
         changes.extend(runs[1..].iter().map(|it| self.changes(&runs[0], it)));
         let mut figures = Vec::new();
         for (name, entry) in table(&judged(&runs.concat())).figures {
+            let mut values = entry.samples.0.into_iter();
             let each = self.names.iter().zip(runs).zip(&changes);
             let samples: Vec<Sample> = each
                 .map(|((variant, runs), changes)| {
                     let change = changes.get(&name).copied();
-                    Sample::of(variant, dots(&name, runs), change, entry.unit)
+                    let own = judged(runs).into_iter().zip(values.by_ref());
+                    let dots = own.filter_map(|(run, value)| Some(Dot::of(run, value?)));
+                    Sample::of(
+                        variant,
+                        dots.collect(),
+                        change,
+                        Scale::of(&name),
+                        entry.unit,
+                    )
                 })
                 .collect();
             let dots = samples.iter().flat_map(|sample| &sample.dots);
@@ -218,7 +232,7 @@ impl Variants {
             let first = &figure.samples[0];
             for other in &figure.samples[1..] {
                 if let Some(Shown::Different) = other.change.map(|it| it.shown)
-                    && let Some((before, after)) = first.median.zip(other.median)
+                    && let Some((before, after)) = first.typical.zip(other.typical)
                 {
                     sentences.push(format!(
                         "{} is {} with {}, and {} with {}.",
@@ -235,7 +249,10 @@ impl Variants {
             return sentences;
         }
         let rounds = runs.iter().map(|it| judged(it).len()).min().unwrap_or(0);
-        let detail = if rounds < LOOKS[0] {
+        let has_passed = |runs: &Vec<&Summary>| runs.iter().any(|it| it.verdict == Verdict::Passed);
+        let detail = if rounds > 0 && !runs.iter().all(has_passed) {
+            "A variant has never passed, and only runs that pass have numbers. Loosen the limits of the scenario.".to_owned()
+        } else if rounds < LOOKS[0] {
             format!(
                 "That takes at least {} runs of each variant, and one has only {rounds}.",
                 LOOKS[0]
@@ -278,17 +295,18 @@ impl Figure {
 }
 
 impl Sample {
-    fn of(variant: &str, dots: Vec<Dot>, change: Option<Change>, unit: Unit) -> Self {
-        let median = Spread::of(dots.iter().map(|dot| dot.value).collect()).map(|it| it.median);
+    fn of(variant: &str, dots: Vec<Dot>, change: Option<Change>, scale: Scale, unit: Unit) -> Self {
+        let values: Vec<f64> = dots.iter().map(|dot| dot.value).collect();
+        let typical = scale.typical(&values);
         let signed = |number: f64| {
             let sign = if number < 0.0 { "−" } else { "+" };
             format!("{sign}{}", value(number.abs(), unit))
         };
-        let mut text = median.map_or("no value".to_owned(), |median| value(median, unit));
+        let mut text = typical.map_or("no value".to_owned(), |it| value(it, unit));
         if let Some(change) = change {
-            let interval = change.interval.map(|(low, high)| {
-                format!(" (between {} and {})", signed(low), signed(high))
-            });
+            let interval = change
+                .interval
+                .map(|(low, high)| format!(" (between {} and {})", signed(low), signed(high)));
             let shown = match change.shown {
                 Shown::Different => "different",
                 Shown::Unclear => "unclear",
@@ -300,7 +318,7 @@ impl Sample {
         Self {
             variant: variant.to_owned(),
             dots,
-            median,
+            typical,
             change,
             text,
         }
@@ -313,41 +331,95 @@ fn judged<'a>(runs: &[&'a Summary]) -> Vec<&'a Summary> {
     runs.iter().copied().filter(is_judged).collect()
 }
 
-/// The numbers of runs. One that has failed has ended early, so it has only the number `failed`.
+/// The numbers of runs. One that has failed has ended early, so it counts only in `failed-runs`.
 fn table(runs: &[&Summary]) -> Baseline {
+    let has_passed = |run: &Summary| run.verdict == Verdict::Passed;
+    let is_overhead = |name: &str| OVERHEAD.iter().any(|it| it.as_str() == name);
     let mut all = Baseline::of_run(&Summary::default());
     all.runs.clear();
     all.figures.clear();
     for run in runs {
         let mut own = Baseline::of_run(run);
-        let has_passed = run.verdict == Verdict::Passed;
-        let is_overhead = |name: &str| OVERHEAD.iter().any(|it| it.as_str() == name);
-        own.figures.retain(|name, _| has_passed && !is_overhead(name));
         own.figures
-            .insert("failed".to_owned(), figure::failed(!has_passed));
+            .retain(|name, _| has_passed(run) && !is_overhead(name));
         all.add(&own);
     }
+    let mut shares = Vec::new();
+    if !runs.iter().all(|run| has_passed(run)) {
+        let failed = runs.iter().map(|run| Some(!has_passed(run)));
+        shares.push((format!("failed{SHARE}"), figure::rate(failed)));
+    }
+    // A node may become NotReady in one variant only.
+    for (name, entry) in &all.figures {
+        let each = runs.iter().zip(&entry.samples.0);
+        let happened = each.map(|(run, value)| has_passed(run).then_some(value.is_some()));
+        if let Some(step) = name.strip_suffix(Name::FaultToNotReady.as_str())
+            && happened.clone().any(|it| it == Some(false))
+        {
+            shares.push((format!("{step}not-ready{SHARE}"), figure::rate(happened)));
+        }
+    }
+    all.figures.extend(shares);
     all
 }
 
-fn dots(figure: &str, runs: &[&Summary]) -> Vec<Dot> {
-    let dot = |run: &Summary| {
-        let faults = run.faults.iter();
-        let mut led: Vec<String> = faults.flat_map(|fault| fault.led.clone()).collect();
+impl Dot {
+    fn of(run: &Summary, value: f64) -> Self {
+        let mut led: Vec<String> = run.faults.iter().flat_map(|it| it.led.clone()).collect();
         led.sort();
         led.dedup();
-        Some(Dot {
+        Self {
             run: run.run.id.clone(),
-            value: table(&[run]).figures.get(figure)?.samples.0[0]?,
+            value,
             led,
-        })
-    };
-    judged(runs).into_iter().filter_map(dot).collect()
+        }
+    }
 }
 
-/// The confidence interval of 95 % for [`judge::change`], from the ranks of all differences
-/// (Hollander and Wolfe, Nonparametric Statistical Methods, section 4.3).
-fn interval(before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
+/// How the values of a number are summarized.
+#[derive(Clone, Copy)]
+enum Scale {
+    /// By their ranks, so that one run on a busy host does not matter.
+    Measured,
+    /// They are 0 or 100 %, so only their mean says something.
+    Share,
+}
+
+impl Scale {
+    fn of(name: &str) -> Self {
+        if name.ends_with(SHARE) {
+            Self::Share
+        } else {
+            Self::Measured
+        }
+    }
+
+    fn typical(self, values: &[f64]) -> Option<f64> {
+        let spread = Spread::of(values.to_vec())?;
+        Some(match self {
+            Self::Measured => spread.median,
+            Self::Share => values.iter().sum::<f64>() / spread.count as f64,
+        })
+    }
+
+    fn change(self, before: &[f64], after: &[f64]) -> Option<f64> {
+        match self {
+            Self::Measured => judge::change(before, after),
+            Self::Share => Some(self.typical(after)? - self.typical(before)?),
+        }
+    }
+
+    /// The confidence interval of 95 % for the change.
+    fn interval(self, before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
+        match self {
+            Self::Measured => interval_of_ranks(before, after),
+            Self::Share => Some(interval_of_shares(before, after)),
+        }
+    }
+}
+
+/// Source: Hollander and Wolfe, Nonparametric Statistical Methods, section 4.3.
+fn interval_of_ranks(before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
     let mut differences = judge::differences(before, after);
     differences.sort_by(f64::total_cmp);
     let pairs = differences.len() as f64;
@@ -355,6 +427,22 @@ fn interval(before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
     let outside = ((pairs / 2.0 - 1.96 * deviation) as usize).checked_sub(1)?;
     let high = differences[differences.len() - 1 - outside];
     Some((differences[outside], high))
+}
+
+/// Source: Agresti and Caffo, The American Statistician 54, 2000.
+fn interval_of_shares(before: &[f64], after: &[f64]) -> (f64, f64) {
+    let estimate = |values: &[f64]| {
+        let runs = values.len() as f64 + 2.0;
+        let share = (values.iter().sum::<f64>() + 100.0) / runs;
+        (share, share * (100.0 - share) / runs)
+    };
+    let (old, old_variance) = estimate(before);
+    let (new, new_variance) = estimate(after);
+    let margin = 1.96 * (old_variance + new_variance).sqrt();
+    (
+        (new - old - margin).max(-100.0),
+        (new - old + margin).min(100.0),
+    )
 }
 
 #[cfg(test)]

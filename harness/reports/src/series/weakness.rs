@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::event::{Event, Verdict};
 use crate::history::{History, Outage, Request, between};
-use crate::model::Role;
+use crate::model::{Role, Service};
 use crate::report::Summary;
 use crate::report::numbers::Name;
 use crate::report::span::Fault;
@@ -20,6 +20,8 @@ use crate::report::text::time;
 const MOST: usize = 5;
 /// A balancer with a good health check notices a broken master within this many seconds.
 const NOTICE: f64 = 15.0;
+/// The seconds until another controller manager leads, and starts the grace period again.
+const TAKEOVER: f64 = 17.0;
 /// The owner of the pods of the cluster's DNS.
 const DNS: &str = "deployment/kube-system/coredns";
 
@@ -145,9 +147,9 @@ fn advice(kind: Kind, run: &Summary) -> Weakness {
             "The cluster did not keep what a scenario demands",
             "Quorate has no ready advice for this. Open the report of the run: it says what happened, and which logs to read.",
         ),
-        Kind::BlindBalancer if setting("load-balancer.check") == Some("/readyz") => weakness(
+        Kind::BlindBalancer if setting("load-balancer.check").is_some_and(|it| it.starts_with('/')) => weakness(
             BLIND,
-            "The balancer already asks each master for /readyz, but reacts too late. Let it ask more often, and give up on a master after fewer errors.",
+            "The health check of the balancer does not notice this in time. Let it ask for /readyz every two seconds, and give up on a master after three errors.",
         ),
         Kind::BlindBalancer => Weakness {
             option: (setting("load-balancer.check").is_some()
@@ -156,7 +158,7 @@ fn advice(kind: Kind, run: &Summary) -> Weakness {
             bought: Some("@BLIND@"),
             ..weakness(
                 BLIND,
-                "Let the balancer ask each master whether it works (an HTTPS check of /readyz), instead of only whether its port is open (a TCP check).",
+                "Let the balancer ask each master whether it works: an HTTPS check of /readyz. The usual TCP check only sees that the port is open.",
             )
         },
         Kind::DnsOnOneMachine => Weakness {
@@ -196,15 +198,18 @@ pub(super) fn signs(events: &[Event], summary: &Summary, history: &History) -> V
         return Vec::new();
     }
     let mut signs = lost_writes(summary);
+    let mut is_explained = !signs.is_empty();
     for incident in Incident::all(events, summary, history) {
         signs.extend(incident.blind_balancer());
         signs.extend(incident.one_balancer());
         signs.extend(incident.slow_to_notice());
-        signs.extend(incident.pods_on_one_machine());
+        let stranded = incident.pods_on_one_machine();
+        is_explained |=
+            incident.has_ended_run() && stranded.iter().any(|it| it.kind == Kind::DnsOnOneMachine);
+        signs.extend(stranded);
     }
-    let explains = |sign: &Sign| matches!(sign.kind, Kind::LostWrites | Kind::DnsOnOneMachine);
     let has_failed = summary.verdict == Verdict::Failed && summary.counts_as() == Verdict::Failed;
-    if has_failed && !signs.iter().any(explains) {
+    if has_failed && !is_explained {
         signs.push(Sign {
             kind: Kind::Failure,
             evidence: summary.why().to_owned(),
@@ -270,6 +275,12 @@ impl<'a> Incident<'a> {
         self.until - self.fault.begun
     }
 
+    /// Whether the run has failed while the fault was active.
+    fn has_ended_run(&self) -> bool {
+        let mut failure = self.summary.failure.iter();
+        failure.any(|it| (self.fault.begun..=self.until).contains(&it.at))
+    }
+
     /// The machines with a role, by the settings of the run.
     fn machines(&self, role: Role) -> Vec<&str> {
         let settings = self.summary.settings.iter();
@@ -332,7 +343,13 @@ impl<'a> Incident<'a> {
                 && it.machine.as_ref() == Some(&self.fault.machine)
         })?;
         let noticed = begun + number.seconds;
-        if number.seconds < 35.0 {
+        let controllers = Service::KubeControllerManager.as_str();
+        let takeover = if self.fault.led.iter().any(|it| it == controllers) {
+            TAKEOVER
+        } else {
+            0.0
+        };
+        if number.seconds - takeover < 35.0 {
             return None;
         }
         self.summary.apps.iter().find_map(|app| {

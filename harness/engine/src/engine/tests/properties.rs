@@ -225,9 +225,10 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
         Invariant::WritesNoneLost(None) => writes.lost > Some(0),
         Invariant::WatchNoneMissed => watch.missed > 0,
         Invariant::WatchNoneRepeated => watch.repeated > 0,
-        Invariant::WritesNoneLost(Some(_)) | Invariant::RefusedAbsent(_) | Invariant::NoneCrashed | Invariant::Stays(_) => {
-            false
-        }
+        Invariant::WritesNoneLost(Some(_))
+        | Invariant::RefusedAbsent(_)
+        | Invariant::NoneCrashed
+        | Invariant::Stays(_) => false,
     }
 }
 

@@ -40,8 +40,11 @@ impl Tried {
             run: summary.run.id.clone(),
             outcome: match summary.verdict {
                 Verdict::Passed => Outcome::Passed,
-                Verdict::Failed => Outcome::Failed(promise.to_owned()),
-                Verdict::Broken | Verdict::Interrupted => Outcome::Broken,
+                Verdict::Failed if !summary.faults.is_empty() => {
+                    Outcome::Failed(promise.to_owned())
+                }
+                // A failure before the first fault says nothing about the schedule.
+                Verdict::Failed | Verdict::Broken | Verdict::Interrupted => Outcome::Broken,
             },
             why: summary.why().to_owned(),
         }
@@ -58,7 +61,10 @@ pub(super) struct Tally<'a> {
 impl<'a> Tally<'a> {
     pub(super) fn of(schedule: &Schedule, tried: &'a [Tried]) -> Self {
         let all: Vec<_> = tried.iter().filter(|it| it.schedule == *schedule).collect();
-        let runs = all.iter().filter(|it| it.outcome != Outcome::Broken).count();
+        let runs = all
+            .iter()
+            .filter(|it| it.outcome != Outcome::Broken)
+            .count();
         Self { all, runs }
     }
 
@@ -73,21 +79,43 @@ impl<'a> Tally<'a> {
             .collect()
     }
 
-    fn is_frequency_known(&self, promise: &str) -> bool {
-        let always_fails = self.failures(promise).len() == self.runs;
-        !self.needs(if always_fails { REPEATS } else { 2 * REPEATS })
+    /// Whether it violates a promise again and again. `None` if that takes another run. If it does
+    /// not fail in `tries` runs, it counts as sound.
+    fn reproduces(&self, promise: &str, tries: usize) -> Option<bool> {
+        let failures = self.failures(promise).len();
+        let wanted = match failures {
+            0 => tries,
+            _ if failures == self.runs => REPEATS,
+            _ => 2 * REPEATS,
+        };
+        (!self.needs(wanted)).then_some(failures > 1)
+    }
+
+    fn has_always_passed(&self) -> bool {
+        self.all.iter().all(|it| it.outcome == Outcome::Passed)
     }
 }
 
 /// A failure, as far as it has been investigated.
 pub(super) struct Investigation {
     promise: String,
-    /// The schedule that has failed first, and each smaller one that has failed too.
+    /// The schedule that has failed first, and each smaller one that reproduces the failure.
     trail: Vec<Schedule>,
-    /// Other schedules that have violated the promise, and hit the same machines.
+    /// Other schedules that have violated the promise, and resemble the smallest one.
     similar: Vec<Schedule>,
-    /// The schedule that must run to go on.
-    pub(super) next: Option<Schedule>,
+    state: State,
+}
+
+#[derive(Debug, PartialEq)]
+enum State {
+    /// This schedule must run to go on.
+    Needs(Schedule),
+    /// It has failed only once, so smaller schedules would pass by chance.
+    Rare,
+    /// All smaller schedules have passed.
+    Smallest,
+    /// No smaller schedule reproduces it, but not all have passed.
+    Stuck,
 }
 
 /// A schedule that the cluster does not survive.
@@ -125,6 +153,7 @@ impl Investigation {
             };
             match all.iter_mut().find(|it| it.covers(schedule, promise)) {
                 Some(known) if known.trail.contains(schedule) => {}
+                Some(known) if known.next() == Some(schedule) => {}
                 Some(known) if known.similar.contains(schedule) => {}
                 Some(known) => known.similar.push(schedule.clone()),
                 None => {
@@ -132,9 +161,9 @@ impl Investigation {
                         promise: promise.clone(),
                         trail: vec![schedule.clone()],
                         similar: Vec::new(),
-                        next: None,
+                        state: State::Rare,
                     };
-                    new.next = new.follow(tried, allows);
+                    new.state = new.shrink(tried, allows);
                     all.push(new);
                 }
             }
@@ -146,34 +175,44 @@ impl Investigation {
         &self.trail[self.trail.len() - 1]
     }
 
-    fn covers(&self, schedule: &Schedule, promise: &str) -> bool {
-        self.promise == promise
-            && (self.trail.contains(schedule) || schedule.resembles(self.smallest()))
+    /// The schedule that must run to go on.
+    pub(super) fn next(&self) -> Option<&Schedule> {
+        match &self.state {
+            State::Needs(schedule) => Some(schedule),
+            State::Rare | State::Smallest | State::Stuck => None,
+        }
     }
 
-    /// Shrinks as far as the runs allow. Returns the schedule that must run next.
-    fn follow(&mut self, tried: &[Tried], allows: &dyn Fn(&Schedule) -> bool) -> Option<Schedule> {
-        loop {
-            let tally = Tally::of(self.smallest(), tried);
-            if !tally.is_frequency_known(&self.promise) {
-                return Some(self.smallest().clone());
-            }
-            let failures = tally.failures(&self.promise).len();
-            // Smaller schedules would pass by chance.
-            if failures < 2 {
-                return None;
-            }
-            // Enough to see a failure of this frequency twice.
-            let tries = (2 * tally.runs).div_ceil(failures).min(2 * REPEATS);
-            let fails = |it: &Schedule| !Tally::of(it, tried).failures(&self.promise).is_empty();
-            let is_open = |it: &Schedule| fails(it) || Tally::of(it, tried).needs(tries);
-            let mut smaller = self.smallest().smaller().into_iter();
-            let candidate = smaller.find(|it| allows(it) && is_open(it))?;
-            if !fails(&candidate) {
-                return Some(candidate);
-            }
-            self.trail.push(candidate);
+    fn covers(&self, schedule: &Schedule, promise: &str) -> bool {
+        let is_own = self.trail.contains(schedule) || self.next() == Some(schedule);
+        let is_similar = self.state != State::Rare && schedule.resembles(self.smallest());
+        self.promise == promise && (is_own || is_similar)
+    }
+
+    /// Shrinks as far as the runs allow.
+    fn shrink(&mut self, tried: &[Tried], allows: &dyn Fn(&Schedule) -> bool) -> State {
+        match Tally::of(self.smallest(), tried).reproduces(&self.promise, 1) {
+            None => return State::Needs(self.smallest().clone()),
+            Some(false) => return State::Rare,
+            Some(true) => {}
         }
+        let tally = Tally::of(self.smallest(), tried);
+        // Enough to see a failure of this frequency twice.
+        let tries = (2 * tally.runs).div_ceil(tally.failures(&self.promise).len());
+        let mut state = State::Smallest;
+        for smaller in self.smallest().smaller().into_iter().filter(allows) {
+            let tally = Tally::of(&smaller, tried);
+            match tally.reproduces(&self.promise, tries) {
+                None => return State::Needs(smaller),
+                Some(true) => {
+                    self.trail.push(smaller);
+                    return self.shrink(tried, allows);
+                }
+                Some(false) if tally.has_always_passed() => {}
+                Some(false) => state = State::Stuck,
+            }
+        }
+        state
     }
 
     /// `scenario` writes the file of a schedule with its result.
@@ -182,19 +221,16 @@ impl Investigation {
         tried: &[Tried],
         scenario: impl Fn(&Schedule, &str) -> String,
     ) -> Finding {
-        // The smallest one may have failed only by accident.
-        let is_repeated = |it: &&Schedule| Tally::of(it, tried).failures(&self.promise).len() > 1;
-        let schedule = self.trail.iter().rfind(is_repeated);
-        let schedule = schedule.unwrap_or(&self.trail[0]);
+        let schedule = self.smallest();
         let tally = Tally::of(schedule, tried);
         let failures = tally.failures(&self.promise);
-        let state = match (&self.next, failures.len()) {
-            (Some(_), _) => "The search ended while it was still repeating or shrinking it.",
-            (None, 1) => "That is too rare to shrink it.",
-            (None, _) if schedule == self.smallest() => {
-                "It did not fail with fewer or shorter faults."
+        let state = match self.state {
+            State::Needs(_) => "The search ended while it was still repeating or shrinking it.",
+            State::Rare => "That is too rare to shrink it.",
+            State::Smallest => "It did not fail with fewer or shorter faults.",
+            State::Stuck => {
+                "Some smaller schedules failed rarely or in another way, or could not run."
             }
-            (None, _) => "A smaller schedule has failed only once.",
         };
         let result = format!(
             "It failed in {} of {} runs: {}. {state}",

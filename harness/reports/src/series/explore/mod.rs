@@ -13,9 +13,9 @@ use rand::{RngExt, SeedableRng};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use finding::{Investigation, Outcome, Tally};
 pub use finding::Finding;
 pub(super) use finding::Tried;
+use finding::{Investigation, Outcome, Tally};
 pub use schedule::Schedule;
 use schedule::{Aim, Hit, Kind, SHORT, Shape};
 
@@ -35,6 +35,8 @@ pub struct Exploration {
     pub template: Template,
     /// The options that its runs need, as on the command line.
     options: Vec<String>,
+    /// The topology that replaces the template's, as the template would name it.
+    pub topology: Option<String>,
     shape: Shape,
     /// The kinds of faults that are left out.
     excluded: Vec<Kind>,
@@ -62,6 +64,7 @@ impl Exploration {
         Self {
             template,
             options,
+            topology: None,
             shape: Shape::of(scenario),
             excluded: Vec::new(),
         }
@@ -80,10 +83,20 @@ impl Exploration {
 
     /// The text of the scenario of a schedule.
     pub fn scenario(&self, schedule: &Schedule) -> String {
-        self.described(schedule, "")
+        self.write(&self.template, schedule, "")
     }
 
-    fn described(&self, schedule: &Schedule, result: &str) -> String {
+    /// The same for a schedule that has failed. It needs no `--topology`.
+    fn found(&self, schedule: &Schedule, result: &str) -> String {
+        let template = self.topology.as_ref().map(|it| self.template.on(it));
+        self.write(
+            template.as_ref().unwrap_or(&self.template),
+            schedule,
+            result,
+        )
+    }
+
+    fn write(&self, template: &Template, schedule: &Schedule, result: &str) -> String {
         let mut paragraphs = vec![format!("From `quorate explore`: {schedule}.")];
         paragraphs.extend((!result.is_empty()).then(|| result.to_owned()));
         let mut description = textwrap::fill(&paragraphs.join("\n\n"), 110);
@@ -95,7 +108,7 @@ impl Exploration {
             description += &format!("\n\nKeep this file beside {file}, whose paths it uses.");
         }
         let steps = schedule.steps(self.shape);
-        self.template.fill(&schedule.name(), &description, &steps)
+        template.fill(&schedule.name(), &description, &steps)
     }
 
     fn allows(&self, schedule: &Schedule) -> bool {
@@ -159,21 +172,26 @@ impl Exploration {
         tried: &[Tried],
     ) -> Option<Schedule> {
         let latest = tried.iter().rev();
-        if latest.take_while(|it| it.outcome == Outcome::Broken).count() >= MOST_BROKEN {
+        if latest
+            .take_while(|it| it.outcome == Outcome::Broken)
+            .count()
+            >= MOST_BROKEN
+        {
             return None;
         }
         let mut investigations = Investigation::all(tried, &|it| self.allows(it)).into_iter();
-        investigations.find_map(|it| it.next).or_else(|| {
-            self.candidates(seed, is_mine)
-                .find(|schedule| Tally::of(schedule, tried).needs(1))
-        })
+        investigations
+            .find_map(|it| it.next().cloned())
+            .or_else(|| {
+                self.candidates(seed, is_mine)
+                    .find(|schedule| Tally::of(schedule, tried).needs(1))
+            })
     }
 
     pub(super) fn coverage(&self, tried: &[Tried]) -> Coverage {
         let investigations = Investigation::all(tried, &|it| self.allows(it));
-        let finding = |it: &Investigation| {
-            it.finding(tried, |schedule, result| self.described(schedule, result))
-        };
+        let finding =
+            |it: &Investigation| it.finding(tried, |schedule, result| self.found(schedule, result));
         let pairs = self.pairs();
         let has_verdict = |it: &Schedule| Tally::of(it, tried).runs > 0;
         let untried = pairs.iter().filter(|it| !has_verdict(it));

@@ -6,7 +6,7 @@ use quorate_engine::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::model::Role;
+use crate::model::{API_PORT, Role};
 
 /// The seconds between a repair and the next fault. A balancer needs four to use a master again.
 const PAUSE: u32 = 5;
@@ -25,7 +25,8 @@ pub(super) enum Kind {
     /// Cuts a member off from the other members only.
     Partition,
     StopEtcd,
-    StopApiServer,
+    /// Stopping the API server would take half a minute, and starting it as long.
+    BlockApiServer,
 }
 
 /// The machine that a fault hits.
@@ -75,11 +76,11 @@ impl Kind {
         Self::Isolate,
         Self::Partition,
         Self::StopEtcd,
-        Self::StopApiServer,
+        Self::BlockApiServer,
     ];
 
-    fn stops_service(self) -> bool {
-        matches!(self, Self::StopEtcd | Self::StopApiServer)
+    fn cuts_network(self) -> bool {
+        matches!(self, Self::Isolate | Self::Partition)
     }
 
     fn word(self) -> &'static str {
@@ -89,7 +90,7 @@ impl Kind {
             Self::Isolate => "isolate",
             Self::Partition => "partition",
             Self::StopEtcd => "stop-etcd",
-            Self::StopApiServer => "stop-api",
+            Self::BlockApiServer => "block-api",
         }
     }
 
@@ -101,7 +102,7 @@ impl Kind {
             Self::Isolate => format!("unplug {machine}"),
             Self::Partition => format!("cut {machine} off from the other members"),
             Self::StopEtcd => format!("stop etcd on {machine}"),
-            Self::StopApiServer => format!("stop the API server on {machine}"),
+            Self::BlockApiServer => format!("block the API port of {machine}"),
         }
     }
 
@@ -115,7 +116,9 @@ impl Kind {
             Self::Kill | Self::Pause | Self::Isolate => format!("{}: {on}", self.word()),
             Self::Partition => format!("partition: {{ on: {on}, from: {members} }}"),
             Self::StopEtcd => format!("stop-service: {{ service: etcd, on: {on} }}"),
-            Self::StopApiServer => format!("stop-service: {{ service: kube-apiserver, on: {on} }}"),
+            Self::BlockApiServer => {
+                format!("block: {{ on: {on}, ports: [{API_PORT}], direction: in }}")
+            }
         }
     }
 
@@ -123,11 +126,8 @@ impl Kind {
         match self {
             Self::Kill => format!("start: {on}"),
             Self::Pause => format!("resume: {on}"),
-            Self::Isolate | Self::Partition => format!("restore: {on}"),
+            Self::Isolate | Self::Partition | Self::BlockApiServer => format!("restore: {on}"),
             Self::StopEtcd => format!("start-service: {{ service: etcd, on: {on} }}"),
-            Self::StopApiServer => {
-                format!("start-service: {{ service: kube-apiserver, on: {on} }}")
-            }
         }
     }
 }
@@ -194,8 +194,8 @@ impl Shape {
     /// Whether a fault is worth aiming there. Others would repeat what one of these does.
     fn offers(self, kind: Kind, aim: Aim) -> bool {
         match aim {
-            Aim::EtcdLeader | Aim::EtcdFollower => kind != Kind::StopApiServer,
-            Aim::ControllerManagerLeader => matches!(kind, Kind::Kill | Kind::StopApiServer),
+            Aim::EtcdLeader | Aim::EtcdFollower => kind != Kind::BlockApiServer,
+            Aim::ControllerManagerLeader => matches!(kind, Kind::Kill | Kind::BlockApiServer),
             Aim::VipHolder => self.holders > 1 && matches!(kind, Kind::Kill | Kind::Isolate),
             Aim::Worker => matches!(kind, Kind::Kill | Kind::Isolate),
             Aim::Same => false,
@@ -209,7 +209,7 @@ impl Shape {
             lost.count()
         };
         let etcd = self.role(Aim::EtcdLeader);
-        let members = count(&|kind, role| role == etcd && kind != Kind::StopApiServer);
+        let members = count(&|kind, role| role == etcd && kind != Kind::BlockApiServer);
         let has_spare = |role, all| {
             let lost = count(&|_, its| its == role);
             lost == 0 || lost < all
@@ -240,11 +240,9 @@ impl Schedule {
             let later = hits[index];
             let aim = hits[self.chooser(index - 1)].aim;
             let is_possible = if later.aim == Aim::Same {
-                let is_reachable = matches!(earlier.kind, Kind::Isolate | Kind::Partition);
-                if later.kind.stops_service() {
-                    is_reachable
-                } else {
-                    earlier.kind.stops_service()
+                match later.kind {
+                    Kind::StopEtcd => earlier.kind.cuts_network(),
+                    _ => earlier.kind == Kind::StopEtcd,
                 }
             } else {
                 shape.survives(&[(earlier.kind, aim), (later.kind, later.aim)])
@@ -278,13 +276,16 @@ impl Schedule {
         all
     }
 
-    /// Whether it hits machines in the same way as another schedule, among other things.
+    /// Whether it has the pattern of another schedule: the same machines in the same order, after
+    /// the same kind of first fault.
     pub(super) fn resembles(&self, other: &Self) -> bool {
         self.0.windows(other.0.len()).any(|hits| {
+            let kinds = [hits[0].kind, other.0[0].kind];
             let mut pairs = hits.iter().zip(&other.0).enumerate();
-            pairs.all(|(index, (one, other))| {
-                one.aim == other.aim && (index == 0 || one.overlaps == other.overlaps)
-            })
+            (kinds[0] == kinds[1] || kinds.iter().all(|it| it.cuts_network()))
+                && pairs.all(|(index, (one, other))| {
+                    one.aim == other.aim && (index == 0 || one.overlaps == other.overlaps)
+                })
         })
     }
 
@@ -301,7 +302,10 @@ impl Schedule {
         });
         let words = each.collect::<Vec<_>>().join("-");
         let hash = Sha256::digest(self.to_string());
-        format!("{}-{hash:.4x}", format!("{words:.56}").trim_end_matches('-'))
+        format!(
+            "{}-{hash:.4x}",
+            format!("{words:.56}").trim_end_matches('-')
+        )
     }
 
     /// Its steps, each as a line of YAML.
@@ -336,7 +340,7 @@ impl Schedule {
             let chooser = self.chooser(*index);
             let name = NAMES[chooser];
             reverts.push(kind.revert(name));
-            if kind == Kind::Kill || kind.stops_service() {
+            if matches!(kind, Kind::Kill | Kind::StopEtcd) {
                 let check = match shape.role(self.0[chooser].aim) {
                     Role::Master => format!("api: reachable, on: {name}"),
                     Role::Etcd => "etcd: healthy".to_owned(),

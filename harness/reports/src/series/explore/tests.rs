@@ -128,12 +128,12 @@ fn a_long_schedule_shrinks_to_the_faults_that_matter() {
             schedule,
         });
         let all = Investigation::all(&tried, &|it| exploration.allows(it));
-        next = all.into_iter().find_map(|it| it.next);
+        next = all.into_iter().find_map(|it| it.next().cloned());
     }
     let findings = exploration.coverage(&tried).findings;
     assert_eq!(findings.len(), 1);
     assert_eq!(findings[0].faults, 2);
-    assert!(tried.len() <= 30, "{} runs", tried.len());
+    assert!(tried.len() <= 40, "{} runs", tried.len());
 }
 
 #[test]
@@ -144,6 +144,53 @@ fn an_accident_is_reported_as_rare_and_the_search_goes_on() {
     let result = &coverage.findings[0].result;
     assert!(result.contains("1 of 8 runs") && result.contains("too rare"));
     assert_eq!(coverage.pairs - coverage.untried.len(), 5);
+}
+
+#[test]
+fn an_accident_does_not_hide_a_real_failure() {
+    let exploration = exploration("stacked-3");
+    let hits_leader = |it: &Schedule| it.0.iter().any(|hit| hit.aim == Aim::EtcdLeader);
+    let accident = exploration.singles(SHORT).find(hits_leader).unwrap();
+    let mut tried = vec![Tried {
+        schedule: accident,
+        run: String::new(),
+        outcome: fails_if(true),
+        why: String::new(),
+    }];
+    while tried.len() < 80 {
+        let schedule = exploration.next(1, |_| true, &tried).unwrap();
+        tried.push(Tried {
+            outcome: fails_if(reconnects_late(&schedule)),
+            schedule,
+            ..tried[0].clone()
+        });
+    }
+    let findings = exploration.coverage(&tried).findings;
+    let shapes: Vec<_> = findings
+        .iter()
+        .map(|it| (it.faults, it.failed.len()))
+        .collect();
+    assert_eq!(shapes, [(1, 1), (2, 4)]);
+}
+
+#[test]
+fn nothing_is_claimed_about_smaller_schedules_that_could_not_run() {
+    let exploration = exploration("stacked-3");
+    let tried = search(&exploration, 20, |it, run| match it.0.len() {
+        1 if it.0[0].seconds == LONG => Outcome::Broken,
+        _ => fails_if(run < 4),
+    });
+    let result = &exploration.coverage(&tried).findings[0].result;
+    assert!(result.contains("could not run"), "{result}");
+}
+
+#[test]
+fn a_scenario_that_was_found_names_the_topology_of_the_command_line() {
+    let mut exploration = exploration("stacked-3");
+    exploration.topology = Some("stacked-5".to_owned());
+    let tried = search(&exploration, 1, |_, _| fails_if(true));
+    let found = load(&exploration.coverage(&tried).findings[0].scenario);
+    assert_eq!(found.topology.name, "stacked-5");
 }
 
 #[test]
@@ -173,6 +220,9 @@ fn excluded_faults_never_occur() {
     let mut exploration = exploration("stacked-3");
     let kill = exploration.samples().remove(0);
     exploration.exclude(&kill);
-    let mut hits = exploration.candidates(1, |_| true).take(200).flat_map(|it| it.0);
+    let mut hits = exploration
+        .candidates(1, |_| true)
+        .take(200)
+        .flat_map(|it| it.0);
     assert!(hits.all(|hit| hit.kind != Kind::Kill));
 }

@@ -191,7 +191,9 @@ fn link(base: &Path, file: &Path) -> String {
     let mut url = String::new();
     for byte in path.as_os_str().as_encoded_bytes() {
         match *byte {
-            byte if byte.is_ascii_alphanumeric() || b"-._/".contains(&byte) => url.push(byte.into()),
+            byte if byte.is_ascii_alphanumeric() || b"-._/".contains(&byte) => {
+                url.push(byte.into())
+            }
             byte => url += &format!("%{byte:02X}"),
         }
     }
@@ -199,7 +201,9 @@ fn link(base: &Path, file: &Path) -> String {
 }
 
 fn tally(runs: &[&Summary]) -> String {
-    let results = runs.iter().map(|it| (it.counts_as().exit_code(), it.headline()));
+    let results = runs
+        .iter()
+        .map(|it| (it.counts_as().exit_code(), it.headline()));
     let mut results: Vec<_> = results.collect();
     results.sort_unstable();
     let counts: Vec<String> = results
@@ -227,8 +231,14 @@ fn notes(plan: &Plan, done: &[Done]) -> Vec<String> {
             notes.push(format!("{count} of {all} runs are missing: {missing}."));
         }
     }
-    if done.iter().any(|it| it.run.summary.verdict == Verdict::Broken) {
-        notes.push("Broken runs say nothing about the cluster. Their reports say what went wrong.".to_owned());
+    if done
+        .iter()
+        .any(|it| it.run.summary.verdict == Verdict::Broken)
+    {
+        notes.push(
+            "Broken runs say nothing about the cluster. Their reports say what went wrong."
+                .to_owned(),
+        );
     }
     notes.extend(plan.skipped.iter().map(|it| format!("Skipped {it}.")));
     notes

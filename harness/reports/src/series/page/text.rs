@@ -66,7 +66,10 @@ impl Page {
     fn verdict(&self) -> Vec<String> {
         let mut sentences = Vec::new();
         if self.weaknesses.as_ref().is_some_and(Vec::is_empty)
-            || self.coverage.as_ref().is_some_and(|it| it.findings.is_empty())
+            || self
+                .coverage
+                .as_ref()
+                .is_some_and(|it| it.findings.is_empty())
         {
             sentences.push(self.nothing_found().to_owned());
         }
@@ -142,8 +145,17 @@ fn weakness((weakness, number): (&Weakness, usize)) -> Section {
         lines.extend(labelled(label, &format!("{}: {}", it.scenario, it.text)));
     }
     lines.extend(labelled("change", weakness.change));
-    lines.extend(weakness.bought.iter().flat_map(|it| labelled("it buys", it)));
-    lines.extend(weakness.option.map(|it| format!("  try it    run again with {it}")));
+    lines.extend(
+        weakness
+            .bought
+            .iter()
+            .flat_map(|it| labelled("it buys", it)),
+    );
+    lines.extend(
+        weakness
+            .option
+            .map(|it| format!("  try it    run again with {it}")),
+    );
     Section {
         title: format!("{number}. {}", weakness.title),
         lines,
@@ -152,7 +164,12 @@ fn weakness((weakness, number): (&Weakness, usize)) -> Section {
 
 fn finding(finding: &Finding, number: usize, folder: Option<&Path>) -> Section {
     let mut lines = labelled("result", &finding.result);
-    lines.extend(finding.similar.iter().flat_map(|it| labelled("similar", it)));
+    lines.extend(
+        finding
+            .similar
+            .iter()
+            .flat_map(|it| labelled("similar", it)),
+    );
     let file = folder.unwrap_or(Path::new("")).join(file_of(&finding.name));
     lines.push(format!("  scenario  {}", file.display()));
     Section {
@@ -165,7 +182,10 @@ fn strip(picture: &Picture, lane: &Lane, scale: f64) -> String {
     let cell = |index: usize| {
         let start = scale * index as f64 / CELLS as f64;
         let end = start + scale / CELLS as f64;
-        let mut bars = lane.bars.iter().filter(|it| it.start < end && it.end > start);
+        let mut bars = lane
+            .bars
+            .iter()
+            .filter(|it| it.start < end && it.end > start);
         if bars.clone().any(|it| it.is_outage()) {
             '█'
         } else if bars.next().is_some() {
@@ -187,11 +207,16 @@ fn dots(answer: &Answer) -> Vec<String> {
         let width = width.max().unwrap_or(0);
         for sample in &figure.samples {
             let axis = axis(sample, figure.highest);
-            lines.push(format!("    {:<width$}  |{axis}|  {}", sample.variant, sample.text));
+            lines.push(format!(
+                "    {:<width$}  |{axis}|  {}",
+                sample.variant, sample.text
+            ));
         }
     }
     if !lines.is_empty() {
-        lines.push("  ○ a run  ● a run whose fault hit a leader. Each line starts at zero.".to_owned());
+        lines.push(
+            "  ○ a run  ● a run whose fault hit a leader. Each line starts at zero.".to_owned(),
+        );
     }
     lines
 }

@@ -100,10 +100,43 @@ fn a_variant_that_fails_is_an_answer_and_one_that_is_broken_is_none() {
             ..run(50.0, &mut random)
         })
     };
-    assert_eq!(different(&with(Verdict::Failed).1), ["failed"]);
+    assert_eq!(different(&with(Verdict::Failed).1), ["failed-runs"]);
     let (turns, answer) = with(Verdict::Broken);
     assert_eq!(turns, [0, 1, 1, 1]);
     assert!(different(&answer).is_empty());
+}
+
+#[test]
+fn a_few_failures_are_not_called_alike_and_failures_alone_compare_nothing() {
+    let mut random = StdRng::seed_from_u64(5);
+    let mut with = |fails: &dyn Fn(usize, usize) -> bool| {
+        let mut number = 0;
+        let (turns, answer) = simulate(&variants(None), 20, |turn| {
+            number += 1;
+            let mut run = run(50.0, &mut random);
+            if fails(turn, number) {
+                run.verdict = Verdict::Failed;
+            }
+            run
+        });
+        (turns.len(), answer.conclusion.concat())
+    };
+    let (_, rarely) = with(&|turn, number| turn == 1 && number < 4);
+    assert!(rarely.contains("More runs might show one"), "{rarely}");
+    let (runs, always) = with(&|_, _| true);
+    assert!(runs == 10 && always.contains("never passed"), "{always}");
+}
+
+#[test]
+fn a_node_that_is_not_ready_in_one_variant_only_is_a_difference() {
+    let mut random = StdRng::seed_from_u64(6);
+    let (_, answer) = simulate(&variants(None), 40, |turn| {
+        let mut run = run(20.0, &mut random);
+        run.numbers
+            .retain(|it| turn == 1 || it.name != Name::FaultToNotReady);
+        run
+    });
+    assert_eq!(different(&answer), ["not-ready-runs"]);
 }
 
 #[test]
@@ -111,7 +144,7 @@ fn the_interval_has_the_ranks_of_the_tables() {
     let before = [0.0, 1.0, 2.0, 3.0, 4.0];
     let after = [10.0, 20.0, 30.0, 40.0, 50.0];
     // The third of 25 differences from each end.
-    assert_eq!(interval(&before, &after), Some((8.0, 48.0)));
-    assert_eq!(interval(&before[..3], &after[..3]), None);
-    assert_eq!(interval(&[], &[]), None);
+    assert_eq!(interval_of_ranks(&before, &after), Some((8.0, 48.0)));
+    assert_eq!(interval_of_ranks(&before[..3], &after[..3]), None);
+    assert_eq!(interval_of_ranks(&[], &[]), None);
 }
