@@ -13,7 +13,7 @@ use quorate_engine::scenario::Shipped;
 use tempfile::TempDir;
 
 /// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.
-const NOT_PORTABLE: [&str; 16] = [
+const NOT_PORTABLE: [&str; 15] = [
     "balancers-on-masters",
     "external-etcd",
     "failed-upgrade",
@@ -26,7 +26,6 @@ const NOT_PORTABLE: [&str; 16] = [
     "services",
     "single",
     "split-balancers",
-    "stop-etcd",
     "stop-positions",
     "two-balancers",
     "worker-lost",
@@ -43,7 +42,8 @@ machines:
 ";
 
 fn quorate(folder: &TempDir, args: &[&str]) -> Output {
-    common::command(args).dir(folder.path()).run().unwrap()
+    let command = common::command(args).env("QUORATE_STATE", folder.path().join("state"));
+    command.dir(folder.path()).run().unwrap()
 }
 
 fn text(printed: Vec<u8>) -> String {

@@ -73,11 +73,10 @@ fn every_shipped_file_is_valid_and_names_its_schema() {
 #[test]
 fn a_network_that_is_asked_for_moves_every_machine() {
     let options = LoadOptions {
-        upgraded_from: None,
         network: Some("10.9.8.0/24".parse().unwrap()),
         kubernetes_version: Some("v1.30.2".parse().unwrap()),
         network_plugin: Some("calico:3.30.0".parse().unwrap()),
-        cluster: None,
+        ..LoadOptions::default()
     };
     let topology = load(Path::new("../../scenarios/kill-master2.yaml"), &options)
         .unwrap()

@@ -495,6 +495,7 @@ impl<'a> Script<'a> {
             names::OTHER_LEASES,
             names::DAEMON_SETS,
             names::PODS,
+            names::CONTAINERS,
         ];
         let watches = |error: Option<&str>| {
             watches.map(|of| What::Watch {
