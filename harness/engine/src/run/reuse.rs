@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Pod, Secret};
-use kube::api::{DeleteParams, ListParams};
+use k8s_openapi::api::core::v1::Namespace;
+use kube::api::DeleteParams;
 use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, Client, ResourceExt};
 
@@ -32,33 +32,12 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
             .await
             .map_err(broken)?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;
-        if empty(&client).await.unwrap_or(false) {
-            return Ok(());
-        }
         clear_until_done(client, |error| span.progress(error))
             .await
             .map_err(broken)
     };
     end(&span, within(deadline, &span, &testbed.cancel, work).await)?;
     workload::prepare_reuse(testbed).await
-}
-
-/// Deletes the writes of a run, but not their namespace: that takes ten seconds longer. Returns
-/// whether this was enough.
-async fn empty(client: &Client) -> Result<bool, Error> {
-    code::clear(client).await?;
-    let all = ListParams::default();
-    let namespace = Api::<Namespace>::all(client.clone()).get(NAMESPACE).await?;
-    let pods: Api<Pod> = Api::namespaced(client.clone(), NAMESPACE);
-    if namespace.metadata.deletion_timestamp.is_some() || !pods.list(&all).await?.items.is_empty() {
-        return Ok(false);
-    }
-    let delete = DeleteParams::default();
-    let writes: Api<ConfigMap> = Api::namespaced(client.clone(), NAMESPACE);
-    writes.delete_collection(&delete, &all).await?;
-    let load: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
-    load.delete_collection(&delete, &all).await?;
-    Ok(true)
 }
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a

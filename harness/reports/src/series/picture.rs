@@ -111,7 +111,8 @@ fn felt(outages: &[Bar], spells: &[Bar], failed: usize) -> String {
     let seconds = |bars: &[Bar]| bars.iter().map(|it| it.end - it.start).sum::<f64>();
     let mut parts = Vec::new();
     if seconds(outages) > 0.0 {
-        parts.push(format!("down for {}", time(seconds(outages))));
+        let in_all = if outages.len() > 1 { " in all" } else { "" };
+        parts.push(format!("down for {}{in_all}", time(seconds(outages))));
     }
     if seconds(spells) >= NOTABLE {
         let percent = 100.0 * spells.iter().map(Bar::cost).sum::<f64>() / seconds(spells);
@@ -121,7 +122,7 @@ fn felt(outages: &[Bar], spells: &[Bar], failed: usize) -> String {
         ));
     }
     match failed {
-        _ if !parts.is_empty() => parts.join(", "),
+        _ if !parts.is_empty() => parts.join(", and "),
         0 => "no errors".to_owned(),
         1 => "1 error".to_owned(),
         _ => format!("{failed} errors"),

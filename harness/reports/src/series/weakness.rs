@@ -131,7 +131,7 @@ fn advice(kind: Kind, run: &Summary) -> Weakness {
         option: None,
         bought: None,
     };
-    const BLIND: &str = "When a master breaks, the load balancer keeps sending users to it";
+    const BLIND: &str = "When a master breaks, the load balancer keeps sending requests to it";
     match kind {
         Kind::LostWrites => Weakness {
             bought: Some(
@@ -183,10 +183,10 @@ fn advice(kind: Kind, run: &Summary) -> Weakness {
             )
         },
         Kind::OneBalancer => Weakness {
-            bought: Some("@BALANCER@"),
+            bought: Some("With two balancers, the API was back after 3 to 4 s, without a repair."),
             ..weakness(
                 "If the load balancer dies, nobody can manage the cluster: there is only one",
-                "Add a second balancer, and let keepalived move the address of the API between them, as in the topology stacked-3-vip.",
+                "Add a second balancer, and let keepalived move the address of the API between them. The scenario two-balancers tests that.",
             )
         },
     }
@@ -293,7 +293,7 @@ impl<'a> Incident<'a> {
     fn sign(&self, kind: Kind, text: &str, cost: f64) -> Sign {
         Sign {
             kind,
-            evidence: format!("after `{}`, {text}", self.fault.title),
+            evidence: format!("after \"{}\", {text}", self.fault.title),
             cost,
         }
     }

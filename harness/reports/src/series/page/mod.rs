@@ -5,6 +5,7 @@ mod html;
 mod text;
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Component, Path, PathBuf};
 
@@ -37,6 +38,8 @@ pub struct Page {
     pub question: String,
     /// How many runs had which result.
     pub tally: String,
+    /// The clusters that were tested, each with its version of Kubernetes if that is known.
+    pub clusters: Vec<String>,
     /// What the runs do not cover.
     pub notes: Vec<String>,
     /// What to fix, the most urgent first. Absent for variants and explorations.
@@ -69,6 +72,8 @@ pub struct Row {
     pub result: &'static str,
     /// Why it did not pass. Empty if it passed.
     pub why: String,
+    /// The invariants of its scenario.
+    pub invariants: Vec<String>,
     /// The path of its report, relative to the page.
     pub link: String,
     /// What clients felt.
@@ -90,6 +95,7 @@ impl Page {
             schema: SCHEMA,
             question: String::new(),
             tally: tally(&runs),
+            clusters: clusters(&runs),
             notes: notes(plan, done),
             weaknesses: None,
             answer: None,
@@ -176,6 +182,7 @@ impl Row {
             verdict: summary.counts_as(),
             result: summary.headline(),
             why: summary.why().to_owned(),
+            invariants: summary.always.iter().map(|it| it.invariant.clone()).collect(),
             link: link(base, &run.folder.join(PAGE)),
             picture: run.picture.clone(),
         }
@@ -192,7 +199,7 @@ fn link(base: &Path, file: &Path) -> String {
     for byte in path.as_os_str().as_encoded_bytes() {
         match *byte {
             byte if byte.is_ascii_alphanumeric() || b"-._/".contains(&byte) => {
-                url.push(byte.into())
+                url.push(byte.into());
             }
             byte => url += &format!("%{byte:02X}"),
         }
@@ -215,6 +222,17 @@ fn tally(runs: &[&Summary]) -> String {
         1 => format!("1 run: {}", counts[0]),
         runs => format!("{runs} runs: {}", counts.join(", ")),
     }
+}
+
+fn clusters(runs: &[&Summary]) -> Vec<String> {
+    let cluster = |run: &&Summary| {
+        let name = run.run.cluster.as_ref().or(run.settings.get("topology"))?;
+        let kubernetes = run.artifacts.iter().find(|it| it.name == "kubernetes");
+        let version = kubernetes.map(|it| format!(" with Kubernetes {}", it.version));
+        Some(name.clone() + &version.unwrap_or_default())
+    };
+    let all: BTreeSet<String> = runs.iter().filter_map(cluster).collect();
+    all.into_iter().collect()
 }
 
 fn notes(plan: &Plan, done: &[Done]) -> Vec<String> {

@@ -5,6 +5,7 @@ use std::path::Path;
 use console::truncate_str;
 
 use super::{Page, Row, file_of};
+use crate::event::Verdict;
 use crate::report::paint;
 use crate::report::table::{aligned, block};
 use crate::report::text::{time, wrapped};
@@ -16,9 +17,9 @@ use crate::series::weakness::Weakness;
 /// The width of paragraphs, in characters.
 const WIDTH: usize = 110;
 /// The width of pictures.
-const CELLS: usize = 40;
+const CELLS: usize = 36;
 /// The width of the names of clients.
-const NAME: usize = 24;
+const NAME: usize = 32;
 /// Only the HTML page has more rows.
 const MOST_ROWS: usize = 20;
 
@@ -92,7 +93,7 @@ impl Page {
             let title = title.to_owned();
             sections.extend((!lines.is_empty()).then_some(Section { title, lines }));
         };
-        add("What clients felt, the worst run first", self.pictures());
+        add("What clients saw, the worst run first", self.pictures());
         add("Median and range", aligned(self.figures.clone()));
         if let Some(answer) = &self.answer {
             add("What differs", paragraphs(&answer.differences));
@@ -105,8 +106,11 @@ impl Page {
     }
 
     fn pictures(&self) -> Vec<String> {
+        // Variants and explorations have many runs, and a better summary of those with a verdict.
+        let is_shown = |row: &&Row| self.weaknesses.is_some() || row.verdict == Verdict::Broken;
+        let rows: Vec<&Row> = self.rows.iter().filter(is_shown).collect();
         let mut lines = Vec::new();
-        for row in self.rows.iter().take(MOST_ROWS) {
+        for row in rows.iter().take(MOST_ROWS) {
             let result = paint::verdict(row.verdict.into(), row.result);
             lines.push(format!("  {result}  {}  {}", row.name, row.run));
             lines.extend((!row.why.is_empty()).then(|| format!("    {}", row.why)));
@@ -116,10 +120,10 @@ impl Page {
                 lines.push(format!("    {name:<NAME$}  {strip}  {}", lane.felt));
             }
         }
-        if let more @ 1.. = self.rows.len().saturating_sub(MOST_ROWS) {
+        if let more @ 1.. = rows.len().saturating_sub(MOST_ROWS) {
             lines.push(format!("  and {more} more runs"));
         }
-        if self.rows.iter().any(|row| !row.picture.lanes.is_empty()) {
+        if rows.iter().any(|row| !row.picture.lanes.is_empty()) {
             lines.push(format!(
                 "  █ down  ▒ some requests fail  · no errors. Each line starts at the first fault, and a character is {}.",
                 time(self.scale / CELLS as f64)
@@ -149,7 +153,7 @@ fn weakness((weakness, number): (&Weakness, usize)) -> Section {
         weakness
             .bought
             .iter()
-            .flat_map(|it| labelled("it buys", it)),
+            .flat_map(|it| labelled("measured", it)),
     );
     lines.extend(
         weakness
