@@ -4,7 +4,9 @@ use super::invariant::Violation;
 use crate::history::History;
 use crate::model::Service;
 
-/// Kubernetes rounds the end of a container down to a whole second, and clocks differ a little.
+/// Kubernetes rounds the end of a container down to this many seconds.
+const ROUNDING: f64 = 1.0;
+/// By this many seconds, a container can seem to have ended before the fault that killed it.
 const SLACK: f64 = 2.0;
 /// These exit on purpose when they cannot renew their lease.
 const STEP_DOWN: [Service; 2] = [Service::KubeControllerManager, Service::KubeScheduler];
@@ -16,7 +18,7 @@ pub(super) fn crashed(history: &History, since: f64) -> Option<Violation> {
         let was_hit = faults.any(|it| it.machine == exit.node && it.begun <= at + SLACK);
         let steps_down = exit.pod.starts_with("kube-system/")
             && STEP_DOWN.iter().any(|it| it.as_str() == exit.container);
-        *at >= since && !was_hit && !steps_down
+        at + ROUNDING > since && !was_hit && !steps_down
     })?;
     Some(Violation {
         message: format!("{exit}, although no fault had hit that machine"),
@@ -36,7 +38,7 @@ mod tests {
         Timestamp::UNIX_EPOCH + SignedDuration::from_secs(1000 + at)
     }
 
-    /// The steps begin at 10 s, and master1 is isolated at 20 s. The exit is reported at 60 s.
+    /// The steps begin at 10.5 s, and master1 is isolated at 20 s. The exit is reported at 60 s.
     fn counts(container: &str, node: &str, ended: i64) -> bool {
         let fault = What::Fault {
             step: Some(0),
@@ -58,7 +60,7 @@ mod tests {
             wall: wall(at),
             what,
         });
-        crashed(&History::of(&events), 10.0).is_some()
+        crashed(&History::of(&events), 10.5).is_some()
     }
 
     #[test]
@@ -72,6 +74,11 @@ mod tests {
     fn a_crash_before_the_steps_does_not_count() {
         assert!(!counts("etcd", "master2", 5));
         assert!(!counts("etcd", "master2", -500));
+    }
+
+    #[test]
+    fn a_crash_in_the_second_in_which_the_steps_began_counts() {
+        assert!(counts("etcd", "master2", 10));
     }
 
     #[test]

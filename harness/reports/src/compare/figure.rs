@@ -98,6 +98,7 @@ impl Rule {
     }
 }
 
+const FAILED: &str = "api.failed-requests";
 const OUTAGE: Rule = Rule::higher_is_worse(Unit::Seconds, 25.0, 1.0);
 const FAILED_REQUESTS: Rule = Rule::higher_is_worse(Unit::Percent, 25.0, 1.0);
 const MEDIAN_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 25.0, 10.0);
@@ -105,6 +106,17 @@ const P99_LATENCY: Rule = Rule::higher_is_worse(Unit::Milliseconds, 50.0, 100.0)
 const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
 /// A write or a watch that hangs is only given up after some seconds.
 const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
+
+/// The figures of a run, to compare it with runs of another length. Instead of their share, they
+/// have the number of failed requests: a run that ends sooner has fewer that succeed.
+pub(crate) fn whatever_the_length(summary: &Summary) -> IndexMap<String, BaselineEntry> {
+    let mut figures = of(summary);
+    if let Some(api) = &summary.api {
+        let rule = Rule::higher_is_worse(Unit::Times, 25.0, 4.0);
+        figures.insert(FAILED.to_owned(), rule.entry(api.failed as f64));
+    }
+    figures
+}
 
 /// Whether something has happened in each of some runs, as 0 or 100 %.
 pub(crate) fn rate(happened: impl Iterator<Item = Option<bool>>) -> BaselineEntry {
@@ -137,7 +149,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     }
     if let Some(api) = &summary.api {
         add("api.longest-outage", api.longest_outage, OUTAGE);
-        add("api.failed-requests", api.failed_percent, FAILED_REQUESTS);
+        add(FAILED, api.failed_percent, FAILED_REQUESTS);
         if let Some(latency) = api.latency_ms {
             add("api.median-latency", latency.median, MEDIAN_LATENCY);
             add("api.p99-latency", latency.p99, P99_LATENCY);

@@ -44,7 +44,7 @@ fn each_weakness_is_named_where_its_pattern_is_and_nowhere_else() {
         ("one-pod", &[Kind::PodsOnOneMachine]),
         ("passed", &[]),
         ("quorum-lost", &[]),
-        ("failed", &[Kind::Failure]),
+        ("failed", &[Kind::BlindBalancer, Kind::Failure]),
         ("broken", &[]),
     ] {
         assert_eq!(kinds(&recorded(name)), expected, "{name}");

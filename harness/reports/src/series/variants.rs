@@ -339,7 +339,10 @@ fn table(runs: &[&Summary]) -> Baseline {
     all.runs.clear();
     all.figures.clear();
     for run in runs {
-        let mut own = Baseline::of_run(run);
+        let mut own = Baseline {
+            figures: figure::whatever_the_length(run),
+            ..Baseline::of_run(run)
+        };
         own.figures
             .retain(|name, _| has_passed(run) && !is_overhead(name));
         all.add(&own);

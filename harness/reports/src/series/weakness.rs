@@ -155,7 +155,7 @@ fn advice(kind: Kind, run: &Summary) -> Weakness {
             option: (setting("load-balancer.check").is_some()
                 && setting("load-balancer.files").is_none())
             .then_some("--set load-balancer.check=readyz"),
-            bought: Some("@BLIND@"),
+            bought: Some("A frozen master caused errors for 10 s, instead of for as long as it stayed frozen."),
             ..weakness(
                 BLIND,
                 "Let the balancer ask each master whether it works: an HTTPS check of /readyz. The usual TCP check only sees that the port is open.",
@@ -176,7 +176,7 @@ fn advice(kind: Kind, run: &Summary) -> Weakness {
             option: is_built.then_some(
                 "--set kubernetes.kubeadm.controllerManager.extraArgs.node-monitor-grace-period=20s",
             ),
-            bought: Some("@NOTICE@"),
+            bought: Some("With 20s instead of 50s, Kubernetes noticed a dead machine after 15 s instead of 50 s. The price: it also gives up on a machine that is only silent for that long."),
             ..weakness(
                 "When a machine dies, users of an application get errors until Kubernetes notices",
                 "Let Kubernetes give up on a silent machine sooner: lower node-monitor-grace-period of the controller manager.",

@@ -182,7 +182,11 @@ impl Row {
             verdict: summary.counts_as(),
             result: summary.headline(),
             why: summary.why().to_owned(),
-            invariants: summary.always.iter().map(|it| it.invariant.clone()).collect(),
+            invariants: summary
+                .always
+                .iter()
+                .map(|it| it.invariant.clone())
+                .collect(),
             link: link(base, &run.folder.join(PAGE)),
             picture: run.picture.clone(),
         }
