@@ -17,10 +17,8 @@ pub use finding::Finding;
 pub(super) use finding::Tried;
 use finding::{Investigation, Outcome, Tally};
 pub use schedule::Schedule;
-use schedule::{Aim, Hit, Kind, SHORT, Shape};
+use schedule::{Aim, Hit, Kind, LONG, SHORT, Shape};
 
-/// The seconds of the first fault of a pair: leases expire, and TCP backs off.
-const LONG: u32 = 30;
 /// The seconds that faults can last in random schedules.
 const DURATIONS: [u32; 4] = [5, SHORT, LONG, 60];
 /// How many random schedules are drawn. That is more than a night can try.

@@ -10,6 +10,8 @@ use crate::model::{API_PORT, Role};
 
 /// The seconds between a repair and the next fault. A balancer needs four to use a master again.
 const PAUSE: u32 = 5;
+/// In this many seconds, leases expire and TCP backs off.
+pub(super) const LONG: u32 = 30;
 /// Shrinking makes no fault shorter than this many seconds.
 pub(super) const SHORT: u32 = 15;
 /// The names of the machines that the faults hit.
@@ -160,6 +162,20 @@ impl Aim {
 }
 
 impl Hit {
+    /// Whether its machine may still be this leader when the next fault begins. That fault would
+    /// then hit the same machine.
+    fn spares(self, leader: Aim) -> bool {
+        match leader {
+            Aim::EtcdLeader => self.kind == Kind::BlockApiServer,
+            Aim::ControllerManagerLeader => {
+                self.kind == Kind::BlockApiServer || self.seconds < LONG
+            }
+            Aim::VipHolder => !matches!(self.kind, Kind::Kill | Kind::Pause | Kind::Isolate),
+            // These choices skip machines with a fault.
+            Aim::EtcdFollower | Aim::Worker | Aim::Same => false,
+        }
+    }
+
     /// What it does, in words.
     pub(super) fn phrase(self) -> String {
         let (_, _, machine) = self.aim.words();
@@ -245,7 +261,9 @@ impl Schedule {
                     _ => earlier.kind == Kind::StopEtcd,
                 }
             } else {
-                shape.survives(&[(earlier.kind, aim), (later.kind, later.aim)])
+                let may_meet =
+                    shape.role(aim) == shape.role(later.aim) && earlier.spares(later.aim);
+                !may_meet && shape.survives(&[(earlier.kind, aim), (later.kind, later.aim)])
             };
             is_possible && !earlier.overlaps
         };

@@ -100,6 +100,18 @@ fn two_members_are_lost_at_once_only_if_a_quorum_remains() {
 }
 
 #[test]
+fn no_fault_is_aimed_at_a_leader_that_an_active_fault_may_have_hit() {
+    let overlaps_block = |it: &&Schedule| it.0[0].kind == Kind::BlockApiServer && it.0[1].overlaps;
+    let pairs = exploration("stacked-3").pairs();
+    let aims: Vec<Aim> = pairs
+        .iter()
+        .filter(overlaps_block)
+        .map(|it| it.0[1].aim)
+        .collect();
+    assert_eq!(aims, [Aim::EtcdFollower; 5]);
+}
+
+#[test]
 fn a_failure_is_repeated_and_written_as_a_scenario() {
     let exploration = exploration("stacked-3");
     let tried = search(&exploration, 80, |it, _| fails_if(reconnects_late(it)));
