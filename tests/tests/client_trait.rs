@@ -44,7 +44,8 @@ mod full {
 
     #[tokio::test]
     async fn a_redis_without_a_disk_loses_its_writes_with_its_pod() {
-        let folder = tempfile::tempdir().unwrap();
+        // A test can only read files in its repository.
+        let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let programs = ["redis-server=redis-check-rdb"];
         image(folder.path(), "test/redis:1", "redis-server", &programs);
         let topology = folder.path().join("topology.yaml");
