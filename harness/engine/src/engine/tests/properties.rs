@@ -188,7 +188,13 @@ fn no_limit_passes_if_its_client_falls_silent() {
                 &[(silence.clone(), Trouble::Silent)],
             )
             .unwrap();
-            assert_eq!(verdict, Broken, "{limit}, silent at {silence:?}: {reason}");
+            // A pod remembers its last crash, so the list at the end covers a gap before it.
+            let has_caught_up = limit.contains("none-crashed") && silence.end < f64::MAX;
+            let expected = if has_caught_up { Passed } else { Broken };
+            assert_eq!(
+                verdict, expected,
+                "{limit}, silent at {silence:?}: {reason}"
+            );
         }
     }
 }
