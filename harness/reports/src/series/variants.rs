@@ -115,7 +115,7 @@ pub enum Shown {
     /// More runs are needed.
     Unclear,
     /// It is too small to matter, if it exists.
-    Alike,
+    Negligible,
 }
 
 impl Variants {
@@ -135,7 +135,7 @@ impl Variants {
         if is_done || is_hopeless || keeps_breaking {
             return None;
         }
-        // A B, B A: a host that gets slower hits all alike.
+        // A B, B A: a host that gets slower affects all equally.
         let mut waiting = (0..counts.len()).filter(|index| counts[*index] == rounds);
         if rounds % 2 == 0 {
             waiting.next()
@@ -173,7 +173,7 @@ impl Variants {
             let interval = scale.interval(&before, &after);
             let shown = match interval {
                 _ if p <= alpha && matters(by) => Shown::Different,
-                Some((low, high)) if !matters(low) && !matters(high) => Shown::Alike,
+                Some((low, high)) if !matters(low) && !matters(high) => Shown::Negligible,
                 _ => Shown::Unclear,
             };
             let change = Change {
@@ -257,7 +257,7 @@ impl Variants {
                 "That takes at least {} runs of each variant, and one has only {rounds}.",
                 LOOKS[0]
             )
-        } else if figures.iter().all(|it| it.shown() == Shown::Alike) {
+        } else if figures.iter().all(|it| it.shown() == Shown::Negligible) {
             "If there is one, it is too small to matter.".to_owned()
         } else {
             "More runs might show one in the numbers that are marked as unclear.".to_owned()
@@ -310,7 +310,7 @@ impl Sample {
             let shown = match change.shown {
                 Shown::Different => "different",
                 Shown::Unclear => "unclear",
-                Shown::Alike => "alike",
+                Shown::Negligible => "negligible",
             };
             let interval = interval.unwrap_or_default();
             text += &format!(", {}{interval}: {shown}", signed(change.by));

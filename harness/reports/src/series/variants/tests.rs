@@ -107,7 +107,7 @@ fn a_variant_that_fails_is_an_answer_and_one_that_is_broken_is_none() {
 }
 
 #[test]
-fn a_few_failures_are_not_called_alike_and_failures_alone_compare_nothing() {
+fn a_few_failures_are_not_called_negligible_and_failures_alone_compare_nothing() {
     let mut random = StdRng::seed_from_u64(5);
     let mut with = |fails: &dyn Fn(usize, usize) -> bool| {
         let mut number = 0;
