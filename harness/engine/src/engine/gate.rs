@@ -10,6 +10,7 @@ use super::failure::{Failure, Result, broken, end};
 use super::{Engine, Inspection};
 use crate::check::{ApiIs, Check, ControllersWorking, EtcdIs, NodesAre, VirtualAddressHeld};
 use crate::event::Phase;
+use crate::model::Target;
 use crate::process::slowness;
 use crate::record::Span;
 use crate::scenario::format_duration;
@@ -75,6 +76,7 @@ impl Gate<'_> {
         let topology = &self.engine.scenario.topology;
         let network = crate::check::network_checks(topology).into_iter();
         let mut checks: Vec<_> = network.map(|it| ("check the network plugin", it)).collect();
+        checks.extend(self.api_servers().map(|it| ("check the API servers", it)));
         // In a cluster that somebody else built, the address may belong to a machine that Quorate
         // does not know.
         if topology
@@ -89,6 +91,20 @@ impl Gate<'_> {
         )
         .await
         .map(drop)
+    }
+
+    /// Each API server must be ready: one that is shutting down still runs, and its node is Ready.
+    /// In a cluster that somebody else built, this host may be unable to reach some of them.
+    fn api_servers(&self) -> Option<Check> {
+        let topology = &self.engine.scenario.topology;
+        let masters: Vec<_> = match topology.attachment() {
+            None => topology.masters().map(|it| it.name.clone()).collect(),
+            Some(_) => self.engine.ready_servers.borrow().clone(),
+        };
+        (!masters.is_empty()).then(|| {
+            let on = Target::Machines(masters);
+            Check::new(ApiIs::Ready { on, ready: true })
+        })
     }
 
     fn span(&self, title: &str) -> Span {

@@ -63,6 +63,8 @@ pub struct Engine<'a> {
     violation: OnceCell<String>,
     /// How often a step has chosen `next-master`.
     turns: Cell<usize>,
+    /// The masters whose API servers were ready before the first step.
+    ready_servers: RefCell<Vec<MachineName>>,
     /// Shared by each `hold` whose check has not been true yet.
     settling: RwLock<()>,
 }
@@ -144,13 +146,21 @@ impl<'a> Engine<'a> {
             invariants: RefCell::default(),
             violation: OnceCell::new(),
             turns: Cell::default(),
+            ready_servers: RefCell::default(),
             settling: RwLock::default(),
         }
     }
 
     /// Waits until the cluster is healthy, before the first step.
     pub(crate) async fn prove(&self) -> Result<()> {
-        self.monitor.follow(gate::pass(self, Phase::BringUp)).await
+        self.monitor
+            .follow(gate::pass(self, Phase::BringUp))
+            .await?;
+        let servers = &self.monitor.history().servers;
+        let masters = self.scenario.topology.masters().map(|it| it.name.clone());
+        let ready = masters.filter(|name| servers.get(name.as_str()).is_some_and(|it| it.ready));
+        self.ready_servers.replace(ready.collect());
+        Ok(())
     }
 
     /// Runs the steps, repeats the gate, and judges the invariants. Stops at the first failure.

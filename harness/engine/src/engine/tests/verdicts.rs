@@ -307,6 +307,15 @@ fn writes_that_nobody_can_read_back_are_not_known_to_be_there() {
 }
 
 #[test]
+fn the_gate_includes_every_api_server() {
+    let text = "steps: [{ isolate: master1 }, { restore: master1 }]";
+    let reason = "the API server on master3 has not been ready";
+    assert_verdict(text, &[(BEFORE..EVER, Unready("master3"))], Broken, reason);
+    assert_verdict(text, &[(0.0..EVER, Unready("master3"))], Failed, reason);
+    assert_verdict(text, &[(0.0..40.0, Unready("master3"))], Passed, "");
+}
+
+#[test]
 fn the_gate_includes_the_workload() {
     let text = "steps: [{ kill: one-master }, { start: chosen }]";
     let unwell = Unwell(Inspection::Workload);

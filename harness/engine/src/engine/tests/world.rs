@@ -57,6 +57,8 @@ pub(super) enum Trouble {
     WriteLost,
     /// The API reports this node as NotReady.
     NotReady(&'static str),
+    /// The API server of this master is shutting down.
+    Unready(&'static str),
     /// The Deployment `web` has an evicted pod.
     Evicted,
     /// The Deployment `late` has no pods.
@@ -468,7 +470,13 @@ impl<'a> Script<'a> {
         }
         states.push(What::EtcdHash(hash));
         states.extend(topology.masters().map(|machine| {
-            let ready = self.runs(Service::KubeApiserver, &machine.name) && self.leader().is_some();
+            let is_stopping = self.timeline.iter().any(|(_, trouble)| {
+                matches!(trouble, Trouble::Unready(name) if *name == machine.name.as_str())
+                    && self.has(*trouble)
+            });
+            let ready = self.runs(Service::KubeApiserver, &machine.name)
+                && self.leader().is_some()
+                && !is_stopping;
             What::Readyz(Readyz {
                 machine: machine.name.to_string(),
                 ready,
