@@ -13,5 +13,5 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - crash: one-master
   - expect: { api: reachable, on: chosen, within: 5m }
-  - expect: { etcd: healthy, members: 3, within: 2m }
+  - expect: { etcd: healthy, within: 2m }
   - expect: { nodes: ready, within: 3m }

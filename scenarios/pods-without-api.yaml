@@ -17,6 +17,6 @@ steps:
   - hold: { pods: connected, of: sh-cgi, for: 1m }
   - start-service: { service: etcd, on: masters }
   - expect: { api: reachable, within: 5m }
-  - expect: { etcd: healthy, members: 3, within: 3m }
+  - expect: { etcd: healthy, within: 3m }
   - expect: { nodes: ready, within: 3m }
   - expect: { pods: connected, of: sh-cgi, within: 1m }

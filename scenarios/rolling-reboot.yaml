@@ -15,10 +15,10 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - reboot: next-master
   - expect: { nodes: ready, within: 3m }
-  - expect: { etcd: healthy, members: 3, within: 1m }
+  - expect: { etcd: healthy, within: 1m }
   - reboot: next-master
   - expect: { nodes: ready, within: 3m }
-  - expect: { etcd: healthy, members: 3, within: 1m }
+  - expect: { etcd: healthy, within: 1m }
   - reboot: next-master
   - expect: { nodes: ready, within: 3m }
-  - expect: { etcd: healthy, members: 3, within: 1m }
+  - expect: { etcd: healthy, within: 1m }

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: worker-lost
 description: |
-  A worker loses power, and its pods move to the other worker. Then it comes back. Clients use the application on
+  A worker loses power, and its pods move to another worker. Then it comes back. Clients use the application on
   these pods throughout.
 
   A failure means that losing a worker costs more than its capacity: the application was down, its pods did not move,
@@ -13,11 +13,10 @@ always:
   - api: { outage-below: 5s }
   - writes: { none-lost: true }
 steps:
-  - expect: { deployment: web, pods: 4, on: [worker1, worker2], within: 5m }
-  - expect: { not: { deployment: web, pods: 4, on: worker2 }, within: 10s }
-  - kill: worker1
-  - expect: { node: worker1, is: not-ready, within: 90s }
-  - expect: { deployment: web, pods: 4, on: worker2, within: 90s }
-  - start: worker1
+  - expect: { deployment: web, pods: 4, on: workers, within: 5m }
+  - kill: worker-of web
+  - expect: { node: chosen, is: not-ready, within: 90s }
+  - expect: { deployment: web, pods: 4, on: workers except chosen, within: 90s }
+  - start: chosen
   - expect: { nodes: ready, within: 2m }
   - expect: { deployment: web, pods: 4, within: 1m }

@@ -73,7 +73,7 @@ pub enum Target {
     ControllerManagerLeader,
     /// The master whose scheduler holds the lease: `scheduler-leader`.
     SchedulerLeader,
-    /// The master with the most pods of the cluster's DNS: `dns-master`.
+    /// The node with the most pods of the cluster's DNS, usually a master: `dns-master`.
     DnsMaster,
     /// The balancer or master that has the virtual address: `vip-holder`.
     VipHolder,

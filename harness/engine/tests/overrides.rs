@@ -9,11 +9,13 @@ use quorate_engine::scenario::{LoadOptions, Rendering, Scenario, Template, load_
 
 const GRACE: &str = "kubernetes.kubeadm.controllerManager.extraArgs.node-monitor-grace-period=20s";
 
-/// Loads a scenario with these keys, beside a chart and a configuration of kubeadm.
+/// Loads a scenario with these keys, beside a chart and configurations of kubeadm and HAProxy.
 fn load(keys: &str, topology: Option<&str>, set: &[&str]) -> Result<Scenario, String> {
     let folder = tempfile::tempdir().unwrap();
     let kubeadm = "controllerManager: { extraArgs: { node-monitor-grace-period: 50s, concurrent-gc-syncs: \"7\" } }";
     fs::write(folder.path().join("kubeadm.yaml"), kubeadm).unwrap();
+    let haproxy = "defaults\n  mode tcp\nlisten api\n  bind *:6443\n  server a 172.27.11.10:6443 check fall {{ fall }}\n";
+    fs::write(folder.path().join("haproxy.cfg"), haproxy).unwrap();
     fs::create_dir(folder.path().join("shop")).unwrap();
     fs::write(folder.path().join("shop/Chart.yaml"), "name: shop").unwrap();
     let options = LoadOptions {
@@ -37,6 +39,28 @@ fn a_value_is_added_to_the_users_own_kubeadm_file() {
     let last = words.iter().rfind(|it| it.contains("grace-period"));
     assert!(last.unwrap().contains("20s"), "{words:?}");
     assert!(words.iter().any(|it| it.contains("gc-syncs")), "{words:?}");
+}
+
+#[test]
+fn a_flag_of_the_control_plane_stays_out_of_the_document_for_kubelet() {
+    let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: { kind: KubeletConfiguration, maxPods: 50 } } }";
+    let scenario = load(keys, None, &[GRACE]).unwrap();
+    let mut settings = scenario.topology.kubeadm().unwrap().settings.iter();
+    let grace = settings.find(|it| it.words.contains("grace-period"));
+    assert_eq!(
+        grace.unwrap().program.to_string(),
+        "kube-controller-manager"
+    );
+}
+
+#[test]
+fn a_setting_that_the_balancer_ignores_is_refused() {
+    let own = "topology: { extends: stacked-3, load-balancer: { haproxy: haproxy.cfg } }";
+    load(own, None, &["load-balancer.fall=1"]).unwrap();
+    for keys in [own, "topology: stacked-3-local-balancers"] {
+        let error = load(keys, None, &["load-balancer.check=readyz"]).unwrap_err();
+        assert!(error.contains("does not use `check`"), "{error}");
+    }
 }
 
 #[test]
@@ -64,6 +88,7 @@ fn mistakes_are_shown_in_the_command_line() {
     for (set, expected) in [
         ("load-balancer.chek=readyz", "<command line>:1:15"),
         ("load-balancer.check=redy", "<command line>:1:21"),
+        ("extends=stacked-5", "with `--topology`"),
         ("domain.name=x", "is not a mapping"),
         ("workload.1.set.replicas=3", "write a number from 0 to 0"),
     ] {

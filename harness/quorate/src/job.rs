@@ -14,7 +14,7 @@ use quorate_machines::paths;
 use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_reports::report::terminal::Mode;
-use quorate_reports::series::{Conclusion, Goal, Plan, Reference, Series};
+use quorate_reports::series::{self, Conclusion, Goal, Plan, Reference, Series};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -143,7 +143,7 @@ impl Job {
             )
             .await
         };
-        if let Err(error) = self.environment.retention.apply() {
+        if let Err(error) = self.environment.retention.apply(&series::newest_runs()) {
             say(&format!("warning: cannot delete old runs: {error}"));
         }
         ended.and(removed)

@@ -64,7 +64,7 @@ pub(crate) async fn run(args: Args) -> Exit {
             age: args.older_than.unwrap_or(Duration::MAX),
             size: args.keep_size.unwrap_or(u64::MAX),
         };
-        for deleted in retention.apply()? {
+        for deleted in retention.apply(&[])? {
             let _ = writeln!(out, "{deleted}");
         }
         quorate_reports::series::tidy()?;

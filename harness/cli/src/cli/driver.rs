@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use ipnet::Ipv4Net;
-use quorate_reports::series::{Partition, Plan, Series, Task};
+use quorate_reports::series::{self, Partition, Plan, Series, Task};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -142,19 +142,23 @@ impl Args {
         }
     }
 
+    /// Cleans up before a series is resumed. Until then, machines of the user's may be off.
+    pub(super) async fn clean_up(&self) -> Result<(), Box<dyn Error>> {
+        if self.resume {
+            series::clean_up().await?;
+        }
+        Ok(())
+    }
+
     /// Starts a series, or finds the one to resume.
-    pub(super) async fn open(
-        &self,
-        plan: Plan,
-        seed: Option<u64>,
-    ) -> Result<Series, Box<dyn Error>> {
+    pub(super) fn open(&self, plan: Plan, seed: Option<u64>) -> Result<Series, Box<dyn Error>> {
         let files = self.summary.iter().chain(&self.junit);
         for folder in files.filter_map(|file| file.parent()) {
             std::fs::create_dir_all(folder)
                 .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
         }
         if self.resume {
-            Series::resume(&plan).await
+            Series::resume(&plan)
         } else {
             Series::start(plan, seed)
         }

@@ -17,7 +17,7 @@ use crate::problem::Problem;
 use crate::run::Ending;
 use crate::scenario::{self, Action, LoadOptions, Loaded, Problems, Scenario, Template};
 
-/// The scenario for users who name none.
+/// The scenario for users who name none, without its topology.
 const DEFAULT: &str = include_str!("explore.yaml");
 
 /// Search for sequences of faults that a cluster does not survive
@@ -60,7 +60,11 @@ pub(crate) async fn run(args: Args) -> Exit {
     let common = &args.common;
     let load = common.load_options(args.topology.as_deref());
     let base = base(args.scenario.as_deref(), &load)?;
-    let options = common.written(&load);
+    common.clean_up().await?;
+    let mut options = common.written(&load);
+    if let Some(cluster) = &common.cluster {
+        options.extend(["--cluster".to_owned(), cluster.display().to_string()]);
+    }
     let mut search = Search {
         exploration: Exploration::new(&base, Template::of(&base)?, options.clone()),
         load,
@@ -75,7 +79,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         fingerprint: Plan::fingerprint([&base]),
         skipped,
     };
-    let mut series = common.open(plan, args.seed).await?;
+    let mut series = common.open(plan, args.seed)?;
     series.limit = Some(args.limit);
     let _ = writeln!(output::stderr(), "exploring with --seed {}", series.seed());
     let folder = series.folder().ok_or("bug: the search has no folder")?;
@@ -107,7 +111,11 @@ fn base(file: Option<&Path>, load: &LoadOptions) -> Result<Scenario, Box<dyn Err
         Some(file) => plan::load(file, load)?,
         None => {
             let folder = Path::new("<shipped>");
-            scenario::load_text(DEFAULT, &folder.join("explore.yaml"), folder, load)?
+            // Another cluster must be as large as the topology that it replaces.
+            let is_replaced = load.cluster.is_some() || load.topology.is_some();
+            let topology = if is_replaced { "single" } else { "stacked-3" };
+            let text = format!("topology: {topology}\n{DEFAULT}");
+            scenario::load_text(&text, &folder.join("explore.yaml"), folder, load)?
         }
     };
     print_problems(&warnings);

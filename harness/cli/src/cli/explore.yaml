@@ -1,5 +1,4 @@
 name: explore
-topology: stacked-3
 always:
   - api: { outage-below: 30s }
   - writes: { none-lost: true }

@@ -26,7 +26,7 @@ impl Args {
             age: self.keep_age,
             size: self.keep_size,
         };
-        retention.apply()?;
+        retention.apply(&series::newest_runs())?;
         Ok(series::tidy()?)
     }
 }

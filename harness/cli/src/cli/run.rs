@@ -216,7 +216,9 @@ pub(crate) async fn run(mut args: Args) -> Exit {
     }
     let version = &mut args.common.software.kubernetes_version;
     *version = args.to.take().or(version.take());
-    match &args.variants()?[..] {
+    let variants = args.variants()?;
+    args.common.clean_up().await?;
+    match &variants[..] {
         [only] => run_list(&args, &only.load).await,
         variants => run_variants(&args, variants).await,
     }
@@ -262,7 +264,7 @@ async fn run_list(args: &Args, options: &LoadOptions) -> Exit {
         fingerprint: Plan::fingerprint(&scenarios),
         skipped,
     };
-    let mut series = args.common.open(plan, None).await?;
+    let mut series = args.common.open(plan, None)?;
     series.reference = reference;
     let share = args.reuse || scenarios.len() > 1 && !args.fresh;
     let prepare = |task: &Task| {
@@ -307,7 +309,7 @@ async fn run_variants(args: &Args, variants: &[Variant]) -> Exit {
         fingerprint: Plan::fingerprint(&scenarios),
         skipped: Vec::new(),
     };
-    let mut series = args.common.open(plan, None).await?;
+    let mut series = args.common.open(plan, None)?;
     series.limit = args.limit.or(args.count.is_none().then_some(COMPARISON));
     let prepare = |task: &Task| {
         let &Task::Variant(index) = task else {

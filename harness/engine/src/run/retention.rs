@@ -2,7 +2,7 @@
 //!
 //! The newest run, runs in progress and runs that left something on the host are kept.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use jiff::{Span, SpanRelativeTo, Timestamp};
@@ -25,9 +25,9 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Deletes the other runs. Returns a sentence for each.
-    pub fn apply(self) -> Result<Vec<String>, StoreError> {
-        tidy_in(&runs(), self.age, self.size, Timestamp::now())
+    /// Deletes the other runs, unless their folders are `needed`. Returns a sentence for each.
+    pub fn apply(self, needed: &[PathBuf]) -> Result<Vec<String>, StoreError> {
+        tidy_in(&runs(), self.age, self.size, needed, Timestamp::now())
     }
 }
 
@@ -56,11 +56,13 @@ fn tidy_in(
     runs: &Path,
     age: Duration,
     size: u64,
+    needed: &[PathBuf],
     now: Timestamp,
 ) -> Result<Vec<String>, StoreError> {
     let mut folders = Folder::all_in(runs)?;
     let mut total = size_of(runs);
     folders.pop();
+    folders.retain(|folder| !needed.iter().any(|it| it == folder.path()));
     let mut deleted = Vec::new();
     for folder in folders {
         // Somebody else may have put a folder here.

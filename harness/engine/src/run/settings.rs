@@ -29,6 +29,13 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     }
     let load = scenario.load.to_string();
     settings.extend((!load.is_empty()).then(|| ("load".to_owned(), load)));
+    if scenario
+        .topology
+        .attachment()
+        .is_some_and(|it| it.api.is_none())
+    {
+        settings.insert("api".to_owned(), "masters".to_owned());
+    }
     let Origin::Built(recipe) = origin else {
         settings.insert("distribution".to_owned(), layout.name.to_owned());
         settings.extend(machines.values().map(|machine| {

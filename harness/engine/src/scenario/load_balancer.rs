@@ -6,6 +6,7 @@ use std::sync::Arc;
 use minijinja::context;
 use serde_json::{Value as Json, json};
 
+use super::overrides;
 use crate::balancer::{Balancer, Refusal, script_names};
 use crate::model::{KeepalivedFile, LoadBalancer, Origin, Role, Service, Topology};
 use crate::syntax::{
@@ -149,7 +150,7 @@ pub(super) fn decode(
         Service::Haproxy
     };
     scope.balancer = Some(program);
-    Some(LoadBalancer {
+    let balancer = LoadBalancer {
         settings,
         program,
         file: fields.read(program.as_str(), problems, decode_file),
@@ -158,7 +159,36 @@ pub(super) fn decode(
             .unwrap_or_default(),
         on_workers,
         kube_vip: fields.read("kube-vip", problems, |n, p| decode_kube_vip(n, scope, p)),
-    })
+    };
+    check_overrides(node, &balancer, problems);
+    Some(balancer)
+}
+
+/// Reports settings of the command line that this balancer ignores: they would compare a cluster
+/// with itself.
+fn check_overrides(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
+    let entries = node.entries().unwrap_or_default().iter();
+    for entry in entries.filter(|entry| overrides::is_overridden(&entry.value)) {
+        let variable = entry.key.replace("-timeout", "_timeout_ms");
+        if !balancer
+            .settings
+            .get_attr(&variable)
+            .is_ok_and(|it| !it.is_undefined())
+        {
+            continue;
+        }
+        let has_tag = |file: &Arc<Source>| {
+            let mut tags = file.text.split('{').skip(1);
+            tags.any(|tag| tag.split('}').next().unwrap_or(tag).contains(&variable))
+        };
+        let is_haproxy = balancer.program == Service::Haproxy && balancer.kube_vip.is_none();
+        if !is_haproxy || !balancer.file.as_ref().is_none_or(has_tag) {
+            let problem = format!("this balancer does not use {}", quoted(&entry.key));
+            problems.error(&entry.value.place, problem).fix(
+                "change a copy of the balancer's own file, and name its topology with `--topology`",
+            );
+        }
+    }
 }
 
 /// Reports the old name of `haproxy`, and keys that exclude each other.

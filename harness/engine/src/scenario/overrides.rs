@@ -39,9 +39,17 @@ impl fmt::Display for Override {
     }
 }
 
+/// The name of the command line in errors.
+const COMMAND_LINE: &str = "<command line>";
+
+/// Whether the command line has set this value.
+pub(super) fn is_overridden(node: &Node) -> bool {
+    node.place.source.path == Path::new(COMMAND_LINE)
+}
+
 /// A text of the command line as a file, so that errors can point into it.
 pub(super) fn command_line(text: &str) -> Arc<Source> {
-    Source::new(Path::new("<command line>"), text)
+    Source::new(Path::new(COMMAND_LINE), text)
 }
 
 impl Override {
@@ -53,11 +61,18 @@ impl Override {
     pub(super) fn apply(&self, mut node: &mut Node, problems: &mut Problems) -> Option<()> {
         let source = command_line(&self.to_string());
         let mut start = 0;
-        for key in self.key.split('.') {
+        let mut keys = self.key.split('.').peekable();
+        while let Some(key) = keys.next() {
             let place = Place::new(&source, start, start + key.len());
+            if start == 0 && key == "extends" {
+                problems
+                    .error(&place, "`extends` cannot be changed here")
+                    .fix("name each topology with `--topology`");
+                return None;
+            }
             start += key.len() + 1;
             node = child(node, key, &place, problems)?;
-            if key == "kubeadm" && matches!(node.value, Value::Scalar(_) | Value::List(_)) {
+            if key == "kubeadm" && !takes_key(node, keys.peek().unwrap_or(&"")) {
                 node = another_document(node, &place)?;
             }
         }
@@ -110,9 +125,18 @@ fn child<'a>(
     }
 }
 
+/// Whether a configuration of kubeadm is a single document, and the right one for this key.
+fn takes_key(kubeadm: &Node, key: &str) -> bool {
+    match kubeadm.value {
+        Value::Null => true,
+        Value::Map(_) => kubeadm.get("kind").is_none() || kubeadm.get(key).is_some(),
+        Value::Scalar(_) | Value::List(_) => false,
+    }
+}
+
 /// Adds a document to a configuration of kubeadm. It wins over the others.
 fn another_document<'a>(kubeadm: &'a mut Node, place: &Place) -> Option<&'a mut Node> {
-    if kubeadm.scalar().is_some() {
+    if kubeadm.items().is_none() {
         kubeadm.value = Value::List(vec![kubeadm.clone()]);
     }
     let Value::List(documents) = &mut kubeadm.value else {

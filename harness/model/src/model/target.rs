@@ -129,7 +129,7 @@ named! {
         ControllerManagerLeader = "controller-manager-leader",
         /// The master whose scheduler holds the lease.
         SchedulerLeader = "scheduler-leader",
-        /// The master with the most pods of the cluster's DNS.
+        /// The node with the most pods of the cluster's DNS: a master, unless they have moved.
         DnsMaster = "dns-master",
         /// The machine that has the virtual address.
         VipHolder = "vip-holder",
@@ -151,7 +151,7 @@ impl Part {
             }
             Self::OneWorker | Self::WorkerOf => vec![Role::Worker],
             Self::VipHolder => vec![roles.balancer],
-            Self::NodeOf | Self::HolderOf => vec![Role::Master, Role::Worker],
+            Self::NodeOf | Self::HolderOf | Self::DnsMaster => vec![Role::Master, Role::Worker],
             Self::Except => Role::ALL.into(),
             _ => vec![Role::Master],
         }

@@ -9,6 +9,7 @@ use serde_saphyr::FlowSeq;
 use super::Unit;
 use crate::report::Summary;
 use crate::report::numbers::Name;
+use crate::report::requests::App;
 
 /// One figure of a baseline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -108,14 +109,32 @@ const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
 const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
 
 /// The figures of a run, to compare it with runs of another length. Instead of their share, they
-/// have the number of failed requests: a run that ends sooner has fewer that succeed.
+/// have the number of failed requests: a run that ends sooner has fewer that succeed. They also have
+/// the requests that failed at each application, and the writes that it lost.
 pub(crate) fn whatever_the_length(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     let mut figures = of(summary);
+    let failed = Rule::higher_is_worse(Unit::Times, 25.0, 4.0);
+    let lost = Rule::higher_is_worse(Unit::Times, 25.0, 0.0);
     if let Some(api) = &summary.api {
-        let rule = Rule::higher_is_worse(Unit::Times, 25.0, 4.0);
-        figures.insert(FAILED.to_owned(), rule.entry(api.failed as f64));
+        figures.insert(FAILED.to_owned(), failed.entry(api.failed as f64));
+    }
+    for app in apps(summary) {
+        let id = format!("{}.failed-requests", app.name);
+        figures.insert(id, failed.entry(app.requests.failed as f64));
+    }
+    for application in &summary.applications {
+        if let Some(read) = &application.read_back {
+            let id = format!("{}.lost-writes", application.name);
+            figures.insert(id, lost.entry(read.lost as f64));
+        }
     }
     figures
+}
+
+/// What the clients other than that of the API have seen.
+fn apps(summary: &Summary) -> impl Iterator<Item = &App> {
+    let clients = summary.applications.iter().flat_map(|it| &it.clients);
+    summary.apps.iter().chain(clients)
 }
 
 /// Whether something has happened in each of some runs, as 0 or 100 %.
@@ -166,8 +185,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
         let elections = summary.observed.leader_elections;
         add("etcd.elections", elections as f64, COUNT);
     }
-    let clients = summary.applications.iter().flat_map(|it| &it.clients);
-    for app in summary.apps.iter().chain(clients) {
+    for app in apps(summary) {
         let id = format!("{}.longest-outage", app.name);
         add(&id, app.requests.longest_outage, OUTAGE);
     }
@@ -176,6 +194,8 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::report::numbers::Number;
     use crate::report::testing;
@@ -195,6 +215,20 @@ mod tests {
             .map(line)
             .collect();
         insta::assert_snapshot!(lines.join("\n"));
+    }
+
+    #[test]
+    fn variants_are_compared_by_what_applications_fail_and_lose() {
+        let mut summary = Summary::of(&testing::recorded("worker-lost"));
+        let read = json!({ "acknowledged": 9, "lost": 2, "losses": [], "refused-present": 0 });
+        let db = json!({ "name": "db", "clients": [], "read-back": read, "split-brains": [] });
+        summary
+            .applications
+            .push(serde_json::from_value(db).unwrap());
+        let figures = whatever_the_length(&summary);
+        assert_eq!(figures["db.lost-writes"].samples.0, [Some(2.0)]);
+        let failed = &figures["http://master1:30081/.failed-requests"];
+        assert!(failed.samples.0[0] > Some(20.0), "{failed:?}");
     }
 
     #[test]

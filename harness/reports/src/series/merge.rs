@@ -1,6 +1,7 @@
 //! One page for what several hosts or commands have left in their folders.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
@@ -34,25 +35,39 @@ pub fn merge(folders: &[PathBuf], base: &Path) -> Result<Page, Box<dyn Error>> {
     }
     let (series, mut loose): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|it| it.join(LEDGER).is_file());
-    // The same part may have been copied twice.
-    let mut ids = BTreeSet::new();
-    let mut parts = Vec::new();
-    let mut notes = Vec::new();
+    let mut ledgers = Vec::new();
     for folder in series {
         let ledger = Ledger::read(&folder)?;
         let own = ledger.folders(&folder);
         loose.retain(|run| !own.contains(run));
-        if !ids.insert(folder.file_name().map(ToOwned::to_owned)) {
-            continue;
-        }
+        ledgers.push((folder, ledger));
+    }
+    let mut notes = Vec::new();
+    keep_latest_copies(&mut ledgers);
+    let is_split = ledgers.iter().any(|(_, it)| it.plan.partition.of > 1);
+    if is_split {
+        notes.extend(keep_latest_parts(&mut ledgers));
+        loose.clear();
+    }
+    let mut parts = Vec::new();
+    for (folder, ledger) in ledgers {
         let done = ledger.done(&folder);
-        if let without @ 1.. = own.len() - done.len() {
-            let id = folder.file_name().unwrap_or_default().display();
+        if let without @ 1.. = ledger.runs.len() - done.len() {
             notes.push(format!(
-                "Left out {without} of the runs of series {id}: they have not ended, or their logs are missing."
+                "Left out {without} of the runs of series {}: they ended without a result, or their logs are missing.",
+                id(&folder)
             ));
         }
         parts.push((ledger.plan, done));
+    }
+    let differ = |one: &Plan, other: &Plan| {
+        let is_one_series = is_split || !matches!(one.goal, Goal::List(_));
+        one.options != other.options || is_one_series && one.fingerprint != other.fingerprint
+    };
+    if parts.iter().any(|it| differ(&parts[0].0, &it.0)) {
+        let note =
+            "The parts had different options, files or paths. Make sure that they tested the same.";
+        notes.push(note.to_owned());
     }
     // Such as those of nextest. Beside variants or an exploration, they are somebody else's.
     if parts.iter().all(|it| matches!(it.0.goal, Goal::List(_))) {
@@ -64,19 +79,42 @@ pub fn merge(folders: &[PathBuf], base: &Path) -> Result<Page, Box<dyn Error>> {
         }
     }
     notes.extend(missing_parts(&parts));
-    let differ = |one: &Plan, other: &Plan| {
-        !matches!(one.goal, Goal::List(_))
-            && (one.options != other.options || one.fingerprint != other.fingerprint)
-    };
-    if parts.iter().any(|it| differ(&parts[0].0, &it.0)) {
-        let note =
-            "The parts had different options, files or paths. Make sure that they tested the same.";
-        notes.push(note.to_owned());
-    }
     let (plan, done) = join(parts)?;
     let mut page = Page::of(&plan, &done, base);
     page.notes.splice(0..0, notes);
     Ok(page)
+}
+
+/// The id of a series. It begins with the time of its start.
+fn id(folder: &Path) -> String {
+    folder.file_name().unwrap_or_default().display().to_string()
+}
+
+/// Sorts series by their start. Of several copies of one, keeps the one that got furthest.
+fn keep_latest_copies(ledgers: &mut Vec<(PathBuf, Ledger)>) {
+    ledgers.sort_by_key(|(folder, ledger)| (id(folder), Reverse(ledger.runs.len())));
+    ledgers.dedup_by_key(|(folder, _)| id(folder));
+}
+
+/// Keeps the newest series for each part of the newest split: state folders also hold those of
+/// earlier days. Returns a note about the others.
+fn keep_latest_parts(ledgers: &mut Vec<(PathBuf, Ledger)>) -> Option<String> {
+    let partitions = ledgers.iter().map(|(_, it)| it.plan.partition);
+    let of = partitions.map(|it| it.of).rfind(|of| *of > 1)?;
+    let mut latest = BTreeMap::new();
+    for (folder, ledger) in ledgers.iter().filter(|it| it.1.plan.partition.of == of) {
+        latest.insert(ledger.plan.partition.part, id(folder));
+    }
+    let others = ledgers.extract_if(.., |(folder, _)| {
+        !latest.values().any(|it| *it == id(folder))
+    });
+    let others: Vec<String> = others.map(|(folder, _)| id(&folder)).collect();
+    (!others.is_empty()).then(|| {
+        format!(
+            "This page has the newest series of each part. Left out: {}.",
+            others.join(", ")
+        )
+    })
 }
 
 fn search(folder: &Path, depth: usize, found: &mut BTreeSet<PathBuf>) {

@@ -40,7 +40,7 @@ use plan::Done;
 pub use plan::{Goal, Partition, Plan, Task};
 pub use reference::Reference;
 use store::{Ledger, Store};
-pub use store::{all, tidy};
+pub use store::{all, newest_runs, tidy};
 pub use variants::Variants;
 
 /// The exit code if all runs passed, but are worse than the baseline allows.
@@ -96,25 +96,20 @@ impl Series {
             plan,
             seed: seed.unwrap_or_else(|| rand::random_range(0..1_000_000)),
             runs: Vec::new(),
+            resumed: 0,
         };
         store.iter().try_for_each(|store| store.save(&ledger))?;
         Ok(Self::new(ledger, store, Vec::new()))
     }
 
-    /// Goes on with the newest series that has this plan. First cleans up after runs that were
-    /// killed. Runs without a verdict about the cluster are repeated.
-    pub async fn resume(plan: &Plan) -> Result<Self, Box<dyn Error>> {
+    /// Goes on with the newest series that has this plan. Runs without a verdict about the cluster
+    /// are repeated. Call [`clean_up`] first.
+    pub fn resume(plan: &Plan) -> Result<Self, Box<dyn Error>> {
         let store = Store::find(plan)?;
-        let ledger = Ledger::read(&store.folder)?;
-        for folder in Folder::all()? {
-            // The cluster of a killed run may belong to a run of an earlier command.
-            if !folder.is_test() && folder.owner().is_ok_and(|it| it == Owner::Orphaned) {
-                say(&format!("cleaning up after run {}", folder.run()));
-                folder.remove_orphan().await?.iter().for_each(|it| say(it));
-            }
-        }
-        let mut done = ledger.done(&store.folder);
-        done.retain(|it| it.run.summary.verdict != Verdict::Broken);
+        let mut ledger = Ledger::read(&store.folder)?;
+        ledger.resumed = ledger.runs.len();
+        store.save(&ledger)?;
+        let done = ledger.done(&store.folder);
         for Done { run, .. } in &done {
             write_reports(&run.folder)?;
         }
@@ -336,6 +331,18 @@ impl Series {
         }
         Ok(())
     }
+}
+
+/// Reverts the faults of runs that were killed, and removes their machines.
+pub async fn clean_up() -> Result<(), Box<dyn Error>> {
+    for folder in Folder::all()? {
+        // The cluster of a killed run may belong to a run of an earlier command.
+        if !folder.is_test() && folder.owner().is_ok_and(|it| it == Owner::Orphaned) {
+            say(&format!("cleaning up after run {}", folder.run()));
+            folder.remove_orphan().await?.iter().for_each(|it| say(it));
+        }
+    }
+    Ok(())
 }
 
 fn say(line: &str) {

@@ -28,6 +28,9 @@ pub(super) struct Ledger {
     pub(super) seed: u64,
     /// The id of each run, with its task.
     pub(super) runs: Vec<(String, Task)>,
+    /// How many runs it had begun when it was last resumed.
+    #[serde(default)]
+    pub(super) resumed: usize,
 }
 
 impl Ledger {
@@ -46,17 +49,21 @@ impl Ledger {
         self.runs.iter().map(path).collect()
     }
 
-    /// The runs that have a verdict. The others were interrupted, killed or deleted.
+    /// The runs that count. The others were interrupted, killed or deleted, or they were broken
+    /// before the series was resumed.
     pub(super) fn done(&self, folder: &Path) -> Vec<Done> {
-        let runs = self.folders(folder).into_iter().zip(&self.runs);
-        let read = runs.filter_map(|(folder, (_, task))| {
-            Some(Done {
-                task: task.clone(),
-                run: Finished::read(&folder).ok()?,
-            })
+        let runs = self.folders(folder).into_iter().zip(&self.runs).enumerate();
+        let done = runs.filter_map(|(index, (folder, (_, task)))| {
+            let run = Finished::read(&folder).ok()?;
+            let counts = match run.summary.verdict {
+                Verdict::Passed | Verdict::Failed => true,
+                Verdict::Broken => index >= self.resumed,
+                Verdict::Interrupted => false,
+            };
+            let task = task.clone();
+            counts.then_some(Done { task, run })
         });
-        read.filter(|it| it.run.summary.verdict != Verdict::Interrupted)
-            .collect()
+        done.collect()
     }
 }
 
@@ -131,6 +138,12 @@ pub fn all() -> Vec<PathBuf> {
     folders.retain(|folder| folder.join(LEDGER).is_file());
     folders.sort();
     folders
+}
+
+/// The folders of the runs of the newest series. `--resume` would forget any that is deleted.
+pub fn newest_runs() -> Vec<PathBuf> {
+    let runs = |folder: PathBuf| Some(Ledger::read(&folder).ok()?.folders(&folder));
+    all().pop().and_then(runs).unwrap_or_default()
 }
 
 /// Deletes the series whose runs have all been deleted.

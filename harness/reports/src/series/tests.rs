@@ -121,7 +121,7 @@ fn runs_that_are_missing_or_broken_are_no_good_news() {
 }
 
 /// Writes the state folder of a host that has begun to run a part of a list.
-fn host(folder: &Path, partition: &str, logs: &[&[Event]]) {
+fn host(folder: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
     let mut ledger = Ledger {
         plan: Plan {
             partition: partition.parse().unwrap(),
@@ -129,6 +129,7 @@ fn host(folder: &Path, partition: &str, logs: &[&[Event]]) {
         },
         seed: 1,
         runs: Vec::new(),
+        resumed: 0,
     };
     for (index, events) in logs.iter().enumerate() {
         let run = folder.join(format!("runs/{index}"));
@@ -136,7 +137,7 @@ fn host(folder: &Path, partition: &str, logs: &[&[Event]]) {
         std::fs::write(run.join(EVENTS), testing::jsonl(events)).unwrap();
         ledger.runs.push((index.to_string(), Task::Listed(index)));
     }
-    let series = folder.join("series").join(&partition[..1]);
+    let series = folder.join("series").join(id);
     std::fs::create_dir_all(&series).unwrap();
     std::fs::write(series.join(store::LEDGER), json!(ledger).to_string()).unwrap();
 }
@@ -147,9 +148,9 @@ fn parts_are_merged_and_what_is_missing_is_said() {
     let root = folder.path().canonicalize().unwrap();
     let passed = testing::passed();
     let killed = &passed[..passed.len() / 2];
-    host(&root.join("a"), "1/3", &[&passed, killed]);
-    host(&root.join("b b"), "3/3", &[&testing::failed()]);
-    host(&root.join("copy"), "3/3", &[&testing::failed()]);
+    host(&root.join("a"), "1", "1/3", &[&passed, killed]);
+    host(&root.join("b b"), "2", "3/3", &[&testing::failed()]);
+    host(&root.join("copy"), "2", "3/3", &[&testing::failed()]);
     let page = merge(std::slice::from_ref(&root), &root.join("out")).unwrap();
     assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
     assert_eq!(page.rows[0].link, "../b%20b/runs/0/report.html");
@@ -160,11 +161,64 @@ fn parts_are_merged_and_what_is_missing_is_said() {
 }
 
 #[test]
+fn older_series_and_older_copies_are_not_mixed_into_the_parts() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path();
+    let passed = testing::passed();
+    host(&root.join("whole"), "1", "1/1", &[&testing::failed()]);
+    host(&root.join("yesterday"), "2", "1/2", &[&testing::failed()]);
+    host(&root.join("a"), "3", "1/2", &[&passed]);
+    host(&root.join("b"), "3", "1/2", &[&passed, &passed]);
+    host(&root.join("c"), "4", "2/2", &[&passed]);
+    let page = merge(&[root.to_owned()], root).unwrap();
+    assert_eq!(page.tally, "3 runs: 3 passed");
+    assert!(
+        page.notes[0].ends_with("Left out: 1, 2."),
+        "{:?}",
+        page.notes
+    );
+}
+
+#[test]
+fn a_broken_run_counts_until_its_series_is_resumed() {
+    let folder = tempfile::tempdir().unwrap();
+    host(
+        folder.path(),
+        "1",
+        "1/1",
+        &[&testing::broken(), &testing::failed()],
+    );
+    let series = folder.path().join("series/1");
+    let mut ledger = Ledger::read(&series).unwrap();
+    assert_eq!(ledger.done(&series).len(), 2);
+    ledger.resumed = 2;
+    assert_eq!(ledger.done(&series).len(), 1);
+}
+
+#[test]
+fn no_balancer_is_blamed_if_quorate_chooses_the_master() {
+    for (name, value) in [("api", "masters"), ("load-balancer.on", "workers")] {
+        let mut events = recorded("frozen-tcp");
+        for event in &mut events {
+            if let What::Settings { settings } = &mut event.what {
+                settings.insert(name.to_owned(), value.to_owned());
+            }
+        }
+        assert_eq!(kinds(&events), [], "{name}");
+    }
+}
+
+#[test]
 fn runs_without_a_series_are_merged_too() {
     let folder = tempfile::tempdir().unwrap();
     let root = [folder.path().to_owned()];
     assert!(merge(&root, &root[0]).is_err());
-    host(&root[0], "1/1", &[&testing::passed(), &testing::failed()]);
+    host(
+        &root[0],
+        "1",
+        "1/1",
+        &[&testing::passed(), &testing::failed()],
+    );
     std::fs::remove_dir_all(root[0].join("series")).unwrap();
     let page = merge(&root, &root[0]).unwrap();
     assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
@@ -178,6 +232,7 @@ fn the_worst_run_decides() {
             plan,
             seed: 1,
             runs: Vec::new(),
+            resumed: 0,
         };
         let done = logs.iter().map(|log| Done {
             task: Task::Listed(0),

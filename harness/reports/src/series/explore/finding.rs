@@ -40,7 +40,7 @@ impl Tried {
             run: summary.run.id.clone(),
             outcome: match summary.verdict {
                 Verdict::Passed => Outcome::Passed,
-                Verdict::Failed if !summary.faults.is_empty() => {
+                Verdict::Failed if !summary.faults.is_empty() || schedule.0.is_empty() => {
                     Outcome::Failed(promise.to_owned())
                 }
                 // A failure before the first fault says nothing about the schedule.
@@ -227,6 +227,9 @@ impl Investigation {
         let state = match self.state {
             State::Needs(_) => "The search ended while it was still repeating or shrinking it.",
             State::Rare => "That is too rare to shrink it.",
+            State::Smallest if schedule.0.is_empty() => {
+                "No fault is to blame. Fix that, or loosen the limit, and explore again."
+            }
             State::Smallest => "It did not fail with fewer or shorter faults.",
             State::Stuck => {
                 "Some smaller schedules failed rarely or in another way, or could not run."

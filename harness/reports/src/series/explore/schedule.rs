@@ -6,7 +6,7 @@ use quorate_engine::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::model::{API_PORT, Role};
+use crate::model::Role;
 
 /// The seconds between a repair and the next fault. A balancer needs four to use a master again.
 const PAUSE: u32 = 5;
@@ -14,6 +14,8 @@ const PAUSE: u32 = 5;
 pub(super) const LONG: u32 = 30;
 /// Shrinking makes no fault shorter than this many seconds.
 pub(super) const SHORT: u32 = 15;
+/// A schedule without faults lasts this many seconds, about as long as a pair.
+const IDLE: u32 = 60;
 /// The names of the machines that the faults hit.
 const NAMES: [&str; 4] = ["first", "second", "third", "fourth"];
 
@@ -55,11 +57,11 @@ pub(super) struct Hit {
     pub(super) overlaps: bool,
 }
 
-/// A sequence of one to four faults.
+/// A sequence of up to four faults. One without any shows whether a failure needs a fault at all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedule(pub(super) Vec<Hit>);
 
-/// What decides which faults a cluster claims to survive.
+/// What decides which faults a cluster claims to survive, and how they are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Shape {
     members: usize,
@@ -69,6 +71,7 @@ pub(super) struct Shape {
     /// The machines that can have the virtual address.
     holders: usize,
     has_balancers_on_masters: bool,
+    api_port: u16,
 }
 
 impl Kind {
@@ -119,7 +122,8 @@ impl Kind {
             Self::Partition => format!("partition: {{ on: {on}, from: {members} }}"),
             Self::StopEtcd => format!("stop-service: {{ service: etcd, on: {on} }}"),
             Self::BlockApiServer => {
-                format!("block: {{ on: {on}, ports: [{API_PORT}], direction: in }}")
+                let port = shape.api_port;
+                format!("block: {{ on: {on}, ports: [{port}], direction: in }}")
             }
         }
     }
@@ -194,6 +198,7 @@ impl Shape {
             has_external_etcd: topology.external_etcd(),
             holders: usize::from(has_address) * topology.address_candidates().count(),
             has_balancers_on_masters: topology.roles().balancer == Role::Master,
+            api_port: topology.api_port(),
         }
     }
 
@@ -267,7 +272,7 @@ impl Schedule {
             };
             is_possible && !earlier.overlaps
         };
-        hits.first().is_some_and(|first| !first.overlaps)
+        hits.first().is_none_or(|first| !first.overlaps)
             && (0..hits.len()).all(is_offered)
             && (1..hits.len()).all(|index| !hits[index].overlaps || can_overlap(index))
     }
@@ -284,7 +289,7 @@ impl Schedule {
                     next.aim = removed.aim;
                 }
             }
-            all.extend((!hits.is_empty()).then_some(Self(hits)));
+            all.push(Self(hits));
         }
         for index in (0..self.0.len()).filter(|index| self.0[*index].seconds > SHORT) {
             let mut hits = self.0.clone();
@@ -295,8 +300,11 @@ impl Schedule {
     }
 
     /// Whether it has the pattern of another schedule: the same machines in the same order, after
-    /// the same kind of first fault.
+    /// the same kind of first fault. What fails without any fault fails in every schedule.
     pub(super) fn resembles(&self, other: &Self) -> bool {
+        if other.0.is_empty() {
+            return true;
+        }
         self.0.windows(other.0.len()).any(|hits| {
             let kinds = [hits[0].kind, other.0[0].kind];
             let mut pairs = hits.iter().zip(&other.0).enumerate();
@@ -314,6 +322,9 @@ impl Schedule {
 
     /// A name for its scenario.
     pub fn name(&self) -> String {
+        if self.0.is_empty() {
+            return "no-fault".to_owned();
+        }
         let each = self.0.iter().map(|hit| {
             let (_, aim, _) = hit.aim.words();
             format!("{}-{aim}", hit.kind.word())
@@ -328,6 +339,9 @@ impl Schedule {
 
     /// Its steps, each as a line of YAML.
     pub(super) fn steps(&self, shape: Shape) -> Vec<String> {
+        if self.0.is_empty() {
+            return vec![format!("hold: {IDLE}s")];
+        }
         let mut steps = Vec::new();
         let mut active = Vec::new();
         for (index, hit) in self.0.iter().enumerate() {
@@ -375,6 +389,9 @@ impl Schedule {
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_empty() {
+            return write!(f, "do nothing for {IDLE} s");
+        }
         for (index, hit) in self.0.iter().enumerate() {
             let joint = match index {
                 0 => "",

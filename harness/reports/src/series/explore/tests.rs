@@ -149,6 +149,18 @@ fn a_long_schedule_shrinks_to_the_faults_that_matter() {
 }
 
 #[test]
+fn no_fault_is_blamed_for_what_fails_without_one() {
+    let exploration = exploration("stacked-3");
+    let tried = search(&exploration, 30, |_, _| fails_if(true));
+    let findings = exploration.coverage(&tried).findings;
+    let [finding] = &findings[..] else {
+        panic!("{findings:#?}");
+    };
+    assert_eq!(finding.schedule, "do nothing for 60 s");
+    load(&finding.scenario);
+}
+
+#[test]
 fn an_accident_is_reported_as_rare_and_the_search_goes_on() {
     let exploration = exploration("stacked-3");
     let tried = search(&exploration, 12, |_, run| fails_if(run == 0));
