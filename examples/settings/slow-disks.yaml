@@ -1,6 +1,6 @@
 name: slow-disks
-description: All disks of etcd are slow. A leader that waits for its disk too long is replaced.
-topology: stacked-3-readyz
+description: All disks of etcd are slow. If all masters fail the balancer's check, nobody gets an answer.
+topology: stacked-3
 steps:
-  - slow-disk: { on: masters, rate: 32KiB }
-  - hold: 20s
+  - slow-disk: { on: masters, rate: 48KiB }
+  - hold: 25s
