@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: dns-lost
 description: |
-  The master that runs the cluster's DNS loses power, and comes back. The DNS has pods on two nodes, so names resolve
+  The node that runs the cluster's DNS loses power, and comes back. The DNS has pods on two nodes, so names resolve
   again as soon as Kubernetes has noticed the loss: after about 50 seconds.
 
-  A failure means that the dead master had all pods of the DNS. Applications cannot find each other for about six
+  A failure means that the dead node had all pods of the DNS. Applications cannot find each other for about six
   minutes, until Kubernetes starts new pods elsewhere. kubeadm leaves every cluster like this. To spread the pods, run
   this once after all nodes have joined: kubectl -n kube-system rollout restart deployment coredns
 topology: stacked-3

@@ -45,6 +45,7 @@ fn a_value_is_added_to_the_users_own_kubeadm_file() {
 fn a_flag_of_the_control_plane_stays_out_of_the_document_for_kubelet() {
     let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: { kind: KubeletConfiguration, maxPods: 50 } } }";
     let scenario = load(keys, None, &[GRACE]).unwrap();
+    load(keys, None, &["kubernetes.kubeadm.shutdownGracePeriod=30s"]).unwrap();
     let mut settings = scenario.topology.kubeadm().unwrap().settings.iter();
     let grace = settings.find(|it| it.words.contains("grace-period"));
     assert_eq!(

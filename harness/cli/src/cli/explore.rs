@@ -111,7 +111,7 @@ fn base(file: Option<&Path>, load: &LoadOptions) -> Result<Scenario, Box<dyn Err
         Some(file) => plan::load(file, load)?,
         None => {
             let folder = Path::new("<shipped>");
-            // Another cluster must be as large as the topology that it replaces.
+            // `single` fits every cluster. `stacked-3` would reject smaller ones.
             let is_replaced = load.cluster.is_some() || load.topology.is_some();
             let topology = if is_replaced { "single" } else { "stacked-3" };
             let text = format!("topology: {topology}\n{DEFAULT}");

@@ -120,7 +120,7 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswe
             _ => tokio::time::sleep(INTERVAL).await,
         }
     };
-    // If this fails, the Service is deleted with its namespace.
+    // If this fails, the Service stays until its namespace is deleted.
     let _ = within(
         TIMEOUT,
         "answer",

@@ -318,17 +318,19 @@ async fn most_pods(engine: &Engine<'_>, part: Part, workload: Option<&str>) -> R
             .filter(|node| *node == machine.as_str())
             .count()
     };
+    let topology = &engine.scenario.topology;
+    let is_master = |name: &MachineName| topology.masters().any(|it| it.name == *name);
     let healthy = candidates(engine, part).filter(|name| !engine.has_fault(name));
     match healthy
         .map(|machine| (count(machine), machine))
-        .max_by_key(|(count, _)| *count)
+        .max_by_key(|(count, machine)| (*count, is_master(machine)))
     {
         Some((count @ 1.., machine)) => Ok((
             vec![machine.clone()],
             format!("it runs {count} of {} pods of {of}", nodes.len()),
         )),
         _ => {
-            let role = part.among(engine.scenario.topology.roles());
+            let role = part.among(topology.roles());
             Err(broken(format!(
                 "cannot choose `{part}`: none of the healthy {role} runs a pod of {of}"
             )))

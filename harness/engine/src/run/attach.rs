@@ -104,9 +104,11 @@ pub(super) async fn attach(testbed: &Testbed, attachment: &Attachment) -> Result
             .map_err(broken)?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         // A killed run may have left its objects.
-        reuse::clear_until_done(client, |error| span.progress(error))
-            .await
-            .map_err(broken)?;
+        reuse::clear_until_done(client, reuse::Clear::Namespace, |error| {
+            span.progress(error)
+        })
+        .await
+        .map_err(broken)?;
         // From here on, there can be something to remove from the cluster.
         testbed
             .folder
@@ -265,7 +267,10 @@ async fn restore(
                 .unwrap_or_else(|| access.kubeconfig());
             access.use_kubeconfig(&kubeconfig, &api(topology, attachment).await?)?;
             let client = access.through_balancer().await?;
-            reuse::clear_until_done(client, |error| tracing::debug!(error)).await
+            reuse::clear_until_done(client, reuse::Clear::Namespace, |error| {
+                tracing::debug!(error)
+            })
+            .await
         };
         tokio::time::timeout(LIMIT, clear)
             .await

@@ -2,12 +2,15 @@
 //!
 //! Its machines keep running between the runs.
 
+use std::fmt::Debug;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Namespace;
-use kube::api::DeleteParams;
+use futures::{StreamExt, TryStreamExt, stream};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
+use kube::api::{DeleteParams, ListParams};
 use kube::runtime::wait::{await_condition, conditions};
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
 
 use super::testbed::Testbed;
 use super::{code, workload};
@@ -20,6 +23,17 @@ use crate::problem::{Error, Problem};
 const CLEAR: Duration = Duration::from_secs(60);
 /// The pause before a failed request is repeated.
 const PAUSE: Duration = Duration::from_millis(500);
+/// How many objects are deleted at a time.
+const AT_ONCE: usize = 16;
+
+/// How much of what the observers wrote is deleted.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Clear {
+    /// Only the objects. Kubernetes takes five seconds to begin deleting a namespace.
+    Writes,
+    /// Their namespace too.
+    Namespace,
+}
 
 /// Connects to the machines, and deletes what the previous run wrote.
 pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
@@ -32,7 +46,7 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
             .await
             .map_err(broken)?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;
-        clear_until_done(client, |error| span.progress(error))
+        clear_until_done(client, Clear::Writes, |error| span.progress(error))
             .await
             .map_err(broken)
     };
@@ -42,8 +56,12 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a
 /// new leader. Gives up only if the API rejects the credentials.
-pub(super) async fn clear_until_done(client: Client, report: impl Fn(String)) -> Result<(), Error> {
-    while let Err(error) = clear(client.clone()).await {
+pub(super) async fn clear_until_done(
+    client: Client,
+    what: Clear,
+    report: impl Fn(String),
+) -> Result<(), Error> {
+    while let Err(error) = clear(client.clone(), what).await {
         if let Some(kube::Error::Api(status)) = error.downcast_ref()
             && (status.code == 401 || status.message.contains("system:anonymous"))
         {
@@ -62,15 +80,18 @@ pub(super) async fn clear_until_done(client: Client, report: impl Fn(String)) ->
     Ok(())
 }
 
-/// Deletes the namespaces of tests. Deletes the one that the observers write to as well, and waits
-/// until that is gone.
-async fn clear(client: Client) -> Result<(), Error> {
+/// Deletes the namespaces of tests, and what the observers wrote.
+async fn clear(client: Client, what: Clear) -> Result<(), Error> {
     code::clear(&client).await?;
-    let namespaces: Api<Namespace> = Api::all(client);
+    let namespaces: Api<Namespace> = Api::all(client.clone());
     let Some(namespace) = namespaces.get_opt(NAMESPACE).await? else {
         return Ok(());
     };
     if namespace.metadata.deletion_timestamp.is_none() {
+        if what == Clear::Writes {
+            delete_all::<ConfigMap>(Api::namespaced(client.clone(), NAMESPACE)).await?;
+            return Ok(delete_all::<Secret>(Api::namespaced(client, NAMESPACE)).await?);
+        }
         namespaces
             .delete(NAMESPACE, &DeleteParams::default())
             .await?;
@@ -78,4 +99,20 @@ async fn clear(client: Client) -> Result<(), Error> {
     let uid = namespace.uid().unwrap_or_default();
     await_condition(namespaces, NAMESPACE, conditions::is_deleted(&uid)).await?;
     Ok(())
+}
+
+/// Deletes several objects at a time. `delete_collection` would delete one after the other.
+async fn delete_all<K>(api: Api<K>) -> Result<(), kube::Error>
+where
+    K: Resource + Clone + DeserializeOwned + Debug,
+{
+    let all = api.list_metadata(&ListParams::default()).await?;
+    let delete = async |name: String| api.delete(&name, &DeleteParams::default()).await.map(drop);
+    let names: Vec<String> = all
+        .items
+        .into_iter()
+        .filter_map(|it| it.metadata.name)
+        .collect();
+    let names = stream::iter(names).map(Ok);
+    names.try_for_each_concurrent(AT_ONCE, &delete).await
 }

@@ -129,7 +129,12 @@ fn child<'a>(
 fn takes_key(kubeadm: &Node, key: &str) -> bool {
     match kubeadm.value {
         Value::Null => true,
-        Value::Map(_) => kubeadm.get("kind").is_none() || kubeadm.get(key).is_some(),
+        Value::Map(_) => {
+            let kind = kubeadm.get("kind").and_then(Node::scalar);
+            let is_about_control_plane =
+                ["apiServer", "controllerManager", "scheduler", "etcd"].contains(&key);
+            !is_about_control_plane || kind.is_none_or(|it| it == "ClusterConfiguration")
+        }
         Value::Scalar(_) | Value::List(_) => false,
     }
 }

@@ -1,7 +1,7 @@
 //! One page for what several hosts or commands have left in their folders.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
@@ -44,10 +44,16 @@ pub fn merge(folders: &[PathBuf], base: &Path) -> Result<Page, Box<dyn Error>> {
     }
     let mut notes = Vec::new();
     keep_latest_copies(&mut ledgers);
-    let is_split = ledgers.iter().any(|(_, it)| it.plan.partition.of > 1);
+    let is_split = ledgers.last().is_some_and(|it| it.1.plan.partition.of > 1);
     if is_split {
-        notes.extend(keep_latest_parts(&mut ledgers));
-        loose.clear();
+        let mut others = keep_latest_parts(&mut ledgers);
+        others.extend(loose.drain(..).map(|run| id(&run)));
+        if !others.is_empty() {
+            notes.push(format!(
+                "This page has the newest series of each part. Left out: {}.",
+                others.join(", ")
+            ));
+        }
     }
     let mut parts = Vec::new();
     for (folder, ledger) in ledgers {
@@ -85,7 +91,7 @@ pub fn merge(folders: &[PathBuf], base: &Path) -> Result<Page, Box<dyn Error>> {
     Ok(page)
 }
 
-/// The id of a series. It begins with the time of its start.
+/// The id of a series or a run. It begins with the time of its start.
 fn id(folder: &Path) -> String {
     folder.file_name().unwrap_or_default().display().to_string()
 }
@@ -96,25 +102,18 @@ fn keep_latest_copies(ledgers: &mut Vec<(PathBuf, Ledger)>) {
     ledgers.dedup_by_key(|(folder, _)| id(folder));
 }
 
-/// Keeps the newest series for each part of the newest split: state folders also hold those of
-/// earlier days. Returns a note about the others.
-fn keep_latest_parts(ledgers: &mut Vec<(PathBuf, Ledger)>) -> Option<String> {
-    let partitions = ledgers.iter().map(|(_, it)| it.plan.partition);
-    let of = partitions.map(|it| it.of).rfind(|of| *of > 1)?;
-    let mut latest = BTreeMap::new();
-    for (folder, ledger) in ledgers.iter().filter(|it| it.1.plan.partition.of == of) {
-        latest.insert(ledger.plan.partition.part, id(folder));
-    }
-    let others = ledgers.extract_if(.., |(folder, _)| {
-        !latest.values().any(|it| *it == id(folder))
+/// Keeps the series that are split like the newest one, unless their part was run again later.
+/// Returns the ids of the others: state folders also hold those of earlier days.
+fn keep_latest_parts(ledgers: &mut Vec<(PathBuf, Ledger)>) -> Vec<String> {
+    let plans: Vec<Plan> = ledgers.iter().map(|it| it.1.plan.clone()).collect();
+    let mut later = plans.iter();
+    let others = ledgers.extract_if(.., |(_, Ledger { plan, .. })| {
+        later.next();
+        let repeats = |it: &Plan| it.partition == plan.partition && it.options == plan.options;
+        let is_split_otherwise = |it: &Plan| it.partition.of != plan.partition.of;
+        later.clone().any(repeats) || plans.last().is_some_and(is_split_otherwise)
     });
-    let others: Vec<String> = others.map(|(folder, _)| id(&folder)).collect();
-    (!others.is_empty()).then(|| {
-        format!(
-            "This page has the newest series of each part. Left out: {}.",
-            others.join(", ")
-        )
-    })
+    others.map(|(folder, _)| id(&folder)).collect()
 }
 
 fn search(folder: &Path, depth: usize, found: &mut BTreeSet<PathBuf>) {

@@ -180,6 +180,16 @@ fn older_series_and_older_copies_are_not_mixed_into_the_parts() {
 }
 
 #[test]
+fn an_old_split_series_hides_no_newer_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path();
+    host(&root.join("old"), "1", "1/2", &[&testing::passed()]);
+    host(&root.join("new"), "2", "1/1", &[&testing::failed()]);
+    let page = merge(&[root.to_owned()], root).unwrap();
+    assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
+}
+
+#[test]
 fn a_broken_run_counts_until_its_series_is_resumed() {
     let folder = tempfile::tempdir().unwrap();
     host(

@@ -308,7 +308,7 @@ impl<'a> Incident<'a> {
         let failed = || between(requests, noticed, self.until).filter(|it| !it.ok);
         let elsewhere = failed().filter(|it| it.server.as_ref().is_some_and(|it| it != master));
         let has_lasted = failed().any(|it| it.done >= self.until - 5.0);
-        // With these settings, Quorate itself sends each request to one of the masters.
+        // With `api: masters`, or balancers on the workers, Quorate itself chooses a master.
         let mut settings = ["api", "load-balancer.on"].into_iter();
         let has_balancer = !settings.any(|it| self.summary.settings.contains_key(it));
         let is_shown = has_balancer

@@ -183,6 +183,11 @@ impl Investigation {
         }
     }
 
+    /// Whether the cluster fails without any fault.
+    pub(super) fn needs_no_fault(&self) -> bool {
+        self.smallest().0.is_empty()
+    }
+
     fn covers(&self, schedule: &Schedule, promise: &str) -> bool {
         let is_own = self.trail.contains(schedule) || self.next() == Some(schedule);
         let is_similar = self.state != State::Rare && schedule.resembles(self.smallest());
@@ -204,6 +209,13 @@ impl Investigation {
             let tally = Tally::of(&smaller, tried);
             match tally.reproduces(&self.promise, tries) {
                 None => return State::Needs(smaller),
+                // A rare failure without faults does not explain a frequent one with them.
+                Some(true)
+                    if smaller.0.is_empty()
+                        && 2 * tally.failures(&self.promise).len() <= tally.runs =>
+                {
+                    state = State::Stuck;
+                }
                 Some(true) => {
                     self.trail.push(smaller);
                     return self.shrink(tried, allows);
@@ -227,8 +239,8 @@ impl Investigation {
         let state = match self.state {
             State::Needs(_) => "The search ended while it was still repeating or shrinking it.",
             State::Rare => "That is too rare to shrink it.",
-            State::Smallest if schedule.0.is_empty() => {
-                "No fault is to blame. Fix that, or loosen the limit, and explore again."
+            State::Smallest if self.needs_no_fault() => {
+                "No fault is to blame, so the search has ended. Repair the cluster, or loosen the limit."
             }
             State::Smallest => "It did not fail with fewer or shorter faults.",
             State::Stuck => {

@@ -177,8 +177,12 @@ impl Exploration {
         {
             return None;
         }
-        let mut investigations = Investigation::all(tried, &|it| self.allows(it)).into_iter();
+        let investigations = Investigation::all(tried, &|it| self.allows(it));
+        if investigations.iter().any(Investigation::needs_no_fault) {
+            return None;
+        }
         investigations
+            .iter()
             .find_map(|it| it.next().cloned())
             .or_else(|| {
                 self.candidates(seed, is_mine)

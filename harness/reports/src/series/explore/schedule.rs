@@ -6,7 +6,7 @@ use quorate_engine::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::model::Role;
+use crate::model::{Keeper, Role, Service};
 
 /// The seconds between a repair and the next fault. A balancer needs four to use a master again.
 const PAUSE: u32 = 5;
@@ -16,6 +16,10 @@ pub(super) const LONG: u32 = 30;
 pub(super) const SHORT: u32 = 15;
 /// A schedule without faults lasts this many seconds, about as long as a pair.
 const IDLE: u32 = 60;
+/// The commands of [`Kind::FreezeEtcd`], as keys of a `fault`.
+const FREEZE_ETCD: &str = "inject: 'kill -STOP $(static_pod_pid etcd)', \
+    verify: 'grep --quiet stopped /proc/$(static_pod_pid etcd)/status', \
+    revert: 'kill -CONT $(static_pod_pid etcd)'";
 /// The names of the machines that the faults hit.
 const NAMES: [&str; 4] = ["first", "second", "third", "fourth"];
 
@@ -28,7 +32,9 @@ pub(super) enum Kind {
     Isolate,
     /// Cuts a member off from the other members only.
     Partition,
-    StopEtcd,
+    /// If etcd were stopped, kubelet could take minutes to start it again: see finding 7 in
+    /// `docs/explanation/findings.md`.
+    FreezeEtcd,
     /// Stopping the API server would take half a minute, and starting it as long.
     BlockApiServer,
 }
@@ -68,6 +74,7 @@ pub(super) struct Shape {
     masters: usize,
     workers: usize,
     has_external_etcd: bool,
+    is_etcd_in_pods: bool,
     /// The machines that can have the virtual address.
     holders: usize,
     has_balancers_on_masters: bool,
@@ -80,7 +87,7 @@ impl Kind {
         Self::Pause,
         Self::Isolate,
         Self::Partition,
-        Self::StopEtcd,
+        Self::FreezeEtcd,
         Self::BlockApiServer,
     ];
 
@@ -94,7 +101,7 @@ impl Kind {
             Self::Pause => "pause",
             Self::Isolate => "isolate",
             Self::Partition => "partition",
-            Self::StopEtcd => "stop-etcd",
+            Self::FreezeEtcd => "freeze-etcd",
             Self::BlockApiServer => "block-api",
         }
     }
@@ -106,7 +113,7 @@ impl Kind {
             Self::Pause => format!("freeze {machine}"),
             Self::Isolate => format!("unplug {machine}"),
             Self::Partition => format!("cut {machine} off from the other members"),
-            Self::StopEtcd => format!("stop etcd on {machine}"),
+            Self::FreezeEtcd => format!("freeze only the etcd process of {machine}"),
             Self::BlockApiServer => format!("block the API port of {machine}"),
         }
     }
@@ -120,7 +127,7 @@ impl Kind {
         match self {
             Self::Kill | Self::Pause | Self::Isolate => format!("{}: {on}", self.word()),
             Self::Partition => format!("partition: {{ on: {on}, from: {members} }}"),
-            Self::StopEtcd => format!("stop-service: {{ service: etcd, on: {on} }}"),
+            Self::FreezeEtcd => format!("fault: {{ name: frozen-etcd, on: {on}, {FREEZE_ETCD} }}"),
             Self::BlockApiServer => {
                 let port = shape.api_port;
                 format!("block: {{ on: {on}, ports: [{port}], direction: in }}")
@@ -132,8 +139,9 @@ impl Kind {
         match self {
             Self::Kill => format!("start: {on}"),
             Self::Pause => format!("resume: {on}"),
-            Self::Isolate | Self::Partition | Self::BlockApiServer => format!("restore: {on}"),
-            Self::StopEtcd => format!("start-service: {{ service: etcd, on: {on} }}"),
+            Self::Isolate | Self::Partition | Self::FreezeEtcd | Self::BlockApiServer => {
+                format!("restore: {on}")
+            }
         }
     }
 }
@@ -196,6 +204,7 @@ impl Shape {
             masters: topology.masters().count(),
             workers: topology.of_role(Role::Worker).count(),
             has_external_etcd: topology.external_etcd(),
+            is_etcd_in_pods: topology.layout.keeper(Service::Etcd) == Keeper::StaticPod,
             holders: usize::from(has_address) * topology.address_candidates().count(),
             has_balancers_on_masters: topology.roles().balancer == Role::Master,
             api_port: topology.api_port(),
@@ -215,6 +224,7 @@ impl Shape {
     /// Whether a fault is worth aiming there. Others would repeat what one of these does.
     fn offers(self, kind: Kind, aim: Aim) -> bool {
         match aim {
+            _ if kind == Kind::FreezeEtcd && !self.is_etcd_in_pods => false,
             Aim::EtcdLeader | Aim::EtcdFollower => kind != Kind::BlockApiServer,
             Aim::ControllerManagerLeader => matches!(kind, Kind::Kill | Kind::BlockApiServer),
             Aim::VipHolder => self.holders > 1 && matches!(kind, Kind::Kill | Kind::Isolate),
@@ -262,8 +272,10 @@ impl Schedule {
             let aim = hits[self.chooser(index - 1)].aim;
             let is_possible = if later.aim == Aim::Same {
                 match later.kind {
-                    Kind::StopEtcd => earlier.kind.cuts_network(),
-                    _ => earlier.kind == Kind::StopEtcd,
+                    Kind::FreezeEtcd => earlier.kind.cuts_network(),
+                    // That would end the frozen process.
+                    Kind::Kill => false,
+                    _ => earlier.kind == Kind::FreezeEtcd,
                 }
             } else {
                 let may_meet =
@@ -372,7 +384,7 @@ impl Schedule {
             let chooser = self.chooser(*index);
             let name = NAMES[chooser];
             reverts.push(kind.revert(name));
-            if matches!(kind, Kind::Kill | Kind::StopEtcd) {
+            if kind == Kind::Kill {
                 let check = match shape.role(self.0[chooser].aim) {
                     Role::Master => format!("api: reachable, on: {name}"),
                     Role::Etcd => "etcd: healthy".to_owned(),
@@ -382,6 +394,8 @@ impl Schedule {
                 waits.push(format!("expect: {{ {check}, within: 5m }}"));
             }
         }
+        // One `restore` reverts all faults of its machine.
+        reverts.dedup();
         waits.dedup();
         [reverts, waits].concat()
     }

@@ -157,7 +157,14 @@ fn no_fault_is_blamed_for_what_fails_without_one() {
         panic!("{findings:#?}");
     };
     assert_eq!(finding.schedule, "do nothing for 60 s");
+    assert!(tried.len() < 30, "the search went on");
     load(&finding.scenario);
+
+    let is_rare = |run: usize| run % 4 == 0;
+    let tried = search(&exploration, 30, |it, run| {
+        fails_if(!it.0.is_empty() || is_rare(run))
+    });
+    assert_eq!(exploration.coverage(&tried).findings[0].faults, 1);
 }
 
 #[test]
