@@ -105,7 +105,7 @@ pub(super) async fn attach(testbed: &Testbed, attachment: &Attachment) -> Result
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         // A killed run may have left its objects.
         reuse::clear_until_done(client, reuse::Clear::Namespace, |error| {
-            span.progress(error)
+            span.progress(error);
         })
         .await
         .map_err(broken)?;
@@ -268,7 +268,7 @@ async fn restore(
             access.use_kubeconfig(&kubeconfig, &api(topology, attachment).await?)?;
             let client = access.through_balancer().await?;
             reuse::clear_until_done(client, reuse::Clear::Namespace, |error| {
-                tracing::debug!(error)
+                tracing::debug!(error);
             })
             .await
         };

@@ -160,7 +160,7 @@ fn no_fault_is_blamed_for_what_fails_without_one() {
     assert!(tried.len() < 30, "the search went on");
     load(&finding.scenario);
 
-    let is_rare = |run: usize| run % 4 == 0;
+    let is_rare = |run: usize| run.is_multiple_of(4);
     let tried = search(&exploration, 30, |it, run| {
         fails_if(!it.0.is_empty() || is_rare(run))
     });
