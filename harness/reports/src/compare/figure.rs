@@ -109,8 +109,8 @@ const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
 const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
 
 /// The figures of a run, to compare it with runs of another length. Instead of their share, they
-/// have the number of failed requests: a run that ends sooner has fewer that succeed. They also have
-/// the requests that failed at each application, and the writes that it lost.
+/// have the number of failed requests: a run that ends sooner has fewer that succeed. They also
+/// have the requests that failed at each application, and the writes that it lost.
 pub(crate) fn whatever_the_length(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     let mut figures = of(summary);
     let failed = Rule::higher_is_worse(Unit::Times, 25.0, 4.0);
