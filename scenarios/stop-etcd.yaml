@@ -10,6 +10,9 @@ always:
   - api: { outage-below: 15s }
   - writes: { none-lost: true }
   - containers: { none-crashed: true }
+    except:
+      - { during: local-fault, plus: 2m }                          # such as an API server that has lost its etcd
+      - { containers: [kube-controller-manager, kube-scheduler] }  # they exit when they cannot renew their lease
 steps:
   - expect: { nodes: ready, within: 5m }
   - expect: { etcd: healthy, within: 1m }

@@ -329,6 +329,22 @@ impl From<Check> for Invariant {
     }
 }
 
+/// The clients or the time that a limit leaves out. In a scenario file, this is `except`.
+///
+/// ```
+/// # use quorate_engine::written as quorate;
+/// use std::time::Duration;
+///
+/// use quorate::{Except, Invariant};
+///
+/// let pauses = Invariant::write_pause_below(Duration::from_secs(30))
+///     .of("db")
+///     .except(Except::cut_off().plus(Duration::from_secs(60)));
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use]
+pub struct Except(pub(crate) Json);
+
 /// Requests that Quorate sends all the time, so that an invariant can limit their outages and
 /// errors. See [`Invariant`] for an example.
 #[derive(Debug, Clone, PartialEq, Eq)]

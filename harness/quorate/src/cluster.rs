@@ -163,8 +163,8 @@ impl Cluster {
 
     /// Confirms that a check stays true for some time. In a scenario file, this is `hold`.
     ///
-    /// Quorate first waits up to 25 seconds for the check to become true. Only then does the time
-    /// start, and only then do concurrent faults begin.
+    /// The first answer must be true already: to wait, call [`expect`](Self::expect) first. The
+    /// time starts with that answer, and so do concurrent faults.
     ///
     /// # Errors
     /// [`Verdict::Failed`] if the check is false during the time. [`Verdict::Broken`] if Quorate

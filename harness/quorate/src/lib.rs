@@ -76,7 +76,7 @@ pub use cluster::{Cluster, Injected};
 pub use error::{Error, Result};
 pub use quorate_engine::client::{Client, Endpoint, Outcome, ReadError};
 pub use quorate_engine::written::{
-    Check, Clients, Fault, Invariant, Load, Peers, Procedure, Slowdown, Target, Traffic,
+    Check, Clients, Except, Fault, Invariant, Load, Peers, Procedure, Slowdown, Target, Traffic,
 };
 pub use quorate_model::event::Verdict;
 pub use quorate_model::model::{Certificate, Service};

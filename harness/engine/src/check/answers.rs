@@ -58,7 +58,6 @@ impl Definition for Answers {
     fn spec(&self) -> CheckSpec<'_> {
         CheckSpec {
             app: Some(&self.0),
-            may_come_later: true,
             ..CheckSpec::new(format!("an answer from {}", self.0))
         }
     }

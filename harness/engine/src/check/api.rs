@@ -234,12 +234,14 @@ fn requests(history: &History, since: f64) -> Option<String> {
     let failed = sent_since(history, since)
         .filter(|request| !request.ok)
         .count();
-    let failing = by_server(history, since, false).into_keys().flatten();
+    let failing = by_server(sent_since(history, since), false)
+        .into_keys()
+        .flatten();
     let unready: String = failing
         .filter_map(|name| unready(name, history))
         .map(|it| format!("; {it}"))
         .collect();
-    let answered: Vec<_> = by_server(history, since, true)
+    let answered: Vec<_> = by_server(sent_since(history, since), true)
         .into_keys()
         .flatten()
         .collect();
@@ -248,15 +250,15 @@ fn requests(history: &History, since: f64) -> Option<String> {
     } else {
         format!("; {} answered the others", answered.join(", "))
     };
-    let at = failures(history, since).map_or(String::new(), |at| format!(" ({at})"));
+    let at = failures(sent_since(history, since)).map_or(String::new(), |at| format!(" ({at})"));
     Some(format!(
         "{failed} of {all} requests since {since:.1} s failed{at}{by}{unready}"
     ))
 }
 
 /// The number of failed requests by server, for example `2 at master3, 1 reached no server`.
-pub(super) fn failures(history: &History, since: f64) -> Option<String> {
-    let said = by_server(history, since, false)
+pub(super) fn failures<'a>(requests: impl Iterator<Item = &'a Request>) -> Option<String> {
+    let said = by_server(requests, false)
         .into_iter()
         .map(|(server, count)| match server {
             Some(server) => format!("{count} at {server}"),
@@ -266,9 +268,12 @@ pub(super) fn failures(history: &History, since: f64) -> Option<String> {
     (!said.is_empty()).then(|| said.join(", "))
 }
 
-fn by_server(history: &History, since: f64, ok: bool) -> BTreeMap<Option<&str>, usize> {
+fn by_server<'a>(
+    requests: impl Iterator<Item = &'a Request>,
+    ok: bool,
+) -> BTreeMap<Option<&'a str>, usize> {
     let mut by = BTreeMap::new();
-    for request in sent_since(history, since).filter(|request| request.ok == ok) {
+    for request in requests.filter(|request| request.ok == ok) {
         *by.entry(request.server.as_deref()).or_default() += 1;
     }
     by
@@ -282,7 +287,7 @@ fn balanced(
     since: f64,
 ) -> Result<Judgement, Doubt> {
     let (_, mut sent) = evidence::requests(REQUEST, &history.requests, history, since)?;
-    let answers = by_server(history, since, true);
+    let answers = by_server(sent_since(history, since), true);
     let silent = names
         .iter()
         .filter(|name| !answers.contains_key(&Some(**name)));

@@ -1,20 +1,11 @@
-//! What is particular to the clients of applications: the key `of`, and the times in which a
-//! fault keeps one of them from writing.
-
-use std::time::Duration;
+//! The key `of`, which makes a check or a limit one about the clients of an application.
 
 use serde_json::json;
 
-use crate::history::{History, Outage, between};
-use crate::model::App;
-use crate::process::slowness;
 use crate::syntax::table::Field;
 use crate::syntax::target::ClientsInScope;
 use crate::syntax::{Node, Problems, Scope, did_you_mean, name, quoted, text};
 use crate::written;
-
-/// How long a node may need after a fault until its clients reach Services again.
-const RECOVERY: Duration = Duration::from_secs(90);
 
 pub(super) const OF: Field = Field::optional(
     "of: db",
@@ -43,78 +34,6 @@ pub(super) fn decode_of<'a>(
     Some((name.to_owned(), clients))
 }
 
-fn node(client: &App) -> &str {
-    match client {
-        App::Client(_, Some(node)) => node.as_str(),
-        _ => "",
-    }
-}
-
-/// Whether this is a client whose node is off or cut off now.
-pub(super) fn is_cut_off(client: &App, history: &History) -> bool {
-    history.is_cut_off(node(client))
-}
-
-/// Whether this is a client whose node is off now.
-pub(super) fn is_off(client: &App, history: &History) -> bool {
-    history
-        .active_faults(node(client))
-        .any(|it| it.verb.halts())
-}
-
-/// The times in which the node of a client was off or cut off, as (start, end). Each lasts until
-/// the client has written again, or should have.
-pub(super) fn absences(client: &App, history: &History) -> Vec<(f64, f64)> {
-    let faults = history.faults.iter();
-    let faults = faults.filter(|fault| fault.machine == node(client) && history.cuts_off(fault));
-    let absences = faults.map(|fault| {
-        let Some(restored) = fault.restored.or(fault.over) else {
-            return (fault.begun, f64::INFINITY);
-        };
-        let due = restored + (RECOVERY * slowness()).as_secs_f64();
-        let back = between(history.app(client), restored, due).find(|it| it.ok);
-        (fault.begun, back.map_or(due, |it| it.done))
-    });
-    absences.collect()
-}
-
-/// The absences of a client, without the times in which all clients were absent. Otherwise a limit
-/// on pauses could hold without anybody writing.
-pub(super) fn excused(client: &App, history: &History) -> Vec<(f64, f64)> {
-    let App::Client(application, _) = client else {
-        return Vec::new();
-    };
-    let always = vec![(0.0, f64::INFINITY)];
-    let all_absent = history
-        .clients(application)
-        .fold(always.clone(), |times, other| {
-            without(times, &without(always.clone(), &absences(other, history)))
-        });
-    without(absences(client, history), &all_absent)
-}
-
-/// The parts of an outage that are outside of the excused times.
-pub(super) fn unexcused(outage: Outage, excused: &[(f64, f64)]) -> Vec<Outage> {
-    let parts = without(vec![(outage.start, outage.end)], excused).into_iter();
-    parts
-        .map(|(start, end)| Outage {
-            start,
-            end,
-            ..outage
-        })
-        .collect()
-}
-
-/// The parts of some times that are in none of the others.
-fn without(mut times: Vec<(f64, f64)>, others: &[(f64, f64)]) -> Vec<(f64, f64)> {
-    for (from, to) in others {
-        let split = |(start, end): (f64, f64)| [(start, end.min(*from)), (start.max(*to), end)];
-        times = times.into_iter().flat_map(split).collect();
-        times.retain(|(start, end)| start < end);
-    }
-    times
-}
-
 impl written::Check {
     /// Makes a check of writes, such as [`Self::writes_acknowledged`], one of the writes to an
     /// application that has clients.
@@ -123,6 +42,16 @@ impl written::Check {
     pub fn of(self, application: &str) -> Self {
         Self(written::merged(self.0, json!({ "of": application })))
     }
+
+    /// Like [`of`](Self::of), but only the clients on these nodes count.
+    ///
+    /// YAML: `{ writes: acknowledged, of: db, on: worker1 }`
+    pub fn of_clients_on(self, application: &str, nodes: impl Into<written::Target>) -> Self {
+        Self(written::merged(
+            self.of(application).0,
+            json!({ "on": nodes.into() }),
+        ))
+    }
 }
 
 impl written::Invariant {
@@ -130,8 +59,13 @@ impl written::Invariant {
     /// application that has clients.
     ///
     /// YAML: `writes: { of: db, none-lost: true }`
-    pub fn of(self, application: &str) -> Self {
-        Self(written::with_parameter(self.0, "of", application))
+    pub fn of(mut self, application: &str) -> Self {
+        // The decoder refuses any other invariant with this key.
+        match self.0.get_mut("writes").filter(|it| it.is_object()) {
+            Some(limits) => limits["of"] = json!(application),
+            None => self.0["of"] = json!(application),
+        }
+        self
     }
 
     /// The application has stored no write that it has refused.
@@ -167,6 +101,7 @@ mod tests {
 
         let values = [
             Either::Check(Check::writes_acknowledged().of("db")),
+            Either::Check(Check::writes_acknowledged().of_clients_on("db", "worker1")),
             Either::Invariant(Invariant::no_write_lost().of("db")),
             Either::Invariant(Invariant::refused_writes_absent("db")),
         ];

@@ -64,7 +64,6 @@ impl Definition for Succeeds {
             on: self.on.as_ref(),
             roles: &Role::ALL,
             is_tested: true,
-            may_come_later: true,
             ..CheckSpec::new(format!("{} succeeding{place}", name(&self.command)))
         }
     }

@@ -1,36 +1,72 @@
-//! Whether containers have crashed on machines that no fault had hit.
+//! Which containers have crashed.
 
+use super::except::Exception;
 use super::invariant::Violation;
-use crate::history::History;
-use crate::model::Service;
+use crate::event::Window;
+use crate::history::{ContainerExit, History};
+use crate::model::Topology;
 
-/// Kubernetes rounds the end of a container down to this many seconds.
+/// Kubernetes rounds the times of a container down to this many seconds.
 const ROUNDING: f64 = 1.0;
-/// By this many seconds, a container can seem to have ended before the fault that killed it.
-const SLACK: f64 = 2.0;
-/// These exit on purpose when they cannot renew their lease.
-const STEP_DOWN: [Service; 2] = [Service::KubeControllerManager, Service::KubeScheduler];
 
-/// The first crash since `since`, on a machine that no fault had hit by then.
-pub(super) fn crashed(history: &History, since: f64) -> Option<Violation> {
-    let (at, exit) = history.exits.iter().find(|(at, exit)| {
-        let mut faults = history.faults.iter();
-        let was_hit = faults.any(|it| it.machine == exit.node && it.begun <= at + SLACK);
-        let steps_down = exit.pod.starts_with("kube-system/")
-            && STEP_DOWN.iter().any(|it| it.as_str() == exit.container);
-        at + ROUNDING > since && !was_hit && !steps_down
-    })?;
-    Some(Violation {
-        message: format!("{exit}, although no fault had hit that machine"),
-        began: Some(*at),
+/// The crashes that no exception leaves out, in the order in which they were reported.
+pub(super) fn crashes(
+    except: &[Exception],
+    topology: &Topology,
+    history: &History,
+    window: Window,
+) -> Vec<Violation> {
+    history
+        .exits
+        .iter()
+        .filter(|it| it.ended + ROUNDING > window.from && it.ended <= window.to)
+        .filter(|it| !has_ended_with_machine(it, history))
+        .filter(|it| {
+            !except
+                .iter()
+                .any(|exception| leaves_out(exception, it, topology, history))
+        })
+        .map(|it| Violation {
+            message: it.exit.to_string(),
+            began: Some(it.ended),
+        })
+        .collect()
+}
+
+/// Whether the container ran when its machine went off. A paused machine keeps its containers.
+fn has_ended_with_machine(container: &ContainerExit, history: &History) -> bool {
+    let started = container.started.unwrap_or(container.ended);
+    history.injected().any(|fault| {
+        fault.machine == container.exit.node
+            && fault.verb.powers_off()
+            && started <= fault.confirmed
+            && fault.begun < container.ended + ROUNDING
     })
+}
+
+fn leaves_out(
+    exception: &Exception,
+    ContainerExit { exit, ended, .. }: &ContainerExit,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    let is_named =
+        exception.containers.is_empty() || exception.containers.contains(&exit.container);
+    is_named
+        && exception
+            .periods(Some(&exit.node), None, topology, history)
+            .overlaps(*ended, ended + ROUNDING)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use jiff::{SignedDuration, Timestamp};
 
     use super::*;
+    use crate::check::except::During;
+    use crate::check::tests::story::topology;
     use crate::event::{Event, Exit, What};
     use crate::model::Verb;
 
@@ -38,51 +74,72 @@ mod tests {
         Timestamp::UNIX_EPOCH + SignedDuration::from_secs(1000 + at)
     }
 
-    /// The steps begin at 10.5 s, and master1 is isolated at 20 s. The exit is reported at 60 s.
-    fn counts(container: &str, node: &str, ended: i64) -> bool {
+    /// Whether the end of a scheduler on master1 counts. The steps begin at 10.5 s, and the fault
+    /// hits master1 from 20 s to 21 s.
+    fn counts(verb: Verb, ran: std::ops::Range<i64>, except: &[Exception]) -> bool {
         let fault = What::Fault {
             step: Some(0),
-            verb: Verb::Isolate,
+            verb,
             machine: "master1".to_owned(),
             begun: wall(20),
             reverted: Vec::new(),
             proof: String::new(),
         };
         let exit = What::Exit(Exit {
-            pod: format!("kube-system/{container}-{node}"),
-            container: container.to_owned(),
-            node: node.to_owned(),
+            pod: "kube-system/kube-scheduler-master1".to_owned(),
+            container: "kube-scheduler".to_owned(),
+            node: "master1".to_owned(),
             code: 2,
-            ended: wall(ended),
+            started: Some(wall(ran.start)),
+            ended: wall(ran.end),
         });
-        let events = [(20, fault), (60, exit)].map(|(at, what)| Event {
+        let events = [(21, fault), (60, exit)].map(|(at, what)| Event {
             at: at as f64,
             wall: wall(at),
             what,
         });
-        crashed(&History::of(&events), 10.5).is_some()
+        let window = Window {
+            from: 10.5,
+            steps_ended: 60.0,
+            to: 60.0,
+        };
+        !crashes(except, &topology(), &History::of(&events), window).is_empty()
     }
 
     #[test]
-    fn a_crash_counts_unless_its_machine_was_hit_before() {
-        assert!(counts("etcd", "master2", 30));
-        assert!(counts("etcd", "master1", 15));
-        assert!(!counts("etcd", "master1", 30));
+    fn a_crash_counts_from_the_second_in_which_the_steps_began() {
+        assert!(!counts(Verb::Isolate, 0..9, &[]));
+        assert!(counts(Verb::Isolate, 0..10, &[]));
+        assert!(counts(Verb::Isolate, 0..30, &[]));
     }
 
     #[test]
-    fn a_crash_before_the_steps_does_not_count() {
-        assert!(!counts("etcd", "master2", 5));
-        assert!(!counts("etcd", "master2", -500));
+    fn only_a_container_that_ran_when_the_power_went_off_has_not_crashed() {
+        assert!(!counts(Verb::Crash, 0..30, &[]));
+        assert!(counts(Verb::Crash, 0..15, &[]));
+        assert!(counts(Verb::Crash, 25..30, &[]));
+        assert!(counts(Verb::Pause, 0..30, &[]));
     }
 
     #[test]
-    fn a_crash_in_the_second_in_which_the_steps_began_counts() {
-        assert!(counts("etcd", "master2", 10));
-    }
-
-    #[test]
-    fn a_leader_may_step_down() {
-        assert!(!counts("kube-scheduler", "master2", 30));
+    fn an_exception_leaves_out_only_its_containers_and_its_time() {
+        for (container, ended, expected) in [
+            ("kube-scheduler", 25, false),
+            ("kube-scheduler", 27, true),
+            ("etcd", 25, true),
+        ] {
+            let except = Exception {
+                on: Vec::new(),
+                containers: vec![container.to_owned()],
+                during: Some(During::LocalFault),
+                plus: Duration::from_secs(5),
+            };
+            let verb = Verb::KillProcess { name: "a".into() };
+            assert_eq!(
+                counts(verb, 0..ended, &[except]),
+                expected,
+                "{container} {ended}"
+            );
+        }
     }
 }

@@ -77,8 +77,6 @@ pub(crate) struct CheckSpec<'a> {
     pub(crate) is_tested: bool,
     /// The application whose client it relies on.
     pub(crate) app: Option<&'a App>,
-    /// Whether it is about something of the user's, which a step may bring up.
-    pub(crate) may_come_later: bool,
 }
 
 impl CheckSpec<'_> {
@@ -120,7 +118,10 @@ pub(super) fn latest_test(check: &str, history: &History, since: f64) -> Result<
         history,
         since,
     )
-    .map(|test| test.judgement.clone())
+    .map(|test| match test.judgement.clone() {
+        Judgement::Unknown(doubt) => doubt.since(test.last_evidence).into(),
+        answer => answer,
+    })
 }
 
 /// What to do with an invariant that makes sense only after something has happened.

@@ -137,7 +137,7 @@ enum MemberState<'a> {
 
 fn member<'a>(name: &str, history: &'a History, since: f64) -> MemberState<'a> {
     let what = format!("the etcd member on {name}");
-    let status: &Etcd = match evidence::latest(
+    let status = match evidence::latest(
         &what,
         history.etcd.get(name),
         evidence::ANSWER,
@@ -153,10 +153,10 @@ fn member<'a>(name: &str, history: &'a History, since: f64) -> MemberState<'a> {
         (Some(_), Some(state)) => MemberState::Down(format!("its machine is {state}")),
         (Some(Silence::Down), None) => MemberState::Down(error.to_owned()),
         (Some(Silence::Mute), None) => MemberState::Mute(error),
-        (Some(Silence::Unreached), None) => MemberState::Unknown(Doubt::new(
-            Obstacle::Quorate,
-            format!("cannot reach {what}: {error}"),
-        )),
+        (Some(Silence::Unreached), None) => MemberState::Unknown(
+            Doubt::new(Obstacle::Quorate, format!("cannot reach {what}: {error}"))
+                .since(status.last_evidence),
+        ),
     }
 }
 

@@ -1,9 +1,15 @@
 //! Which observations count as evidence: those that were made since the step began, by an observer
 //! that still reports.
 
+use std::time::Duration;
+
 use crate::history::{History, Request, Seen, between};
 use crate::model::{App, Doubt, Obstacle};
 use crate::process::slowness;
+
+/// For how long `hold` and `always` go on without evidence. After a fault, a kubelet may take 21 s
+/// to confirm its pods.
+pub(crate) const TOLERANCE: Duration = Duration::from_secs(30);
 
 /// For how many seconds an answer of a server counts. Clients send a request every second or more
 /// often, and wait 4 s for the answer. Observers that poll a server repeat its answer every 5 s.
@@ -32,7 +38,7 @@ pub(super) fn latest<'a, T>(
         )),
         Some(seen) if is_older(seen.at, lifetime, history) => {
             let reason = format!("{what} has not been checked since {:.1} s", seen.at);
-            Err(Doubt::new(Obstacle::Quorate, reason).since(seen.at))
+            Err(Doubt::new(Obstacle::Quorate, reason).since(seen.last_evidence))
         }
         Some(seen) => Ok(seen),
     }
@@ -101,20 +107,22 @@ pub(super) fn watched(of: &str, history: &History, since: f64) -> Result<(), Dou
         ));
     };
     // Balancers cut idle watches all the time, and they are back in a moment.
-    let (until, lifetime) = listing.cut.map_or((at, SURVEY), |cut| (cut, ANSWER));
-    if !is_older(until, lifetime, history) {
+    let is_cut = listing
+        .cut
+        .is_some_and(|cut| is_older(cut, ANSWER, history));
+    if !is_cut && !is_older(at, SURVEY, history) {
         return Ok(());
     }
-    let obstacle = if has_failed || api_has_failed(history, until) {
+    let obstacle = if has_failed || api_has_failed(history, at) {
         Obstacle::Cluster
     } else {
         Obstacle::Quorate
     };
     Err(Doubt::new(
         obstacle,
-        format!("the API has not reported {of} since {until:.1} s: {why}"),
+        format!("the API has not reported {of} since {at:.1} s: {why}"),
     )
-    .since(until))
+    .since(at))
 }
 
 /// Whether a client has had no answer from the API since then. A watch that hangs has no error of

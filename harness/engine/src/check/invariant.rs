@@ -2,15 +2,15 @@
 //! `limit` judges them.
 
 use std::fmt;
-use std::mem::discriminant;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
+use super::except::{self, Exception};
 use super::statement::Check;
 use super::{api, app, clients, registry, writes};
 use crate::event::names;
-use crate::history::SHORTEST_OUTAGE;
+use crate::history::{History, Request, SHORTEST_OUTAGE};
 use crate::model::{App, Role};
 use crate::probe::ANSWER_TIMEOUT;
 use crate::syntax::diagnostic::{Problems, listed};
@@ -19,7 +19,7 @@ use crate::syntax::share::Share;
 use crate::syntax::table::{Field, Fields, Table, Words, list};
 use crate::syntax::target::{self, Scope};
 use crate::syntax::yaml::Node;
-use crate::syntax::{known_failure, name, share};
+use crate::syntax::{beside, known_failure, name, share};
 use crate::written;
 
 /// An invariant with its line in the scenario.
@@ -31,6 +31,27 @@ pub struct Always {
     pub line: u32,
     /// The link to the open bug that violates it.
     pub known_failure: Option<String>,
+    /// What it leaves out.
+    pub except: Vec<Exception>,
+}
+
+impl Always {
+    /// Whether it applies only from its first success on.
+    pub(crate) fn starts_up(&self) -> bool {
+        self.except.iter().any(Exception::is_start_up)
+    }
+}
+
+/// Its title, which identifies it in events.
+impl fmt::Display for Always {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.invariant.fmt(f)?;
+        if self.except.is_empty() || self.invariant.is_about_each_write() {
+            return Ok(());
+        }
+        let all: Vec<String> = self.except.iter().map(Exception::to_string).collect();
+        write!(f, ", except {}", all.join(", and "))
+    }
 }
 
 /// A statement that must be true for the whole scenario.
@@ -44,14 +65,14 @@ pub enum Invariant {
     LatencyBelow(Traffic, Duration),
     /// No acknowledged write to this application, or to the API, is missing at the end. Those to
     /// the API are in order too.
-    WritesNoneLost(Option<String>),
+    WritesNoneLost(Traffic),
     /// This application has stored no write that it has refused.
-    RefusedAbsent(String),
+    RefusedAbsent(Traffic),
     /// The watch through the balancer delivers every acknowledged write.
     WatchNoneMissed,
     /// The watch through the balancer delivers nothing twice.
     WatchNoneRepeated,
-    /// No container crashes on a machine that no fault has hit.
+    /// No container crashes.
     NoneCrashed,
     /// A check is always true, and is evaluated at least once.
     Stays(Check),
@@ -87,6 +108,10 @@ pub enum Traffic {
     Watch,
     /// Attempts to use an application.
     App(App),
+    /// The writes of these clients to the application with this name.
+    Clients(String, Vec<App>),
+    /// Requests to the API from these workers, each through its own balancer.
+    Workers(Vec<App>),
 }
 
 static TRUE: Words<()> = Words {
@@ -169,8 +194,7 @@ static WRITES_OF: Table = Table {
         ),
         Field::optional(
             "pause-below: 2m",
-            "Every time in which a client cannot write is shorter than this. A client on a node that \
-             is off or cut off does not count, if there is another one",
+            "Every time in which a client cannot write is shorter than this",
             duration::schema,
         ),
     ],
@@ -200,7 +224,7 @@ static CONTAINERS: Table = Table {
     what: "`containers`",
     fields: &[Field::optional(
         "none-crashed: true",
-        "No container ends and is restarted on a machine that no fault has hit",
+        "No container ends and is restarted",
         true_schema,
     )],
 };
@@ -316,21 +340,40 @@ fn limits_schema(table: &Table) -> Json {
 }
 
 pub(crate) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
-    let items = list(node, problems)?.iter();
-    Some(
-        items
-            .filter_map(|item| decode_entry(item, scope, problems))
-            .flatten()
-            .collect(),
-    )
+    let mut all: Vec<Always> = Vec::new();
+    for item in list(node, problems)? {
+        for always in decode_entry(item, scope, problems).unwrap_or_default() {
+            let mut twins = all
+                .iter()
+                .filter(|it| it.known_failure.is_some() != always.known_failure.is_some());
+            if let Some(twin) = twins.find(|it| it.to_string() == always.to_string()) {
+                let problem = format!(
+                    "line {} has the same invariant, and only one of them is a known failure",
+                    twin.line
+                );
+                problems
+                    .error(&item.place, problem)
+                    .fix("remove one of them");
+            }
+            all.push(always);
+        }
+    }
+    Some(all)
 }
 
-/// Reads an entry of `always`, with its known failure.
-fn decode_entry(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
-    let (node, link) = known_failure::split(node, problems);
-    let mut all = decode_one(&node, scope, problems)?;
-    let kind = |always: &Always| discriminant(&always.invariant);
-    if link.is_some() && all.iter().any(|always| kind(always) != kind(&all[0])) {
+/// Reads an entry of `always`, with its known failure and its exceptions.
+fn decode_entry(entry: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
+    let (node, link) = known_failure::split(entry, problems);
+    let mut all = decode_one(&beside::without(&node, except::KEY), scope, problems)?;
+    if let Some(node) = entry.get(except::KEY) {
+        let except = except::decode(node, scope, problems)?;
+        let invariant = &all.first()?.invariant;
+        if let Some((problem, fix)) = except.iter().find_map(|it| invariant.objection_to(it)) {
+            problems.error(&node.place, problem).fix(fix);
+        }
+        all.iter_mut().for_each(|it| it.except.clone_from(&except));
+    }
+    if link.is_some() && all.len() > 1 {
         problems
             .error(&node.place, "`known-failure` must be about one limit")
             .fix("give the limit that fails an entry of its own");
@@ -346,6 +389,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         invariant,
         line: node.place.line_number(),
         known_failure: None,
+        except: Vec::new(),
     };
     // The words after `api` and `writes` that make them a check.
     let is_state =
@@ -371,8 +415,8 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     let fields = table.open(value, problems)?;
     let on = match key.name {
         "writes" if has_of => {
-            let (of, _) = clients::decode_of(fields.get("of")?, scope, problems)?;
-            Traffic::App(App::Client(of, None))
+            let (of, clients) = clients::decode_of(fields.get("of")?, scope, problems)?;
+            Traffic::Clients(of, clients.all.clone())
         }
         "writes" => Traffic::Writes,
         "watch" => Traffic::Watch,
@@ -382,7 +426,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         // reported.
         "http" | "tcp" | "lookup" => app::decode(&table.fields[0], &fields, scope, problems)
             .map_or(Traffic::Api, Traffic::App),
-        _ => client(&fields, scope, problems).map_or(Traffic::Api, Traffic::App),
+        _ => client(&fields, scope, problems).map_or_else(|| usual_client(scope), Traffic::App),
     };
     let given = limits(table).filter_map(|limit| Some((limit.name, fields.get(limit.name)?)));
     if given.clone().next().is_none() && value.entries()?.iter().all(|entry| table.has(&entry.key))
@@ -392,29 +436,23 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
             .error(&value.place, format!("{} has no limit", table.what))
             .fix(format!("add one of {examples}"));
     }
-    let decode = |(name, node)| {
-        let mut each = Vec::new();
-        for on in clients(&on, scope) {
-            each.push(always(decode_limit(on, name, node, problems)?, node));
-        }
-        // What is stored is a matter of the application, not of each client.
-        each.dedup_by(|one, other| one.invariant == other.invariant);
-        Some(each)
-    };
-    Some(given.filter_map(decode).flatten().collect())
+    let each = given.filter_map(|(name, node)| {
+        Some(always(
+            decode_limit(on.clone(), name, node, problems)?,
+            node,
+        ))
+    });
+    Some(each.collect())
 }
 
-/// The clients that a limit applies to. If each worker has its own balancer, there is no one
-/// address of the API, so its limits apply to each worker.
-fn clients(on: &Traffic, scope: &Scope) -> Vec<Traffic> {
-    if let Some(clients) = on.application().and_then(|of| scope.clients.get(of)) {
-        return clients.all.iter().cloned().map(Traffic::App).collect();
-    }
-    if *on != Traffic::Api || !scope.balancers_on_workers {
-        return vec![on.clone()];
+/// If each worker has its own balancer, there is no one address of the API, so its limits apply to
+/// each worker.
+fn usual_client(scope: &Scope) -> Traffic {
+    if !scope.balancers_on_workers {
+        return Traffic::Api;
     }
     let workers = scope.of(&[Role::Worker]).into_iter();
-    workers.map(App::ApiFromWorker).map(Traffic::App).collect()
+    Traffic::Workers(workers.map(App::ApiFromWorker).collect())
 }
 
 /// Reads which client of the API the limits are about, unless it is the usual one.
@@ -471,10 +509,10 @@ fn decode_limit(
         }
         "none-lost" => TRUE
             .decode(node, problems)
-            .map(|()| Invariant::WritesNoneLost(on.application().map(str::to_owned)))?,
+            .map(|()| Invariant::WritesNoneLost(on))?,
         "refused-absent" => {
             TRUE.decode(node, problems)?;
-            Invariant::RefusedAbsent(on.application()?.to_owned())
+            Invariant::RefusedAbsent(on)
         }
         "none-crashed" => TRUE
             .decode(node, problems)
@@ -492,7 +530,8 @@ pub(crate) fn schema() -> Json {
     let keys = LIMITS.iter().chain([&APPLICATION]);
     let limits = keys.map(|key| mapping(key).schema());
     let all: Vec<_> = limits.chain([registry::INVARIANT.schema()]).collect();
-    json!({ "type": "array", "items": known_failure::allowed_in(json!({ "anyOf": all })) })
+    let entry = beside::allowed_in(json!({ "anyOf": all }), except::KEY, &except::schema());
+    json!({ "type": "array", "items": known_failure::allowed_in(entry) })
 }
 
 impl Invariant {
@@ -508,24 +547,71 @@ impl Invariant {
     /// The client that it is about, if it is about one.
     pub(crate) fn traffic(&self) -> Option<&Traffic> {
         match self {
-            Self::OutageBelow(on, _) | Self::ErrorShareBelow(on, _) | Self::LatencyBelow(on, _) => {
-                Some(on)
-            }
-            Self::WritesNoneLost(None) => Some(&Traffic::Writes),
+            Self::OutageBelow(on, _)
+            | Self::ErrorShareBelow(on, _)
+            | Self::LatencyBelow(on, _)
+            | Self::WritesNoneLost(on)
+            | Self::RefusedAbsent(on) => Some(on),
             Self::WatchNoneMissed | Self::WatchNoneRepeated => Some(&Traffic::Watch),
-            Self::WritesNoneLost(Some(_))
-            | Self::RefusedAbsent(_)
-            | Self::NoneCrashed
-            | Self::Stays(_) => None,
+            Self::NoneCrashed | Self::Stays(_) => None,
         }
+    }
+
+    /// Each of its clients.
+    pub(super) fn clients(&self) -> Vec<Traffic> {
+        self.traffic().map(Traffic::clients).unwrap_or_default()
+    }
+
+    /// Its limit, if that is one on outages.
+    pub(crate) fn longest_outage(&self) -> Option<Duration> {
+        match self {
+            Self::OutageBelow(_, limit) => Some(*limit),
+            _ => None,
+        }
+    }
+
+    /// Whether a single write can violate it, whenever that was made.
+    pub(crate) fn is_about_each_write(&self) -> bool {
+        matches!(
+            self,
+            Self::WritesNoneLost(_)
+                | Self::RefusedAbsent(_)
+                | Self::WatchNoneMissed
+                | Self::WatchNoneRepeated
+        )
     }
 
     /// Whether it needs the writes to this application, or to the API, to be read back.
     pub(crate) fn needs_audit(&self, of: Option<&str>) -> bool {
+        matches!(self, Self::WritesNoneLost(on) | Self::RefusedAbsent(on) if on.application() == of)
+    }
+
+    /// Why an exception makes no sense for it, with the fix.
+    fn objection_to(&self, exception: &Exception) -> Option<(&'static str, &'static str)> {
         match self {
-            Self::WritesNoneLost(own) => own.as_deref() == of,
-            Self::RefusedAbsent(own) => Some(own.as_str()) == of,
-            _ => false,
+            Self::NoneCrashed => exception.is_start_up().then_some((
+                "`start-up` does not apply to containers",
+                "name them with `containers` instead",
+            )),
+            _ if !exception.containers.is_empty() => Some((
+                "only `none-crashed` can leave out containers",
+                "remove `containers`",
+            )),
+            Self::Stays(_) => (!exception.is_start_up()
+                || !exception.on.is_empty()
+                || !exception.plus.is_zero())
+            .then_some((
+                "a check can only leave out its start-up",
+                "write `except: { during: start-up }`, or move the check into a `hold` step",
+            )),
+            _ => (!self
+                .clients()
+                .iter()
+                .any(|it| exception.applies_on(it.machine())))
+            .then_some((
+                "this leaves out nothing, because no client of the limit runs on such a machine",
+                "write `except: { during: any-fault }`, or put a client there with `from`",
+            )),
         }
     }
 
@@ -540,11 +626,40 @@ impl Invariant {
 }
 
 impl Traffic {
-    /// The name of the application, if this is one of its clients.
-    fn application(&self) -> Option<&str> {
+    /// The name of the application, if these are its clients.
+    pub(super) fn application(&self) -> Option<&str> {
         match self {
-            Self::App(App::Client(application, _)) => Some(application),
+            Self::Clients(application, _) => Some(application),
             _ => None,
+        }
+    }
+
+    /// Each of its clients. Only writes show whether the watch delivers.
+    pub(super) fn clients(&self) -> Vec<Self> {
+        match self {
+            Self::Clients(_, all) | Self::Workers(all) => {
+                all.iter().cloned().map(Self::App).collect()
+            }
+            Self::Watch => vec![Self::Writes],
+            one => vec![one.clone()],
+        }
+    }
+
+    /// The machine of one client, unless it runs on this host.
+    pub(super) fn machine(&self) -> Option<&str> {
+        match self {
+            Self::App(app) => Some(app.machine()?.as_str()),
+            _ => None,
+        }
+    }
+
+    /// All requests of one client, in the order in which they ended.
+    pub(super) fn requests<'a>(&self, history: &'a History) -> &'a [Request] {
+        match self {
+            Self::Api => &history.requests,
+            Self::Writes => &history.writes,
+            Self::App(app) => history.app(app),
+            Self::Watch | Self::Clients(..) | Self::Workers(_) => &[],
         }
     }
 
@@ -562,7 +677,8 @@ impl Traffic {
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Api => f.write_str(names::API),
+            Self::Api | Self::Workers(_) => f.write_str(names::API),
+            Self::Clients(of, _) => f.write_str(of),
             Self::Writes => f.write_str(names::WRITES),
             Self::Watch => f.write_str("the watch"),
             Self::App(app) => app.fmt(f),
@@ -575,10 +691,10 @@ impl fmt::Display for Invariant {
         match self {
             Self::OutageBelow(on, bound) => {
                 let outages = match on {
-                    Traffic::Api => "API outages".to_owned(),
+                    Traffic::Api | Traffic::Workers(_) => "API outages".to_owned(),
                     Traffic::Writes => "pauses between writes to the API".to_owned(),
                     Traffic::Watch => "gaps in a watch".to_owned(),
-                    Traffic::App(client @ App::Client(..)) => format!("pauses of {client}"),
+                    Traffic::Clients(of, _) => format!("pauses between writes to {of}"),
                     Traffic::App(app) => format!("outages of {app}"),
                 };
                 write!(f, "{outages} stay below {}", format_duration(*bound))
@@ -596,15 +712,17 @@ impl fmt::Display for Invariant {
                     format_duration(*bound)
                 )
             }
-            Self::WritesNoneLost(Some(of)) => write!(f, "no acknowledged write to {of} is lost"),
+            Self::WritesNoneLost(Traffic::Clients(of, _)) => {
+                write!(f, "no acknowledged write to {of} is lost")
+            }
             Self::RefusedAbsent(of) => write!(f, "no refused write to {of} is stored"),
-            Self::WritesNoneLost(None) => write!(
+            Self::WritesNoneLost(_) => write!(
                 f,
                 "no acknowledged write to the API is lost or out of order"
             ),
             Self::WatchNoneMissed => write!(f, "a watch misses no acknowledged write to the API"),
             Self::WatchNoneRepeated => write!(f, "a watch repeats no write to the API"),
-            Self::NoneCrashed => write!(f, "no container crashes unless its machine was hit"),
+            Self::NoneCrashed => write!(f, "no container crashes"),
             Self::Stays(check) => write!(f, "{check}"),
         }
     }
@@ -706,7 +824,7 @@ impl written::Invariant {
         Self(json!({ "watch": { "none-repeated": true } }))
     }
 
-    /// No container crashes on a machine that no fault has hit.
+    /// No container crashes.
     ///
     /// YAML: `containers: { none-crashed: true }`
     pub fn no_container_crashes() -> Self {

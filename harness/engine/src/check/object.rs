@@ -95,7 +95,6 @@ impl Definition for ObjectHas {
     fn spec(&self) -> CheckSpec<'_> {
         CheckSpec {
             is_tested: true,
-            may_come_later: true,
             ..CheckSpec::new(format!("{} {}", self.subject(), self.wanted))
         }
     }

@@ -439,7 +439,8 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
     assert_eq!(violated(5.0, &down), None);
     let message = violated(4.5, &down).unwrap();
     assert!(
-        message.contains("for 4.8 s (limit 4s500ms)") && message.contains("connection refused"),
+        message.contains("for at least 4.8 s (limit 4s500ms)")
+            && message.contains("connection refused"),
         "{message}"
     );
     let over = down.sample(16.0, 16.1, true);

@@ -5,15 +5,17 @@ use async_trait::async_trait;
 use serde_json::{Value as Json, json};
 
 use super::clients;
-use super::definition::{CheckSpec, Definition, IN_A_STEP, TestContext, Tested, latest_test};
+use super::definition::{
+    CheckSpec, Definition, IN_A_STEP, TestContext, Tested, latest_test, targeted,
+};
 use super::evidence::{self, ANSWER};
-use super::key::Key;
+use super::key::{Key, NODES};
 use super::statement::Check;
 use crate::event::WritesAudit;
 use crate::history::{History, Request, between};
-use crate::model::{App, Doubt, Judgement, Obstacle, Service, Topology};
+use crate::model::{Doubt, Judgement, Obstacle, Service, Target, Topology};
 use crate::syntax::table::{Field, Words};
-use crate::syntax::target::ClientsInScope;
+use crate::syntax::target::{self, ClientsInScope};
 use crate::written;
 
 /// After this many seconds without an acknowledgement, writes count as stopped.
@@ -39,9 +41,24 @@ pub(super) static KEY: Key = Key {
             || STATES.schema(),
         ),
         clients::OF,
+        Field::optional(
+            "on: worker1",
+            "With `of`: only the clients on these nodes. Default: all clients whose machine runs",
+            target::schema,
+        ),
     ],
     decode: |given, problems| {
         let state = given.word("writes", &STATES, problems);
+        if let Some(on) = given.get("on")
+            && (given.get("of").is_none() || state == Some(WritesAre::Present))
+        {
+            problems
+                .error(
+                    &on.place,
+                    "`on` needs `of`, and `acknowledged` or `stopped`",
+                )
+                .fix("remove `on`");
+        }
         let Some(of) = given.get("of") else {
             return state.map(Check::new);
         };
@@ -49,6 +66,7 @@ pub(super) static KEY: Key = Key {
         Some(Check::new(WritesTo {
             state: state?,
             of,
+            on: given.machines("on", NODES, problems),
             clients: clients.clone(),
         }))
     },
@@ -116,14 +134,19 @@ impl Definition for WritesAre {
 struct WritesTo {
     state: WritesAre,
     of: String,
+    /// The nodes whose clients count, unless all do.
+    on: Option<Target>,
     clients: ClientsInScope,
 }
 
 #[async_trait(?Send)]
 impl Definition for WritesTo {
     fn spec(&self) -> CheckSpec<'_> {
-        let of = &self.of;
-        match self.state {
+        let of = match &self.on {
+            Some(on) => format!("{} from {on}", self.of),
+            None => self.of.clone(),
+        };
+        let spec = match self.state {
             WritesAre::Acknowledged => CheckSpec::new(format!("writes to {of} acknowledged")),
             WritesAre::Stopped => CheckSpec {
                 instead_of_always: Some(IN_A_STEP),
@@ -134,29 +157,52 @@ impl Definition for WritesTo {
                 is_tested: true,
                 ..CheckSpec::new(format!("all acknowledged writes to {of} present"))
             },
+        };
+        CheckSpec {
+            on: self.on.as_ref(),
+            roles: NODES,
+            ..spec
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
-        // A client behind a cut may still be acknowledged, which is the point of `stopped`.
-        let (judge, counts): (Judge, fn(&App, &History) -> bool) = match self.state {
-            WritesAre::Acknowledged => (acknowledged, |it, history| {
-                !clients::is_cut_off(it, history)
-            }),
-            WritesAre::Stopped => (stopped, |it, history| !clients::is_off(it, history)),
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
+        let judge: Judge = match self.state {
+            WritesAre::Acknowledged => acknowledged,
+            WritesAre::Stopped => stopped,
             WritesAre::Present => return latest_test(&self.spec().words, history, since),
         };
         let lifetime = ANSWER + self.clients.timeout.as_secs_f64();
-        let clients = self.clients.all.iter().filter(|it| counts(it, history));
+        let nodes = targeted(self.on.as_ref(), topology, history);
+        let clients = self.clients.all.iter().filter(|it| match it.machine() {
+            Some(node) => {
+                nodes.contains(&node.as_str()) && !history.off(node.as_str()).is_ongoing()
+            }
+            None => self.on.is_none(),
+        });
         let each = clients.map(|client| {
             let what = format!("write of {client}");
             let all = history.app(client);
-            evidence::last_request(&what, all, lifetime, history, since)
-                .map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since))
+            // A client that was off needs new evidence, and has had no time for it.
+            let back = client
+                .machine()
+                .and_then(|it| history.off(it.as_str()).iter().last());
+            evidence::last_request(
+                &what,
+                all,
+                lifetime,
+                history,
+                back.map_or(since, |it| it.end.max(since)),
+            )
+            .map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since))
         });
         let each: Vec<Judgement> = each.collect();
         if each.is_empty() {
-            let reason = format!("all clients of {} are on nodes with a fault", self.of);
+            let reason = format!("none of these nodes runs a client of {}", self.of);
             return Err(Doubt::new(Obstacle::Quorate, reason));
         }
         Ok(Judgement::all(each))
@@ -166,7 +212,11 @@ impl Definition for WritesTo {
         let history = &context.history;
         let judgement = match context.applications.iter().find(|it| it.name == self.of) {
             Some(application) => {
-                let audit = application.audit(|node| history.is_cut_off(node.as_str()));
+                let audit = application.audit(|node| {
+                    history
+                        .cut_off(node.as_str(), context.topology)
+                        .is_ongoing()
+                });
                 let audit = audit.await;
                 audit.map_or_else(Judgement::Unknown, |audit| present(&audit))
             }
@@ -216,35 +266,8 @@ fn stopped(what: &str, all: &[Request], last: &Request, since: f64) -> Judgement
     Judgement::unknown(Obstacle::TooEarly, reason)
 }
 
-/// What is wrong with the acknowledged writes to an application or the API, if anything.
-pub(super) fn lost(history: &History, of: Option<&str>) -> Option<String> {
-    wrong(history.audit(of)?)
-}
-
-/// The refused writes that an application has stored, if there are any.
-pub(super) fn refused_present(history: &History, of: &str) -> Option<String> {
-    let audit = history
-        .audit(Some(of))
-        .filter(|it| it.refused_present > 0)?;
-    Some(format!(
-        "{of} has stored {} of the writes that it has refused ({})",
-        audit.refused_present,
-        audit.refused_examples.join(", ")
-    ))
-}
-
-/// Whether all acknowledged writes have been read back. The clients of an application go on writing
-/// until the end, so for them these are the writes before the steps had `ended`.
-pub(super) fn is_audited(history: &History, of: Option<&str>, ended: f64) -> bool {
-    let acknowledged = history.writes.iter().filter(|write| write.ok).count();
-    let audit = history.audit(of).filter(|audit| audit.acknowledged > 0);
-    audit.is_some_and(|audit| match of {
-        None => audit.acknowledged >= acknowledged,
-        Some(_) => audit.at >= ended,
-    })
-}
-
-fn wrong(audit: &WritesAudit) -> Option<String> {
+/// What is wrong with the acknowledged writes, if anything.
+pub(super) fn wrong(audit: &WritesAudit) -> Option<String> {
     let WritesAudit {
         acknowledged,
         lost,

@@ -20,7 +20,7 @@ pub type Result<T, E = Failure> = std::result::Result<T, E>;
 pub enum Failure {
     /// The cluster misbehaved.
     Failed(String),
-    /// The cluster violated an invariant, whichever step was under way.
+    /// The cluster violated an invariant or hid its evidence, whichever step was under way.
     Violated(String),
     /// Quorate or its host could not do its job.
     Broken(String),

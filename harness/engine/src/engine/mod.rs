@@ -4,7 +4,7 @@
 //! `monitor` follows the events, and a `tracker` says what they mean for one check. `gate` proves
 //! the cluster healthy, `invariants` watches `always`, `choice` turns targets into machines, and
 //! `demand` runs the tests that some checks need. `server` takes the steps that a Rust test asks
-//! for with a `request`.
+//! for with a `request`. `verdict` ends the run.
 
 mod choice;
 mod demand;
@@ -15,6 +15,7 @@ mod monitor;
 mod request;
 mod server;
 mod tracker;
+mod verdict;
 mod world;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -35,6 +36,7 @@ use crate::record::{Recorder, Span};
 use crate::scenario::{Action, Procedure, Scenario, Step, format_duration};
 pub(crate) use choice::known as known_machines;
 use failure::{Failure, Result, broken, end, unseen};
+use invariants::Watched;
 pub(crate) use monitor::Monitor;
 use monitor::Tracked;
 pub use request::{Line, OwnStep, Taken, TestRequest};
@@ -42,9 +44,6 @@ pub(crate) use server::Server;
 use tracker::{Breach, Tracker};
 pub(crate) use world::{Inspection, World};
 
-/// How long the check of a `hold` may take to become true. After a fault, a kubelet may take 21 s
-/// to confirm its pods.
-const FIRST: Duration = Duration::from_secs(25);
 /// How long a step whose time is up waits for requests that are under way.
 const LATE: Duration = Duration::from_secs(10);
 
@@ -57,10 +56,13 @@ pub struct Engine<'a> {
     cancel: &'a CancellationToken,
     /// The seed of random choices.
     seed: u64,
-    /// The invariants, once they are watched.
-    invariants: RefCell<Vec<Tracked>>,
-    /// How an invariant was violated, once that is in the log.
-    violation: OnceCell<String>,
+    invariants: Vec<Watched<'a>>,
+    /// When the first step began, in seconds since the run started.
+    steps_began: Cell<Option<f64>>,
+    /// Whether a fault is being injected or reverted.
+    is_injecting: Cell<bool>,
+    /// Once a step has failed: whether its scenario has announced that.
+    step_failed_as_known: OnceCell<bool>,
     /// How often a step has chosen `next-master`.
     turns: Cell<usize>,
     /// The masters whose API servers were ready before the first step.
@@ -77,6 +79,7 @@ struct Heading {
     /// Its line, from 1.
     line: u32,
     title: String,
+    is_known_to_fail: bool,
 }
 
 impl fmt::Display for Heading {
@@ -111,11 +114,11 @@ pub(crate) fn record_plan(scenario: &Scenario, recorder: &Recorder) {
     }
     for always in &scenario.always {
         recorder.record(What::InvariantPlanned {
-            invariant: always.invariant.to_string(),
+            invariant: always.to_string(),
             line: always.line,
             durability: matches!(always.invariant, Invariant::WritesNoneLost(_)),
         });
-        let of = Marked::Invariant(always.invariant.to_string());
+        let of = Marked::Invariant(always.to_string());
         record_known_failure(of, always.known_failure.as_deref(), recorder);
     }
 }
@@ -143,8 +146,10 @@ impl<'a> Engine<'a> {
             recorder,
             cancel,
             seed,
-            invariants: RefCell::default(),
-            violation: OnceCell::new(),
+            invariants: scenario.always.iter().map(Watched::new).collect(),
+            steps_began: Cell::default(),
+            is_injecting: Cell::default(),
+            step_failed_as_known: OnceCell::new(),
             turns: Cell::default(),
             ready_servers: RefCell::default(),
             settling: RwLock::default(),
@@ -163,7 +168,7 @@ impl<'a> Engine<'a> {
         Ok(())
     }
 
-    /// Runs the steps, repeats the gate, and judges the invariants. Stops at the first failure.
+    /// Runs the steps, repeats the gate, and judges the invariants.
     pub async fn run(&self, steps: impl Future<Output = Result<()>>) -> Result<()> {
         let checks: Vec<&Check> = self
             .scenario
@@ -174,21 +179,29 @@ impl<'a> Engine<'a> {
         let work = async {
             self.start_clients(&checks)?;
             self.watch_invariants().await?;
+            self.steps_began.set(Some(self.recorder.now()));
             steps.await?;
             self.gate_again().await?;
-            self.check_invariants().await
+            self.await_start_up().await
         };
         let watched = async {
-            tokio::select! {
+            // A command of the user's goes on after a violation, but the log must say when it happened.
+            let noting = self.monitor.find(|history| {
+                self.note_breaches(history);
+                None
+            });
+            let ended = tokio::select! {
                 biased;
                 ended = work => ended,
-                // A command of the user's goes on after a violation, but the log must say when it happened.
-                ended = async { self.breach().await; std::future::pending().await } => ended,
-            }
+                never = noting => never,
+            };
+            self.close(ended).await
         };
-        self.monitor
-            .follow(self.test_during(&checks, watched))
-            .await
+        let judged = async {
+            let closing = Box::pin(self.test_during(&checks, watched)).await;
+            self.judge(closing).await
+        };
+        self.monitor.follow(judged).await
     }
 
     /// Starts the clients of invariants, and those whose connection must be open before a fault.
@@ -209,6 +222,7 @@ impl<'a> Engine<'a> {
                 index,
                 line: step.line(),
                 title: step.to_string(),
+                is_known_to_fail: step.known_failure.is_some(),
             };
             self.as_step(&heading, async |span| self.step(index, step, span).await)
                 .await?;
@@ -227,6 +241,10 @@ impl<'a> Engine<'a> {
             .recorder
             .span_about(Phase::Scenario, title, None, Some(heading.index));
         let ended = end(&span, work(&span).await);
+        if let Err(Failure::Failed(_)) = ended {
+            self.step_failed_as_known
+                .get_or_init(|| heading.is_known_to_fail);
+        }
         ended.map_err(|failure| failure.map(|reason| format!("{heading}: {reason}")))
     }
 
@@ -252,7 +270,7 @@ impl<'a> Engine<'a> {
     /// Returns the machines of the step's fault, if it is one.
     async fn step(&self, index: usize, step: &Step, span: &Span) -> Result<Vec<MachineName>> {
         if step.fault().is_some() || step.upgrade().is_some() {
-            self.await_applications().await?;
+            self.await_start_up().await?;
         }
         if let Some(app) = step.check().and_then(|check| check.spec().app) {
             self.world.use_app(app)?;
@@ -263,14 +281,14 @@ impl<'a> Engine<'a> {
             Action::Hold {
                 check: Some(check),
                 time,
-            } => self.hold(check, *time, span).await?,
+            } => self.hold(index, check, *time, span).await?,
             Action::Hold { check: None, time } => _ = self.wait(*time, |_| None::<()>).await?,
             Action::Run(procedure) => self.run_step(index, procedure, span).await?,
             Action::Fault(Fault { verb, on }) => {
                 machines = self.inject(index, verb, on, span).await?;
             }
         }
-        self.no_breach()?;
+        self.no_breach(&self.monitor.history())?;
         if step.chooses_next_master() {
             self.turns.update(|turns| turns + 1);
         }
@@ -284,29 +302,44 @@ impl<'a> Engine<'a> {
             .await
     }
 
-    /// Waits until a check is true, and then fails unless it stays true for some time.
-    async fn hold(&self, check: &Check, time: Duration, span: &Span) -> Result<()> {
-        let tracked = self.look(check, Tracker::once_true);
+    /// Fails unless a check is true from its first answer on, for some time.
+    async fn hold(&self, step: usize, check: &Check, time: Duration, span: &Span) -> Result<()> {
+        let tracked = self.look(check, Tracker::at_once);
         let held = async {
             let settling = self.settling.read().await;
-            self.await_true(check, &tracked, FIRST, span).await?;
+            span.progress("waiting for the first evidence");
+            self.await_answer(check, &[&tracked]).await?;
+            span.progress("true so far");
             drop(settling);
             self.wait(time, |_| self.check_breach(check, &tracked))
                 .await?
                 .map_or(Ok(()), Err)?;
             // Nobody may have looked for a while, so new evidence must confirm it.
             let confirmation = self.look(check, Tracker::at_once);
-            let confirmed = |_: &History| match self
-                .check_breach(check, &tracked)
-                .or_else(|| self.check_breach(check, &confirmation))
-            {
-                Some(failure) => Some(Err(failure)),
-                None => confirmation.borrow().first_true.map(|_| Ok(())),
-            };
-            let confirmed = self.wait(2 * TOLERANCE * slowness(), confirmed).await?;
-            confirmed.unwrap_or_else(|| Err(self.unmet(check, &confirmation.borrow())))
+            self.await_answer(check, &[&tracked, &confirmation]).await
         };
-        self.test_during(&[check], held).await
+        let held = self.test_during(&[check], held).await;
+        let seconds = tracked.borrow().unseen;
+        if seconds > 0.0 {
+            self.recorder.record(What::Unseen { step, seconds });
+        }
+        held
+    }
+
+    /// Waits until all trackers of a check have seen it true. Fails if one is breached.
+    async fn await_answer(&self, check: &Check, all: &[&Tracked]) -> Result<()> {
+        let answered = self.wait(2 * TOLERANCE * slowness(), |_| {
+            match all.iter().find_map(|it| self.check_breach(check, it)) {
+                Some(failure) => Some(Err(failure)),
+                None => all
+                    .iter()
+                    .all(|it| it.borrow().first_true.is_some())
+                    .then_some(Ok(())),
+            }
+        });
+        answered
+            .await?
+            .unwrap_or_else(|| Err(self.unmet(check, &all[all.len() - 1].borrow())))
     }
 
     /// Waits until the check of every `hold` that is under way has been true. It would not notice a
@@ -316,11 +349,10 @@ impl<'a> Engine<'a> {
     }
 
     /// Tracks a check, by what the observers see from now on.
-    fn look(&self, check: &Check, tracker: fn(Invariant, f64) -> Tracker) -> Tracked {
-        let tracked = self.monitor.track(tracker(
-            Invariant::Stays(check.clone()),
-            self.recorder.now(),
-        ));
+    fn look(&self, check: &Check, tracker: fn(Check, f64) -> Tracker) -> Tracked {
+        let tracked = self
+            .monitor
+            .track(tracker(check.clone(), self.recorder.now()));
         self.world.refresh();
         tracked
     }
@@ -458,7 +490,9 @@ impl<'a> Engine<'a> {
 
     /// Waits until an invariant is breached.
     async fn breach(&self) -> Failure {
-        self.monitor.find(|_| self.no_breach().err()).await
+        self.monitor
+            .find(|history| self.no_breach(history).err())
+            .await
     }
 
     async fn run_step(&self, index: usize, procedure: &Procedure, span: &Span) -> Result<()> {
@@ -502,7 +536,7 @@ impl<'a> Engine<'a> {
                 work.await
             }
         };
-        self.no_breach().and(ended)
+        self.no_breach(&self.monitor.history()).and(ended)
     }
 
     /// Fails if machines still had a fault. They have none afterwards.
@@ -539,10 +573,17 @@ impl<'a> Engine<'a> {
                 *from = Peers::Machines(self.machines(step, choice, span).await?);
             }
             let on = self.machines(step, on, span).await?;
+            // Choosing takes time, and no fault may follow a failure.
+            if !verb.reverts() {
+                self.no_breach(&self.monitor.history())?;
+            }
+            self.is_injecting.set(true);
             self.world.inject(step, &verb, &on).await?;
             Ok(on)
         });
-        match injected.await {
+        let injected = injected.await;
+        self.is_injecting.set(false);
+        match injected {
             Ok(Ok(on)) => Ok(on),
             _ if self.cancel.is_cancelled() => Err(Failure::Interrupted),
             Ok(failed) => failed,

@@ -1,4 +1,4 @@
-//! Follows the events of a run, and judges every check and limit that is being tracked after each
+//! Follows the events of a run, and judges every check that is being tracked after each
 //! of them.
 
 use std::cell::{Cell, Ref, RefCell};
@@ -23,7 +23,7 @@ const STALL: Duration = Duration::from_secs(1);
 /// A tracker that the monitor keeps up to date until it is dropped.
 pub(super) type Tracked = Rc<RefCell<Tracker>>;
 
-/// The history of the cluster, and what it means for the checks and limits.
+/// The history of the cluster, and what it means for the checks.
 #[derive(Debug)]
 pub struct Monitor {
     topology: Topology,

@@ -125,7 +125,8 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
                 (self.unless_stopped(self.follow(step)).await?, reply)
             }
             TestRequest::Fail { reason, at } => {
-                let heading = self.plan(OWN_CODE, Some(format!("{OWN_CODE} to succeed")), &at);
+                let heading =
+                    self.plan(OWN_CODE, Some(format!("{OWN_CODE} to succeed")), &at, None);
                 let fail = async |_: &Span| Err(self.own_failure(reason));
                 return self.engine.as_step(&heading, fail).await;
             }
@@ -138,7 +139,13 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
 
     /// Records the next step. Reports show only the test's own file, so a step in another one names
     /// its place in its title.
-    fn plan(&self, title: &str, expects: Option<String>, at: &Line) -> Heading {
+    fn plan(
+        &self,
+        title: &str,
+        expects: Option<String>,
+        at: &Line,
+        known_failure: Option<&str>,
+    ) -> Heading {
         let (line, elsewhere) = if self.engine.scenario.path.as_os_str() == at.file.as_str() {
             (at.number, String::new())
         } else {
@@ -148,6 +155,7 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
             index: self.count.replace(self.count.get() + 1),
             line,
             title: format!("{title}{elsewhere}"),
+            is_known_to_fail: known_failure.is_some(),
         };
         self.engine.recorder.record(What::StepPlanned {
             step: heading.index,
@@ -155,6 +163,11 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
             line,
             expects: expects.map(|expects| expects + &elsewhere),
         });
+        record_known_failure(
+            Marked::Step(heading.index),
+            known_failure,
+            self.engine.recorder,
+        );
         heading
     }
 
@@ -192,9 +205,12 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
 
     /// Takes a step, unless it could not be the next one in a scenario file.
     async fn run(&self, step: &Step, at: &Location<'_>) -> Result<Taken> {
-        let heading = self.plan(&step.to_string(), step.expects(), &at.into());
-        let link = step.known_failure.as_deref();
-        record_known_failure(Marked::Step(heading.index), link, self.engine.recorder);
+        let heading = self.plan(
+            &step.to_string(),
+            step.expects(),
+            &at.into(),
+            step.known_failure.as_deref(),
+        );
         let work = async |span: &Span| {
             let topology = &self.engine.scenario.topology;
             plan::check_next(topology, self.changes.borrow().values(), step).map_err(broken)?;
@@ -254,9 +270,12 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
     async fn follow(&self, mut step: OwnStep) -> Result<Taken> {
         let engine = self.engine;
         let expects = format!("{} within {}", step.title, format_duration(step.within));
-        let heading = self.plan(&step.title, Some(expects), &step.at);
-        let link = step.known_failure.as_deref();
-        record_known_failure(Marked::Step(heading.index), link, engine.recorder);
+        let heading = self.plan(
+            &step.title,
+            Some(expects),
+            &step.at,
+            step.known_failure.as_deref(),
+        );
         let within = step.within.saturating_mul(slowness());
         let deadline = engine.recorder.now() + within.as_secs_f64();
         let work = async |span: &Span| {

@@ -1,15 +1,15 @@
-//! Follows one check or limit through time. `expect`, `hold` and `always` differ only in what they
-//! wait for.
+//! Follows one check through time. `expect`, `hold` and `always` differ only in what they wait for.
 
-use crate::check::{self, Check, Doubt, Invariant, Judgement, Obstacle, TOLERANCE, Violation};
+use crate::check::{self, Check, Doubt, Judgement, Obstacle, TOLERANCE, Violation};
+use crate::event::rounded;
 use crate::history::History;
 use crate::model::Topology;
 use crate::process::slowness;
 
-/// What has been seen of a check or a limit. Times are in seconds since the run started.
-#[derive(Debug)]
+/// What has been seen of a check. Times are in seconds since the run started.
+#[derive(Debug, Clone)]
 pub(super) struct Tracker {
-    pub(super) subject: Invariant,
+    check: Check,
     /// Only what was seen from then on counts.
     pub(super) since: f64,
     /// The latest answer.
@@ -20,8 +20,10 @@ pub(super) struct Tracker {
     pub(super) first_true: Option<f64>,
     /// Whether it must hold from the start. Otherwise it must hold once it has been true.
     applies_at_once: bool,
-    /// Since when nobody could look, if the doubt itself does not say.
-    blind_since: Option<f64>,
+    /// When there was last evidence, or no need for any.
+    last_evidence: f64,
+    /// The longest time without evidence since it was first true, in seconds.
+    pub(super) unseen: f64,
     /// The first time that it did not hold.
     pub(super) breach: Option<Breach>,
 }
@@ -36,31 +38,27 @@ pub(super) enum Breach {
 }
 
 impl Tracker {
-    /// Follows something that must hold from `since` on.
-    pub(super) fn at_once(subject: Invariant, since: f64) -> Self {
+    /// Follows a check that must hold from `since` on.
+    pub(super) fn at_once(check: Check, since: f64) -> Self {
         Self {
             applies_at_once: true,
-            ..Self::once_true(subject, since)
+            ..Self::once_true(check, since)
         }
     }
 
-    /// Follows something that must hold once it has been true.
-    pub(super) fn once_true(subject: Invariant, since: f64) -> Self {
+    /// Follows a check that must hold once it has been true.
+    pub(super) fn once_true(check: Check, since: f64) -> Self {
         Self {
-            subject,
+            check,
             since,
             latest: Judgement::unknown(Obstacle::TooEarly, "nobody has looked yet"),
             latest_since: since,
             first_true: None,
             applies_at_once: false,
-            blind_since: None,
+            last_evidence: since,
+            unseen: 0.0,
             breach: None,
         }
-    }
-
-    /// Whether it has to hold by now.
-    pub(super) fn applies(&self) -> bool {
-        self.applies_at_once || self.first_true.is_some()
     }
 
     /// Judges it again, unless it has been breached.
@@ -68,60 +66,39 @@ impl Tracker {
         if self.breach.is_some() {
             return;
         }
-        self.breach = match self.subject.check() {
-            Some(check) => self.update_check(&check.clone(), topology, history),
-            None => self.update_limit(history),
-        };
-    }
-
-    fn update_check(
-        &mut self,
-        check: &Check,
-        topology: &Topology,
-        history: &History,
-    ) -> Option<Breach> {
+        let now = history.now;
         self.note(
-            check::judge(check, topology, history, self.since),
-            history.now,
+            check::judge(&self.check, topology, history, self.since),
+            now,
         );
-        let applies = self.applies() && !check.awaits_choice(topology, history);
+        let applies = (self.applies_at_once || self.first_true.is_some())
+            && !self.check.awaits_choice(topology, history);
         match &self.latest {
-            Judgement::False(reason) if applies => Some(Breach::False(reason.clone().into())),
-            Judgement::Unknown(doubt) if applies => {
-                let blind_since = match doubt.since {
-                    Some(evidence) => evidence.max(self.since),
-                    None => *self.blind_since.get_or_insert(history.now),
-                };
-                let is_too_long =
-                    history.now - blind_since >= (TOLERANCE * slowness()).as_secs_f64();
-                is_too_long.then(|| Breach::Unseen(doubt.clone().since(blind_since)))
+            Judgement::False(reason) if applies => {
+                let began = Some(now);
+                self.breach = Some(Breach::False(Violation {
+                    message: reason.clone(),
+                    began,
+                }));
             }
-            _ => None,
+            Judgement::Unknown(doubt) if applies => {
+                // An answer counts for a while, so its evidence may be older than the last `True`.
+                self.last_evidence = doubt.since.unwrap_or(self.last_evidence).max(self.since);
+                let unseen = rounded(now - self.last_evidence);
+                if self.first_true.is_some() {
+                    self.unseen = self.unseen.max(unseen);
+                }
+                if unseen >= (TOLERANCE * slowness()).as_secs_f64() {
+                    self.breach = Some(Breach::Unseen(doubt.clone().since(self.last_evidence)));
+                }
+            }
+            _ => self.last_evidence = now,
         }
-    }
-
-    /// Whether clients have looked all the time is only known at the end, because requests are
-    /// recorded when they are over.
-    fn update_limit(&mut self, history: &History) -> Option<Breach> {
-        if self.first_true.is_none() {
-            self.note(
-                self.subject
-                    .has_begun(history)
-                    .map_or_else(Judgement::Unknown, |()| Judgement::True),
-                history.now,
-            );
-        }
-        self.subject
-            .recent_violation(history, self.since)
-            .map(Breach::False)
     }
 
     fn note(&mut self, judgement: Judgement, now: f64) {
         if judgement == Judgement::True {
             self.first_true.get_or_insert(now);
-        }
-        if !matches!(judgement, Judgement::Unknown(Doubt { since: None, .. })) {
-            self.blind_since = None;
         }
         if judgement != self.latest {
             self.latest = judgement;

@@ -27,6 +27,9 @@ pub trait World {
     /// Reverts all faults on these machines.
     async fn revert(&self, on: &[MachineName]) -> Ended;
 
+    /// Looks for the cause of a failure, and then reverts all faults.
+    async fn wind_down(&self, ended: &Result<()>);
+
     /// Runs the procedure of a step, on these machines or on this host.
     async fn run(
         &self,

@@ -117,7 +117,7 @@ impl Outline {
             memory: topology.recipe().map(|_| machine.memory),
         });
         let always = scenario.always.iter().map(|always| LineOutline {
-            title: always.invariant.to_string(),
+            title: always.to_string(),
             line: always.line,
         });
         let line = |step: &Step| LineOutline {

@@ -12,6 +12,7 @@ pub(crate) mod locate;
 pub(crate) mod object;
 pub(crate) mod pod;
 mod poll;
+mod pressure;
 mod readyz;
 mod requests;
 mod restarts;
@@ -181,6 +182,7 @@ impl Observers {
         let mut tasks = JoinSet::new();
         let balancer = access.through_balancer().await?;
         watch::start(&mut tasks, &balancer, subjects.all_namespaces, &context);
+        tasks.spawn(pressure::record(context.clone()));
         if subjects.leases {
             tasks.spawn(watch::other_leases(balancer.clone(), context.clone()));
         }

@@ -351,6 +351,7 @@ fn exit(pod: &Pod, _deleted: bool) -> Option<What> {
             container: container.name.clone(),
             node: machine(node),
             code: last.exit_code,
+            started: last.started_at.as_ref().map(|it| it.0),
             ended: last.finished_at.as_ref()?.0,
         })
     });

@@ -11,10 +11,10 @@ use super::session::Session;
 use super::store::Folder;
 use super::testbed::Testbed;
 use super::workload;
-use super::world::RealWorld;
+use super::world::{RealWorld, wind_down};
 use super::{
-    Ending, Link, attach, build, clients, code, diagnosis, evidence, finally, images, reuse,
-    settings, watchdog,
+    Ending, Link, attach, build, clients, code, evidence, finally, images, reuse, settings,
+    watchdog,
 };
 use crate::access::Access;
 use crate::artifact::{self, NodeImage, Programs};
@@ -328,7 +328,7 @@ impl Session {
             owned: RefCell::default(),
             proven: Cell::default(),
             is_blameless: Cell::default(),
-            may_have_repaired: Cell::default(),
+            reverted: OnceCell::new(),
             has_run_command: Cell::default(),
         };
         let registry = images::serve(&self.images, &testbed, folder);
@@ -336,8 +336,7 @@ impl Session {
         let ended = Box::pin(on_cluster(&testbed, &self.link, &applications, get)).await;
         let applications = applications.into_inner().unwrap_or_default();
         let ended = images::blame(ended, registry.problem());
-        diagnosis::record(&testbed, &ended).await;
-        let reverted = testbed.revert_faults().await;
+        let reverted = wind_down(&testbed, &ended).await;
         evidence::collect(&testbed).await;
         clients::clean_up(&testbed, applications).await;
         let finished = finally::run(&testbed).await;

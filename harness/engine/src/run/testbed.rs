@@ -1,6 +1,6 @@
 //! The real cluster of a run, and what happens to it before and after the steps.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
@@ -38,8 +38,8 @@ pub(super) struct Testbed {
     pub(super) proven: Cell<bool>,
     /// Whether the run has failed only because of the code of a Rust test.
     pub(super) is_blameless: Cell<bool>,
-    /// Whether a procedure has run since the first fault. It may have ended faults.
-    pub(super) may_have_repaired: Cell<bool>,
+    /// Whether the faults could be reverted, once the steps are over.
+    pub(super) reverted: OnceCell<Result<()>>,
     /// Whether a procedure has begun. If the run ends early, it may leave the cluster changed.
     pub(super) has_run_command: Cell<bool>,
 }
@@ -90,10 +90,9 @@ impl Testbed {
             ended = faults.end_all(|_| true) => ended,
             never = faults.renew_leases() => match never {},
         };
-        // If a fault was gone, the scenario has not tested what it says, unless a procedure of the
-        // user's or an interrupted step may have ended it.
-        let explained = self.cancel.is_cancelled() || self.may_have_repaired.get();
-        let problems = if explained {
+        // If a fault was gone, the scenario has not tested what it says, unless an interrupted
+        // step may have ended it.
+        let problems = if self.cancel.is_cancelled() {
             ended.failed
         } else {
             [ended.failed, ended.gone].concat()

@@ -9,7 +9,7 @@ use kube::{Api, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
 use super::testbed::Testbed;
-use super::{inspect, pod_network, procedure};
+use super::{diagnosis, inspect, pod_network, procedure};
 use crate::check::{Check, Doubt, TestContext, Tested};
 use crate::client::Application;
 use crate::engine::failure::{Failure, Result, broken};
@@ -38,6 +38,16 @@ impl RealWorld<'_> {
     pub(super) fn applications(&self) -> &[Application] {
         self.applications.get().map_or(&[], Vec::as_slice)
     }
+}
+
+/// Looks for the cause of a failure, and then reverts all faults, unless that has been done.
+pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<()> {
+    if let Some(reverted) = testbed.reverted.get() {
+        return reverted.clone();
+    }
+    diagnosis::record(testbed, ended).await;
+    let reverted = testbed.revert_faults().await;
+    testbed.reverted.get_or_init(|| reverted).clone()
 }
 
 #[async_trait(?Send)]
@@ -73,6 +83,11 @@ impl World for RealWorld<'_> {
             .await
     }
 
+    async fn wind_down(&self, ended: &Result<()>) {
+        // The run gets the result when it asks again.
+        let _ = wind_down(self.testbed, ended).await;
+    }
+
     async fn run(
         &self,
         step: usize,
@@ -80,9 +95,6 @@ impl World for RealWorld<'_> {
         on: Option<&[MachineName]>,
         cancel: &CancellationToken,
     ) -> Result<()> {
-        if !self.testbed.monitor.history().faults.is_empty() {
-            self.testbed.may_have_repaired.set(true);
-        }
         self.testbed.has_run_command.set(true);
         let before = self.observers.acknowledged();
         procedure::run(
@@ -222,7 +234,11 @@ impl World for RealWorld<'_> {
             return self.observers.audit().await.map(drop);
         };
         let history = || self.testbed.monitor.history();
-        let audit = application.audit(|node| history().is_cut_off(node.as_str()));
+        let audit = application.audit(|node| {
+            history()
+                .cut_off(node.as_str(), &self.testbed.scenario.topology)
+                .is_ongoing()
+        });
         audit.await.map(drop)
     }
 }

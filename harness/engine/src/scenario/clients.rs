@@ -177,7 +177,10 @@ pub(super) fn warn_of_unjudged(node: &Node, scenario: &Scenario, problems: &mut 
     for entry in node.entries().unwrap_or_default() {
         let name = &entry.key;
         let invariants = scenario.invariants();
-        if !invariants.contains(&Invariant::WritesNoneLost(Some(name.clone()))) {
+        if !invariants
+            .iter()
+            .any(|it| matches!(it, Invariant::WritesNoneLost(_)) && it.needs_audit(Some(name)))
+        {
             problems
                 .warning(
                     &entry.place,

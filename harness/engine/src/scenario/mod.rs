@@ -159,12 +159,6 @@ impl Scenario {
         shared.into_iter().chain([&self.workload])
     }
 
-    /// Whether a workload is known to have an object of this kind and name.
-    pub(crate) fn has_object(&self, kind: &str, name: &str) -> bool {
-        let mut objects = self.workloads().flat_map(Workload::objects);
-        objects.any(|object| object.kind == kind && object.qualified_name() == name)
-    }
-
     /// Whether the machines revert all of its faults by themselves if Quorate is gone.
     pub fn faults_end_themselves(&self) -> bool {
         let faults = self.steps.iter().filter_map(Step::fault);

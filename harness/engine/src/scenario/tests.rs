@@ -79,7 +79,7 @@ fn rows(mapping: &Json, several: bool) -> String {
         .keys()
         .map(String::as_str)
         // Every step and invariant can have this one, which has a section of its own.
-        .filter(|key| !required.contains(key) && *key != "known-failure");
+        .filter(|key| !required.contains(key) && !["known-failure", "except"].contains(key));
     let keys = required.iter().copied().chain(optional);
     let row = |(at, key): (usize, &str)| {
         let arrow = if several && at > 0 { "↳ " } else { "" };
@@ -150,7 +150,7 @@ fn value(key: &str, schema: &Json) -> String {
         let other = match key {
             "hold" => "duration, or [check](#checks) with `for`",
             "kubeadm" => "path, mapping or list",
-            "taints" => "list",
+            "taints" | "containers" => "list",
             "not" => "[check](#checks)",
             "steps" => "list of [steps](#steps)",
             "always" => "list of [invariants](#invariants)",
@@ -250,6 +250,9 @@ fn filled(page: &str, start: &str, table: fn(&str) -> String) -> String {
 #[test]
 fn the_reference_of_scenario_files_is_current() {
     assert_current("reference/scenario.md", "<!-- keys: ", keys);
+    assert_current("reference/judging.md", "<!-- keys: ", |table| {
+        keys(table).replace("](#", "](scenario.md#")
+    });
 }
 
 #[test]

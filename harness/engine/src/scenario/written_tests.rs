@@ -80,7 +80,7 @@ fn documented(source: &str) -> Vec<Json> {
         .collect()
 }
 
-fn assert_valid(value: &impl Written) {
+pub(crate) fn assert_valid(value: &impl Written) {
     let mut scenario = json!({
         "name": "written",
         "topology": "stacked-3-workers",
@@ -218,8 +218,8 @@ fn every_key_and_word_of_the_language_has_a_constructor() {
     let found: Vec<String> = schemas
         .into_iter()
         .flat_map(|schema| missing(schema, &values, ""))
-        // One method adds this key to any invariant, and another one to any step.
-        .filter(|key| key != "known-failure")
+        // Methods add these keys to any invariant or step.
+        .filter(|key| key != "known-failure" && key != "except")
         .collect();
     // These two are methods of the cluster under test.
     assert_eq!(

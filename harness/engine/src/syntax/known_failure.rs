@@ -3,7 +3,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::{Node, Problems, Value};
+use super::{Node, Problems, beside};
 
 /// The key.
 pub(crate) const KEY: &str = "known-failure";
@@ -11,14 +11,7 @@ pub(crate) const KEY: &str = "known-failure";
 /// Splits a step or an invariant into the rest of it, and the link of its known failure.
 pub(crate) fn split(node: &Node, problems: &mut Problems) -> (Node, Option<String>) {
     let link = node.get(KEY).and_then(|link| decode(link, problems));
-    let mut rest = node.clone();
-    // The key alone stays, so that it is reported as misplaced.
-    if let Value::Map(entries) = &mut rest.value
-        && entries.len() > 1
-    {
-        entries.retain(|entry| entry.key != KEY);
-    }
-    (rest, link)
+    (beside::without(node, KEY), link)
 }
 
 fn decode(node: &Node, problems: &mut Problems) -> Option<String> {
@@ -33,19 +26,11 @@ fn decode(node: &Node, problems: &mut Problems) -> Option<String> {
 }
 
 /// Adds the key to each mapping that the schema of a step or an invariant allows.
-pub(crate) fn allowed_in(mut schema: Json) -> Json {
-    for key in ["oneOf", "anyOf"] {
-        let alternatives = schema.get_mut(key).and_then(Json::as_array_mut);
-        for alternative in alternatives.into_iter().flatten() {
-            *alternative = allowed_in(alternative.take());
-        }
-    }
-    if let Some(properties) = schema.get_mut("properties") {
-        properties[KEY] = json!({
-            "type": "string",
-            "pattern": r"^https?://\S+$",
-            "description": "Link to the open bug that makes this fail",
-        });
-    }
-    schema
+pub(crate) fn allowed_in(schema: Json) -> Json {
+    let link = json!({
+        "type": "string",
+        "pattern": r"^https?://\S+$",
+        "description": "Link to the open bug that makes this fail",
+    });
+    beside::allowed_in(schema, KEY, &link)
 }

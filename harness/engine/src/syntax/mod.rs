@@ -4,6 +4,7 @@
 //! the help of tables ([`table`]), which also produce the JSON Schemas and the reference. Errors
 //! are collected, so that users see all of them at once ([`diagnostic`]).
 
+pub(crate) mod beside;
 pub(crate) mod command;
 pub mod diagnostic;
 pub(crate) mod duration;

@@ -4,9 +4,11 @@
 //! [`crate::history`] turns them into the state of the cluster over time.
 
 pub mod names;
+mod result;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -18,6 +20,7 @@ use crate::model::Verb;
 use crate::model::named::named;
 use crate::model::{Adaptation, Doubt, Judgement};
 use crate::model::{MachineName, Part, Service, State};
+pub use result::{InvariantOutcome, InvariantResult, LeftOut, Measurement, Unit, Window};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;
@@ -36,6 +39,9 @@ pub const CHECK_INVARIANTS: &str = "check the invariants";
 
 /// The title of the span that removes the machines.
 pub const REMOVE_MACHINES: &str = "remove the machines";
+
+/// How often the pressure on the host is recorded.
+pub const PRESSURE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// One line of `events.jsonl`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -420,6 +426,8 @@ pub struct Exit {
     pub node: String,
     /// Its exit code.
     pub code: i32,
+    /// When it had started, by the node's clock.
+    pub started: Option<Timestamp>,
     /// When it ended, by the node's clock.
     pub ended: Timestamp,
 }
@@ -822,7 +830,7 @@ pub enum What {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pending: bool,
     },
-    /// An invariant was violated.
+    /// An invariant was seen to be violated. [`What::Judged`] has its final number.
     Violation {
         /// The invariant in words.
         invariant: String,
@@ -831,14 +839,38 @@ pub enum What {
         /// When the violation began, in seconds since the run started, if that was earlier.
         since: Option<f64>,
     },
+    /// Quorate has stopped measuring.
+    Measured(Window),
+    /// The result of an invariant. They come in the order of [`What::InvariantPlanned`].
+    Judged {
+        /// The invariant in words.
+        invariant: String,
+        /// Its result.
+        #[serde(flatten)]
+        result: InvariantResult,
+    },
+    /// A `hold` had no evidence for a while.
+    Unseen {
+        /// The scenario's step.
+        step: usize,
+        /// The longest such time.
+        seconds: f64,
+    },
+    /// How busy the host of Quorate has been since the last such event.
+    Pressure {
+        /// The percentage of the time in which some task waited for a CPU.
+        cpu: u8,
+        /// The same for a disk.
+        io: u8,
+    },
     /// The last event of every run that was not killed. Only comparisons follow it.
     RunEnded {
         /// The verdict of the run.
         verdict: Verdict,
         /// The reason for the verdict.
         reason: String,
-        /// Whether the reason is a [`What::Violation`]. A step can fail for another reason
-        /// although there is one.
+        /// Whether the reason is an invariant. A step can fail for another reason although one
+        /// was violated.
         #[serde(default)]
         violated: bool,
     },

@@ -1,5 +1,6 @@
 //! The requests of clients, and the outages that they experienced.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -14,7 +15,7 @@ pub const SHORTEST_OUTAGE: Duration = Duration::from_millis(500);
 
 /// If no request of a client is under way for more than this many seconds, the client has not been
 /// looking.
-fn longest_break() -> f64 {
+pub fn longest_break() -> f64 {
     2.0 * f64::from(slowness())
 }
 
@@ -117,7 +118,7 @@ impl Request {
 }
 
 /// A time in which none of a client's requests was answered, whether they failed or hung.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Outage {
     /// When the first request after the last answer was sent.
@@ -158,7 +159,7 @@ impl Outage {
                     outage.failed += failed;
                 }
                 _ => outages.push(Self {
-                    start: request.sent,
+                    start: request.sent.max(from),
                     end,
                     failed,
                     open: answer.is_none(),
@@ -171,53 +172,18 @@ impl Outage {
     }
 }
 
-/// A time in which a client sent no requests, so that an outage would have gone unnoticed.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct BlindSpot {
-    /// When it began, in seconds since the run started.
-    pub start: f64,
-    /// When it ended, in seconds since the run started.
-    pub end: f64,
-    /// The longest outage that it could be a part of: the seconds between the answers before and
-    /// after it.
-    pub could_hide: f64,
-}
-
-impl BlindSpot {
-    /// The blind spots of a client between `from` and its last request, in order. It needs no
-    /// requests in the `excused` times.
-    pub fn among(requests: &[Request], from: f64, excused: &[(f64, f64)]) -> Vec<Self> {
-        let mut answers = answers(requests, from, f64::INFINITY);
-        answers.extend(excused.iter().flat_map(|(start, end)| [start, end]));
-        answers.sort_by(f64::total_cmp);
-        let mut covered: Vec<_> = requests
-            .iter()
-            .map(|it| (it.sent, it.done))
-            .chain(excused.iter().copied())
-            .collect();
-        covered.sort_by(|one, other| one.0.total_cmp(&other.0));
-        let mut spots = Vec::new();
-        let mut start = from;
-        for (end, covered_until) in covered {
-            if end - start > SHORTEST_OUTAGE.as_secs_f64() {
-                let earlier = &answers[..answers.partition_point(|answer| *answer <= start)];
-                let before = earlier.last().map_or(from, |answer| answer.max(from));
-                let after = first_after(&answers, start).unwrap_or(f64::INFINITY);
-                spots.push(Self {
-                    start,
-                    end,
-                    could_hide: after - before,
-                });
-            }
-            start = start.max(covered_until);
-        }
-        spots
+/// The times between `from` and `to` in which a client had no request under way, if they are
+/// longer than the shortest outage.
+pub fn idle(requests: &[Request], from: f64, to: f64) -> Vec<Range<f64>> {
+    let mut idle = Vec::new();
+    let mut start = from;
+    for request in by_start(requests, from, f64::INFINITY) {
+        idle.push(start..request.sent.min(to));
+        start = start.max(request.done);
     }
-
-    /// Whether it is longer than the breaks that a client makes between its requests.
-    pub fn is_unusual(&self) -> bool {
-        self.end - self.start > longest_break()
-    }
+    idle.push(start..to);
+    idle.retain(|it| it.end - it.start > SHORTEST_OUTAGE.as_secs_f64());
+    idle
 }
 
 /// When answers came between `from` and `to`, in order.
@@ -236,10 +202,11 @@ fn first_after(times: &[f64], at: f64) -> Option<f64> {
         .copied()
 }
 
-/// The requests [`between`] two times, in the order in which they were sent. One that hangs ends
-/// long after later ones.
+/// The requests that ended between two times, in the order in which they were sent. One that hangs
+/// ends long after later ones.
 fn by_start(requests: &[Request], from: f64, to: f64) -> Vec<&Request> {
-    let mut requests: Vec<&Request> = between(requests, from, to).collect();
+    let ended = ended_since(requests, from).iter();
+    let mut requests: Vec<&Request> = ended.filter(|it| it.done <= to).collect();
     requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));
     requests
 }
@@ -343,7 +310,12 @@ mod tests {
             ),
             (
                 "answers are slow, but keep coming",
-                &[(0.0, 1.1, true), (0.25, 1.35, true), (1.0, 2.0, true)],
+                &[
+                    (-0.25, 0.85, true),
+                    (0.0, 1.1, true),
+                    (0.25, 1.35, true),
+                    (1.0, 2.0, true),
+                ],
                 &[],
             ),
             (
@@ -368,39 +340,14 @@ mod tests {
     }
 
     #[test]
-    fn a_blind_spot_could_hide_an_outage_from_the_answer_before_it_to_the_answer_after_it() {
-        let all = requests(&[
-            (1.0, 1.0, true),
-            (1.5, 5.0, false),
-            (5.5, 6.0, false),
-            (9.0, 9.0, false),
-            (9.5, 10.0, true),
-        ]);
-        assert_eq!(
-            BlindSpot::among(&all, 0.5, &[]),
-            [BlindSpot {
-                start: 6.0,
-                end: 9.0,
-                could_hide: 9.0
-            }]
-        );
-        assert_eq!(
-            BlindSpot::among(&all, 2.0, &[]),
-            [BlindSpot {
-                start: 6.0,
-                end: 9.0,
-                could_hide: 8.0
-            }]
-        );
-        assert_eq!(BlindSpot::among(&all, 9.0, &[]), []);
-        let off = [(8.0, 20.0)];
-        assert_eq!(
-            BlindSpot::among(&all, 2.0, &off),
-            [BlindSpot {
-                start: 6.0,
-                end: 8.0,
-                could_hide: 6.0
-            }]
-        );
+    fn a_client_is_idle_while_it_has_no_request_under_way() {
+        let all = requests(&[(1.5, 5.0, false), (5.5, 6.0, false), (9.0, 9.0, true)]);
+        assert_eq!(idle(&all, 2.0, 12.0), [6.0..9.0, 9.0..12.0]);
+    }
+
+    #[test]
+    fn a_request_that_hangs_at_the_start_counts_from_then_on() {
+        let outages = Outage::among(&requests(&[(1.0, 9.0, true)]), 2.0, 10.0);
+        assert_eq!(outages[0].seconds(), 7.0);
     }
 }

@@ -1,8 +1,10 @@
-//! Faults over time: when each was active, and what reverted it.
+//! Faults over time: when each was active, what reverted it, and which machines it has cut off.
 
+use std::ops::Range;
+
+use super::{History, Periods};
 use crate::event::{Event, What};
-use crate::model::State;
-use crate::model::Verb;
+use crate::model::{Machine, State, Topology, Verb};
 
 /// A fault that a step injected. Times are in seconds since the start of the run.
 #[derive(Debug, Clone)]
@@ -20,6 +22,82 @@ pub struct ActiveFault {
     pub over: Option<f64>,
     /// When the step that ended it was done. For a machine that boots, this is later than `over`.
     pub restored: Option<f64>,
+}
+
+impl ActiveFault {
+    /// The time from the start of its injection to the end of its revert.
+    pub fn period(&self) -> Range<f64> {
+        self.begun..self.restored.or(self.over).unwrap_or(f64::INFINITY)
+    }
+
+    /// Whether it is on one machine, and keeps that from connecting to another one.
+    fn separates(&self, one: &Machine, other: &Machine) -> bool {
+        let drops_packets = match &self.verb {
+            Verb::Isolate | Verb::ChangeAddress => true,
+            Verb::Partition { from, .. } => from.include(&other.name, other.role),
+            _ => false,
+        };
+        drops_packets && self.machine == one.name.as_str() && one.name != other.name
+    }
+}
+
+impl History {
+    /// All faults, without the reverts that found nothing to revert.
+    pub fn injected(&self) -> impl Iterator<Item = &ActiveFault> + Clone {
+        self.faults.iter().filter(|it| !it.verb.reverts())
+    }
+
+    /// When a machine was off, paused or rebooting.
+    pub fn off(&self, machine: &str) -> Periods {
+        self.injected()
+            .filter(|it| it.machine == machine && (it.verb.halts() || it.verb.powers_off()))
+            .map(ActiveFault::period)
+            .collect()
+    }
+
+    /// When a machine was off, or separated from at least half of the etcd members. It does not
+    /// matter which side had the faults, or how many it took.
+    pub fn cut_off(&self, machine: &str, topology: &Topology) -> Periods {
+        let Some(own) = topology
+            .machines
+            .values()
+            .find(|it| it.name.as_str() == machine)
+        else {
+            return Periods::default();
+        };
+        let separated: Vec<Periods> = topology
+            .members()
+            .map(|member| {
+                let faults = self
+                    .injected()
+                    .filter(|it| it.separates(own, member) || it.separates(member, own));
+                faults.map(ActiveFault::period).collect()
+            })
+            .collect();
+        let mut changes: Vec<f64> = separated
+            .iter()
+            .flat_map(Periods::iter)
+            .flat_map(|it| [it.start, it.end])
+            .collect();
+        changes.sort_by(f64::total_cmp);
+        let without_quorum = changes.windows(2).map(|it| it[0]..it[1]).filter(|time| {
+            let lost = separated
+                .iter()
+                .filter(|it| it.overlaps(time.start, time.start));
+            2 * lost.count() >= separated.len()
+        });
+        without_quorum.chain(self.off(machine).iter()).collect()
+    }
+
+    /// When a machine had a fault. A partition has two sides, and belongs to the one that is cut
+    /// off.
+    pub fn faulty(&self, machine: &str, topology: &Topology) -> Periods {
+        self.injected()
+            .filter(|it| it.machine == machine && !matches!(it.verb, Verb::Partition { .. }))
+            .map(ActiveFault::period)
+            .chain(self.cut_off(machine, topology).iter())
+            .collect()
+    }
 }
 
 /// Adds a step that acted on a machine.

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-use crate::event::{Event, FORMAT, What};
+use crate::event::{Event, FORMAT, What, Window};
 
 /// The event log of a run. If the run was killed while it wrote a line, this line is missing.
 #[derive(Debug, Clone, PartialEq)]
@@ -78,7 +78,11 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
         What::StepPlanned { step, .. } | What::Choice { step, .. } => (None, Some(*step)),
         What::SpanStarted { step, .. } | What::Fault { step, .. } => (None, *step),
         What::Violation { since, .. } => (*since, None),
-        What::Stall { from, to } => (Some(from.abs().max(to.abs())), None),
+        What::Judged { result, .. } => (result.since, None),
+        What::Unseen { step, seconds } => (Some(*seconds), Some(*step)),
+        What::Stall { from, to } | What::Measured(Window { from, to, .. }) => {
+            (Some(from.abs().max(to.abs())), None)
+        }
         What::SpanEnded { took: time, .. }
         | What::ApiSample {
             latency_ms: time, ..

@@ -5,6 +5,7 @@
 mod api;
 mod faults;
 pub mod log;
+mod periods;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -12,14 +13,15 @@ use std::ops::Deref;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::event::{
-    Etcd, EtcdHash, Event, Exit, Pod, Ready, Readyz, StreamState, Test, What, WritesAudit,
+    Etcd, EtcdHash, Event, Exit, Pod, Ready, Readyz, Silence, StreamState, Test, What, WritesAudit,
 };
 use crate::model::Doubt;
 use crate::model::Verb;
-use crate::model::{App, Peers, State};
-pub use api::{BlindSpot, Outage, Request, SHORTEST_OUTAGE, between, percentile};
+use crate::model::{App, Judgement, State};
+pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
 pub(crate) use faults::ActiveFault;
 pub use log::Log;
+pub use periods::Periods;
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
@@ -35,9 +37,8 @@ pub struct History {
     pub nodes: BTreeMap<String, NodeStatus>,
     /// Existing pods by name.
     pub pods: BTreeMap<String, Pod>,
-    /// The containers that have ended, each with its time in seconds since the run started. That
-    /// is negative if it was before.
-    pub exits: Vec<(f64, Exit)>,
+    /// The containers that have ended.
+    pub exits: Vec<ContainerExit>,
     /// The names of all DaemonSets.
     pub daemon_sets: BTreeSet<String>,
     /// Etcd members by the machine they are on.
@@ -107,6 +108,8 @@ pub struct Seen<T> {
     pub at: f64,
     /// Since when all observations have been the same.
     pub first: f64,
+    /// When an observation last showed anything. Some only say that Quorate could not look.
+    pub last_evidence: f64,
     what: T,
 }
 
@@ -115,8 +118,18 @@ impl<T: Clone + PartialEq> Seen<T> {
         Self {
             at,
             first: at,
+            last_evidence: at,
             what: what.clone(),
         }
+    }
+
+    /// An observation that may have shown nothing, after an earlier one.
+    fn after(before: Option<&Self>, at: f64, what: &T, is_evidence: bool) -> Self {
+        let mut seen = Self::new(at, what);
+        if !is_evidence {
+            seen.last_evidence = before.map_or(0.0, |it| it.last_evidence);
+        }
+        seen
     }
 
     /// Makes this the latest observation of its subject.
@@ -137,6 +150,17 @@ impl<T> Deref for Seen<T> {
     fn deref(&self) -> &T {
         &self.what
     }
+}
+
+/// A container that has ended. Times are in seconds since the run started, and negative before that.
+#[derive(Debug, Clone)]
+pub struct ContainerExit {
+    /// When it had started.
+    pub started: Option<f64>,
+    /// When it ended.
+    pub ended: f64,
+    /// What Kubernetes has reported.
+    pub exit: Exit,
 }
 
 /// A node.
@@ -283,41 +307,12 @@ impl History {
         self.clients.get(application).into_iter().flatten()
     }
 
-    /// Whether a fault keeps its machine from reaching all other nodes, at least for a while.
-    pub fn cuts_off(&self, fault: &ActiveFault) -> bool {
-        let Verb::Partition {
-            from: Peers::Machines(peers),
-            ..
-        } = &fault.verb
-        else {
-            let is_cut = matches!(
-                fault.verb,
-                Verb::Isolate
-                    | Verb::ChangeAddress
-                    | Verb::Partition {
-                        from: Peers::Others,
-                        ..
-                    }
-            );
-            return is_cut
-                || fault.verb.halts()
-                || matches!(fault.verb, Verb::Reboot | Verb::Crash);
-        };
-        // The machines on its own side have the same fault.
-        let is_beside = |node: &str| {
-            self.faults
-                .iter()
-                .any(|it| it.machine == node && it.verb == fault.verb)
-        };
-        let is_peer = |node: &str| peers.iter().any(|peer| peer.as_str() == node);
-        self.nodes
-            .keys()
-            .all(|node| is_peer(node) || is_beside(node))
-    }
-
-    /// Whether a machine has such a fault now.
-    pub fn is_cut_off(&self, machine: &str) -> bool {
-        self.active_faults(machine).any(|it| self.cuts_off(it))
+    /// The times in which Quorate did not run.
+    pub fn stalls(&self) -> Periods {
+        self.stalls
+            .iter()
+            .map(|(start, end)| *start..*end)
+            .collect()
     }
 
     /// Whether Quorate did not run for a part of this time.
@@ -335,19 +330,8 @@ impl History {
             .sum()
     }
 
-    /// The faults that have halted or restarted the machine of a client in a pod.
-    pub fn power_faults(&self, client: &str) -> impl Iterator<Item = &ActiveFault> + use<'_> {
-        let machine = App::sender(client).map(str::to_owned);
-        let here = self
-            .faults
-            .iter()
-            .filter(move |fault| Some(&fault.machine) == machine.as_ref());
-        here.filter(|fault| fault.verb.halts() || matches!(fault.verb, Verb::Reboot | Verb::Crash))
-    }
-
-    /// The times between `from` and `to` in which the long watch delivered nothing, as (start,
-    /// end), in order.
-    pub fn watch_gaps(&self, from: f64, to: f64) -> Vec<(f64, f64)> {
+    /// The times between `from` and `to` in which the long watch was not seen to deliver.
+    pub fn watch_gaps(&self, from: f64, to: f64) -> Periods {
         let open = self
             .stream
             .gap_since
@@ -364,25 +348,9 @@ impl History {
             .any(|it| it.ok);
             all.extend((!written).then_some((outage.start, outage.end)));
         }
-        all.sort_by(|one, other| one.0.total_cmp(&other.0));
-        let mut gaps: Vec<(f64, f64)> = Vec::new();
-        for (start, end) in all {
-            match gaps.last_mut() {
-                Some(last) if start <= last.1 => last.1 = last.1.max(end),
-                _ => gaps.push((start, end)),
-            }
-        }
-        // Only the part after a stall of Quorate counts.
-        let clipped = gaps.into_iter().map(|(start, end)| {
-            let resumed = self
-                .stalls
-                .iter()
-                .filter(|stall| stall.0 < end)
-                .map(|stall| stall.1)
-                .fold(from, f64::max);
-            (start.max(resumed), end.min(to))
-        });
-        clipped.filter(|(start, end)| start < end).collect()
+        all.into_iter()
+            .map(|(start, end)| start.max(from)..end.min(to))
+            .collect()
     }
 
     /// The faults on a machine that are not over.
@@ -405,10 +373,7 @@ impl History {
             What::NodeLease { node, renewed } => self.lease(event, node, *renewed),
             What::Pod(pod) if pod.phase == "absent" => _ = self.pods.remove(&pod.pod),
             What::Pod(pod) => _ = self.pods.insert(pod.pod.clone(), pod.clone()),
-            What::Exit(exit) => {
-                let age = event.wall.duration_since(exit.ended).as_secs_f64();
-                self.exits.push((event.at - age.max(0.0), exit.clone()));
-            }
+            What::Exit(exit) => self.exit(event, exit),
             What::DaemonSet {
                 name, exists: true, ..
             } => _ = self.daemon_sets.insert(name.clone()),
@@ -467,7 +432,9 @@ impl History {
             }
             What::Stream { .. } => self.stream(event.at, &event.what),
             What::Test(test) if !self.has_stalled(test.began, event.at) => {
-                Seen::new(event.at, test).replace(&test.check, &mut self.tests);
+                let is_evidence = !matches!(test.judgement, Judgement::Unknown(_));
+                Seen::after(self.tests.get(&test.check), event.at, test, is_evidence)
+                    .replace(&test.check, &mut self.tests);
             }
             What::Machine { machine, state, .. } => {
                 self.machines.insert(machine.clone(), *state);
@@ -478,8 +445,9 @@ impl History {
                     self.disturbed.entry(machine.clone()).or_default().wall = event.wall;
                 }
             }
-            What::Fault { .. } => {
+            What::Fault { machine, .. } => {
                 faults::apply(&mut self.faults, event);
+                self.forget_while_off(machine);
                 self.disturb(event);
             }
             _ => {}
@@ -533,12 +501,32 @@ impl History {
 
     fn app_request(&mut self, event: &Event, app: &str) {
         // A client that is frozen or shut down with its machine measures nothing.
-        let off = self
-            .power_faults(app)
-            .map(|fault| (fault.begun, fault.over.unwrap_or(f64::INFINITY)));
+        let off = App::sender(app).map(|it| self.off(it)).unwrap_or_default();
+        let off = off.iter().map(|it| (it.start, it.end));
         let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
         let requests = self.apps.entry(app.to_owned()).or_default();
         requests.extend(Request::of(event, &pauses));
+    }
+
+    /// Forgets what the clients on a machine measured while it was off. A fault is recorded only
+    /// when it is verified.
+    fn forget_while_off(&mut self, machine: &str) {
+        let off = self.off(machine);
+        for (app, requests) in &mut self.apps {
+            if App::sender(app) == Some(machine) {
+                requests
+                    .retain_mut(|request| off.iter().all(|it| request.survives(it.start, it.end)));
+            }
+        }
+    }
+
+    fn exit(&mut self, event: &Event, exit: &Exit) {
+        let in_run = |time| event.at - event.wall.duration_since(time).as_secs_f64().max(0.0);
+        self.exits.push(ContainerExit {
+            started: exit.started.map(in_run),
+            ended: in_run(exit.ended),
+            exit: exit.clone(),
+        });
     }
 
     fn node(&mut self, at: f64, name: &str, ready: Ready, reason: &str) {
@@ -633,7 +621,10 @@ impl History {
                 });
             }
         }
-        self.etcd.insert(etcd.machine.clone(), Seen::new(at, etcd));
+        let is_evidence =
+            etcd.silence != Some(Silence::Unreached) || self.halted(&etcd.machine).is_some();
+        let seen = Seen::after(self.etcd.get(&etcd.machine), at, etcd, is_evidence);
+        self.etcd.insert(etcd.machine.clone(), seen);
     }
 
     fn stream(&mut self, at: f64, what: &What) {

@@ -48,6 +48,15 @@ impl App {
             .map(|(_, machine)| machine)
     }
 
+    /// The machine that sends the requests, unless that is the host of Quorate.
+    pub fn machine(&self) -> Option<&MachineName> {
+        match self {
+            Self::ApiFromPod(on) | Self::ApiFromWorker(on) | Self::FromPod(_, on) => Some(on),
+            Self::Client(_, on) => on.as_ref(),
+            _ => None,
+        }
+    }
+
     /// Whether its requests share a connection.
     pub fn is_reused(&self) -> bool {
         match self {

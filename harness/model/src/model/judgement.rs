@@ -103,7 +103,7 @@ impl Doubt {
         Self {
             obstacle: self.obstacle.max(obstacle),
             reason: format!("{}; {reason}", self.reason),
-            since: self.since.zip(since).map(|(one, other)| one.min(other)),
+            since: self.since.into_iter().chain(since).reduce(f64::min),
         }
     }
 }
@@ -170,7 +170,9 @@ mod tests {
         );
         assert_eq!(
             Judgement::all([own(), hidden()]),
-            Judgement::unknown(Obstacle::Quorate, "own; hidden")
+            Doubt::new(Obstacle::Quorate, "own; hidden")
+                .since(3.0)
+                .into()
         );
     }
 

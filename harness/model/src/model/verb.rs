@@ -155,6 +155,11 @@ impl Verb {
         matches!(self, Self::Kill | Self::Stop | Self::Pause)
     }
 
+    /// Whether it switches the machine off, for good or for a restart.
+    pub fn powers_off(&self) -> bool {
+        matches!(self, Self::Kill | Self::Stop | Self::Reboot | Self::Crash)
+    }
+
     /// Whether it stays active until another step reverts it.
     pub fn lasts(&self) -> bool {
         if let Self::Other(other) = self {

@@ -36,6 +36,22 @@ pub fn format_duration(duration: Duration) -> String {
         .unsigned_duration_to_string(&Duration::from_millis(millis))
 }
 
+/// A measured duration, such as `0.4 s` or `2m03s`.
+pub fn time(seconds: f64) -> String {
+    if seconds < 99.95 {
+        return format!("{:.1} s", seconds.max(0.0));
+    }
+    let whole = seconds.round() as u64;
+    let hours = whole / 3600;
+    let minutes = whole / 60 % 60;
+    let seconds = whole % 60;
+    if hours > 0 {
+        format!("{hours}h{minutes:02}m")
+    } else {
+        format!("{minutes}m{seconds:02}s")
+    }
+}
+
 /// Text of a user in a message: in backticks, without control characters, and not too long.
 pub fn quoted(text: &str) -> String {
     const LONGEST: usize = 60;

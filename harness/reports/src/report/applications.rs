@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::observed::last_audit;
 use super::requests::{App, Requests};
 use crate::event::{Loss, rounded};
 use crate::history::{History, Request, between};
@@ -61,7 +62,12 @@ impl SplitBrain {
 }
 
 /// All applications that have clients, with their writes between `from` and `to`.
-pub(super) fn applications(history: &History, from: f64, to: f64) -> Vec<Application> {
+pub(super) fn applications(
+    history: &History,
+    from: f64,
+    to: f64,
+    steps_ended: f64,
+) -> Vec<Application> {
     let application = |name: &str| {
         let client = |client: &crate::model::App| {
             Some(App {
@@ -75,7 +81,7 @@ pub(super) fn applications(history: &History, from: f64, to: f64) -> Vec<Applica
         Application {
             name: name.to_owned(),
             clients: history.clients(name).filter_map(client).collect(),
-            read_back: history.audit(Some(name)).map(|audit| ReadBack {
+            read_back: last_audit(history, Some(name), steps_ended).map(|audit| ReadBack {
                 acknowledged: audit.acknowledged,
                 lost: audit.lost,
                 losses: audit.losses.clone(),
@@ -168,7 +174,7 @@ mod tests {
                 log.add(f64::from(second), write);
             }
         }
-        let all = applications(&History::of(&log.finish()), 0.0, 99.0);
+        let all = applications(&History::of(&log.finish()), 0.0, 99.0, 99.0);
         all[0]
             .split_brains
             .iter()

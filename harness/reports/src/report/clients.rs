@@ -44,7 +44,11 @@ pub(super) fn felt(summary: &Summary) -> Vec<String> {
 fn written(application: &Application) -> Vec<String> {
     let name = &application.name;
     let pause = |client: &requests::App| match client.requests.longest_outage {
-        pause if pause >= NOTABLE => format!("{} could not write for {}", client.name, time(pause)),
+        pause if pause >= NOTABLE => format!(
+            "{} could not write for {}",
+            client.name,
+            client.requests.longest()
+        ),
         _ => format!("{} had no pause while it ran", client.name),
     };
     let mut lines: Vec<String> = application.clients.iter().map(pause).collect();
@@ -89,43 +93,58 @@ fn written(application: &Application) -> Vec<String> {
 /// The longest outage and the worst spell of errors.
 fn sentence(name: &str, requests: &Requests) -> String {
     let Requests {
-        samples,
-        failed,
-        longest_outage,
-        outages,
-        spells,
-        ..
+        samples, failed, ..
     } = requests;
-    let outage = (*longest_outage >= NOTABLE).then(|| {
-        let count = outages
-            .iter()
-            .filter(|outage| outage.seconds() >= NOTABLE)
-            .count();
-        format!(
-            "{name} answered no request for {}{}",
-            time(*longest_outage),
-            worst_of("longest", count)
-        )
-    });
-    let spells: Vec<&Spell> = spells.iter().filter(|spell| spell.failed >= FEW).collect();
-    let spell = spells.iter().max_by_key(|spell| spell.failed).map(|spell| {
+    let outage = requests
+        .worst_outage()
+        .map(|time| format!("{name} answered no request for {time}"));
+    let spell = requests.worst_spell().map(|(share, time)| {
         let to = if outage.is_some() {
             String::new()
         } else {
             format!(" to {name}")
         };
-        let seconds = spell.seconds().max(1.0);
-        format!(
-            "{} of the requests{to} failed for {seconds:.0} s{}",
-            share(spell),
-            worst_of("worst", spells.len())
-        )
+        format!("{share} of the requests{to} failed for {time}")
     });
     match (outage, spell) {
         (Some(outage), Some(spell)) => format!("{outage}, and {spell}"),
         (Some(one), None) | (None, Some(one)) => one,
         (None, None) if *failed == 0 => format!("{name} answered all {samples} requests"),
         (None, None) => format!("{failed} of {samples} requests to {name} failed"),
+    }
+}
+
+/// The figures of a client in words. The report of a run and the page of a series both use them.
+impl Requests {
+    /// How long the longest outage lasted.
+    pub(super) fn longest(&self) -> String {
+        let is_cut_short = self
+            .outages
+            .iter()
+            .any(|it| it.open && it.seconds() == self.longest_outage);
+        let at_least = if is_cut_short { "at least " } else { "" };
+        format!("{at_least}{}", time(self.longest_outage))
+    }
+
+    /// The same with the number of outages, if there was a notable one.
+    pub(crate) fn worst_outage(&self) -> Option<String> {
+        let count = self
+            .outages
+            .iter()
+            .filter(|it| it.seconds() >= NOTABLE)
+            .count();
+        (count > 0).then(|| self.longest() + &worst_of("longest", count))
+    }
+
+    /// The share of the requests that failed in the worst spell, and how long that lasted.
+    pub(crate) fn worst_spell(&self) -> Option<(String, String)> {
+        let spells = self.spells.iter().filter(|spell| spell.failed >= FEW);
+        let worst = spells.clone().max_by_key(|spell| spell.failed)?;
+        let seconds = worst.seconds().max(1.0);
+        Some((
+            share(worst),
+            format!("{seconds:.0} s{}", worst_of("worst", spells.count())),
+        ))
     }
 }
 

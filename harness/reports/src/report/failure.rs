@@ -31,10 +31,10 @@ impl Failure {
             .and_then(|span| span.end)
             .unwrap_or(summary.run.seconds);
         let violated = decisive_violation(events, summary);
-        let violation = violated.map(|(_, violation)| violation);
+        let violation = violated.as_ref().map(|(_, violation)| violation);
         let at = violation.map_or(ended, |violation| violation.at);
         let begun = violation.map(|violation| violation.begun);
-        let (expected, instead) = match violated {
+        let (expected, instead) = match &violated {
             Some((always, violation)) => {
                 let expected = format!("{} (line {})", always.invariant, always.line);
                 (expected, violation.message.as_str())
@@ -87,19 +87,26 @@ impl Failure {
     }
 }
 
-/// The first violated invariant, if the run ended because of one.
+/// The invariant that has failed the run, if one has. The cluster may only have hidden its evidence.
 fn decisive_violation<'a>(
     events: &[Event],
     summary: &'a Summary,
-) -> Option<(&'a Always, &'a Violation)> {
+) -> Option<(&'a Always, Violation)> {
     let ends_violated = |event: &Event| matches!(event.what, What::RunEnded { violated: true, .. });
     if !events.iter().any(ends_violated) {
         return None;
     }
-    summary
-        .always
-        .iter()
-        .find_map(|always| Some((always, always.violation.as_ref()?)))
+    let mut violated = summary.always.iter().filter(|it| it.violation.is_some());
+    let always = summary.decisive_invariant().or(violated.next())?;
+    let violation = always.violation.clone().or_else(|| {
+        let at = summary.window?.steps_ended;
+        Some(Violation {
+            begun: always.result.since.unwrap_or(at),
+            at,
+            message: always.result.reason.clone()?,
+        })
+    });
+    Some((always, violation?))
 }
 
 /// When the last fault or revert before a failure began. A check has probably been false since
@@ -140,6 +147,11 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
         add("likely cause", failure.cause.as_slice());
         add("crashing", &failure.crashes);
         add("Kubernetes", &failure.warnings);
+    }
+    if summary.steps.iter().any(|step| step.start.is_some()) {
+        for always in &summary.always {
+            add(always.label(), &[always.sentence()]);
+        }
     }
     match summary.verdict {
         Verdict::Broken => add("meaning", &[meaning_of_broken(summary).to_owned()]),

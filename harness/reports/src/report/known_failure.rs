@@ -5,7 +5,7 @@
 
 use super::span::{Outcome, Span};
 use super::summary::{KnownFailure, Reproduction, Summary};
-use crate::event::{Event, Marked, Phase, Verdict, What};
+use crate::event::{Event, InvariantOutcome, Marked, Phase, Verdict, What};
 
 /// The known failure that matters most to the result, if the scenario has any.
 pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
@@ -38,7 +38,7 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
     judged.min_by_key(|known| known.outcome)
 }
 
-/// Everything that went wrong. `None` is neither a step nor an invariant, such as the cleanup.
+/// Everything that went wrong. `None` can never be a known failure, such as a failed cleanup.
 fn failures(summary: &Summary, violated: bool) -> Vec<Option<Marked>> {
     // A violation also ends the work that was under way.
     let counts = |span: &&Span| match span.outcome {
@@ -52,9 +52,16 @@ fn failures(summary: &Summary, violated: bool) -> Vec<Option<Marked>> {
         let step = span.step.filter(|_| span.phase == Phase::Scenario);
         step.map(Marked::Step)
     });
-    let violations = summary.always.iter().filter(|it| it.violation.is_some());
-    let violations = violations.map(|it| Some(Marked::Invariant(it.invariant.clone())));
-    spans.chain(violations).collect()
+    let invariants = summary
+        .always
+        .iter()
+        .filter_map(|it| match it.result.outcome {
+            InvariantOutcome::Violated => Some(Some(Marked::Invariant(it.invariant.clone()))),
+            // Earlier versions judged nothing after a failure.
+            InvariantOutcome::NotJudged if summary.window.is_some() => Some(None),
+            _ => None,
+        });
+    spans.chain(invariants).collect()
 }
 
 fn has_passed(of: &Marked, summary: &Summary) -> bool {

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::requests::{Latency, Requests};
-use crate::event::rounded;
+use crate::event::{WritesAudit, rounded};
 use crate::history::{History, Request};
 
 /// What Quorate observed during the steps of the scenario, besides requests to the API.
@@ -61,7 +61,7 @@ pub struct Watch {
 }
 
 /// What was observed between `from` and `to`.
-pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
+pub(super) fn observed(history: &History, from: f64, to: f64, steps_ended: f64) -> Observed {
     let during = from..=to;
     // The first election took place before the run began to observe etcd.
     let elections = history
@@ -69,9 +69,7 @@ pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
         .iter()
         .skip(1)
         .filter(|election| during.contains(&election.at));
-    let audit = history
-        .audit(None)
-        .filter(|audit| during.contains(&audit.at));
+    let audit = last_audit(history, None, steps_ended);
     Observed {
         writes: writes(&history.writes, from, to).map(|writes| Writes {
             lost: audit.map(|audit| audit.lost),
@@ -82,6 +80,17 @@ pub(super) fn observed(history: &History, from: f64, to: f64) -> Observed {
         watch: history.stream.begun.then(|| watch(history, from, to)),
         leader_elections: elections.count(),
     }
+}
+
+/// What became of the writes to an application, or to the API. That all were there during a step
+/// says nothing about the end.
+pub(super) fn last_audit<'a>(
+    history: &'a History,
+    of: Option<&str>,
+    steps_ended: f64,
+) -> Option<&'a WritesAudit> {
+    let audit = history.audit(of)?;
+    (audit.at >= steps_ended || audit.lost > 0).then_some(audit)
 }
 
 pub(super) fn writes(all: &[Request], from: f64, to: f64) -> Option<Writes> {
@@ -112,8 +121,9 @@ pub(super) fn watch(history: &History, from: f64, to: f64) -> Watch {
             .count(),
         longest_gap: history
             .watch_gaps(from, to)
+            .without(&history.stalls())
             .iter()
-            .map(|(start, end)| rounded(end - start))
+            .map(|gap| rounded(gap.end - gap.start))
             .fold(0.0, f64::max),
         missed: stream.missed,
         repeated: stream.repeated,
@@ -158,7 +168,7 @@ mod tests {
             ..WritesAudit::default()
         };
         log.add(15.0, What::WritesAudit(audit));
-        let observed = observed(&History::of(&log.finish()), 10.0, 20.0);
+        let observed = observed(&History::of(&log.finish()), 10.0, 20.0, 10.0);
         let acknowledged = 2;
         let unacknowledged = 1;
         let lost = Some(1);
@@ -212,7 +222,7 @@ mod tests {
             }
         }
         assert_eq!(
-            observed(&History::of(&log.finish()), 10.0, 20.0).leader_elections,
+            observed(&History::of(&log.finish()), 10.0, 20.0, 10.0).leader_elections,
             1
         );
     }

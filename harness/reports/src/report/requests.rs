@@ -158,14 +158,10 @@ fn latency(good: &[&Request]) -> Option<Latency> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
-    use crate::check::{Invariant, Traffic};
-    use crate::event::{Phase, What};
+    use crate::event::What;
     use crate::history::History;
-    use crate::report::Summary;
-    use crate::report::testing::{self, LogBuilder};
+    use crate::report::testing::LogBuilder;
 
     fn api(log: LogBuilder, from: f64, to: f64) -> Option<Requests> {
         Requests::among(&History::of(&log.finish()).requests, from, to)
@@ -191,27 +187,6 @@ mod tests {
                 p99: 99.0,
                 max: 100.0
             })
-        );
-    }
-
-    #[test]
-    fn a_report_and_an_invariant_measure_the_same_outage() {
-        let mut events = testing::violated();
-        let summary = Summary::of(&events);
-        let longest = summary.api.unwrap().longest_outage;
-        let over = summary
-            .spans
-            .iter()
-            .find(|span| span.phase == Phase::CleanUp)
-            .unwrap()
-            .start;
-        events.retain(|event| event.at <= over);
-        let history = History::of(&events);
-        let limit = Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1));
-        let violation = limit.violation(&history, 0.0).unwrap().message;
-        assert!(
-            violation.contains(&format!("for {longest:.1} s (limit 1s)")),
-            "{longest}: {violation}"
         );
     }
 

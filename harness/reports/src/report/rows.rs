@@ -64,21 +64,18 @@ pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
         let name = format!("API: failed during step {}", step.step + 1);
         row(
             &name,
-            format!("{:.1} %", api.failed_percent),
+            format!("{:.2} %", api.failed_percent),
             format!("`{}`: {}", step.title, failed(api)),
         )
     }));
     rows.extend(summary.apps.iter().map(|app| {
         let Requests {
-            samples,
-            failed,
-            longest_outage,
-            ..
+            samples, failed, ..
         } = app.requests;
         let more = format!("{failed} of {samples} attempts failed");
         row(
             &format!("{}: longest outage", app.name),
-            time(longest_outage),
+            app.requests.longest(),
             more,
         )
     }));
@@ -179,10 +176,10 @@ fn api(api: &Requests) -> Vec<[String; 3]> {
         ""
     };
     let mut rows = vec![
-        row("API: longest outage", time(api.longest_outage), open),
+        row("API: longest outage", api.longest(), open),
         row(
             "API: failed requests",
-            format!("{:.1} %", api.failed_percent),
+            format!("{:.2} %", api.failed_percent),
             failed(api),
         ),
     ];
@@ -208,7 +205,7 @@ fn application(application: &Application) -> Vec<[String; 3]> {
     let pauses = application.clients.iter().map(|client| {
         let name = format!("{}: longest pause", client.name);
         let more = format!("{} writes not acknowledged", client.requests.failed);
-        row(&name, time(client.requests.longest_outage), more)
+        row(&name, client.requests.longest(), more)
     });
     read_back.chain(pauses).collect()
 }

@@ -7,8 +7,11 @@ use super::requests::{App, Requests};
 use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
-use super::{durability, known_failure};
-use crate::event::{CHECK_INVARIANTS, Event, Phase, What, rounded};
+use super::words::time;
+use super::{durability, known_failure, pressure};
+use crate::event::{
+    CHECK_INVARIANTS, Event, InvariantOutcome, InvariantResult, Phase, Verdict, What, rounded,
+};
 use crate::history::{History, Request};
 
 impl Summary {
@@ -20,19 +23,22 @@ impl Summary {
         }
         let history = History::of(events);
         summary.close_unfinished();
+        summary.add_results(events);
         summary.measure_steps(events, &history);
         let (from, to) = summary.measured_time();
         summary.api = Requests::among(&history.requests, from, to);
         summary.apps = apps(&history, from, to);
-        summary.applications = applications(&history, from, to);
-        summary.observed = observed(&history, from, to);
+        summary.applications = applications(&history, from, to, summary.steps_ended());
+        summary.observed = observed(&history, from, to, summary.steps_ended());
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);
         let end = summary.run.ended.then_some(summary.run.seconds);
         summary.numbers = numbers(end, &summary.spans, &summary.faults, &history);
-        summary.caveats = caveats(&summary);
+        summary.caveats.extend(caveats(&summary));
+        summary.caveats.extend(unchecked_health(&summary, &history));
         summary.caveats.extend(durability::note(events, &summary));
         summary.failure = Failure::of(events, &summary);
+        summary.caveats.extend(pressure::note(events, &summary));
         summary.known_failure = known_failure::of(events, &summary);
         summary
     }
@@ -66,8 +72,50 @@ impl Summary {
         }
     }
 
+    /// Gives each invariant its result. Runs that were cut off, and those of earlier versions, have
+    /// recorded only violations.
+    fn add_results(&mut self, events: &[Event]) {
+        let mut results = events.iter().filter_map(|event| match &event.what {
+            What::Judged { result, .. } => Some(result.clone()),
+            _ => None,
+        });
+        for always in &mut self.always {
+            let (outcome, reason) = match &always.violation {
+                Some(violation) => (InvariantOutcome::Violated, Some(violation.message.clone())),
+                None if self.verdict == Verdict::Passed => (InvariantOutcome::Held, None),
+                None => (
+                    InvariantOutcome::NotJudged,
+                    Some("the run ended early".to_owned()),
+                ),
+            };
+            always.result = results.next().unwrap_or(InvariantResult {
+                outcome,
+                reason,
+                ..InvariantResult::default()
+            });
+            if let Some(violation) = &mut always.violation
+                && let Some(reason) = &always.result.reason
+            {
+                violation.message.clone_from(reason);
+            }
+        }
+    }
+
+    /// When the last step that had begun was over.
+    fn steps_ended(&self) -> f64 {
+        let ends = self
+            .steps
+            .iter()
+            .filter_map(|it| Some(it.start? + it.seconds?));
+        self.window
+            .map_or_else(|| ends.fold(0.0, f64::max), |it| it.steps_ended)
+    }
+
     /// The start and the end of the time in which requests count.
     pub(crate) fn measured_time(&self) -> (f64, f64) {
+        if let Some(window) = self.window {
+            return (window.from, window.to);
+        }
         let end = self.run.seconds;
         let starts = |phase| {
             let spans = self.spans.iter().filter(move |span| span.phase == phase);
@@ -120,6 +168,14 @@ impl Summary {
                     ..Run::default()
                 };
             }
+            What::Measured(window) => self.window = Some(window),
+            What::Unseen { step, seconds } => {
+                self.caveats.push(format!(
+                    "step {} had no evidence for up to {}",
+                    step + 1,
+                    time(seconds)
+                ));
+            }
             What::Provider(provider) => self.provider = Some(provider),
             What::Artifact(artifact) => self.artifacts.push(artifact),
             What::Settings { settings } => self.settings = settings,
@@ -131,6 +187,7 @@ impl Summary {
                 self.always.push(Always {
                     invariant,
                     line,
+                    result: InvariantResult::default(),
                     violation: None,
                 });
             }
@@ -224,6 +281,15 @@ fn apps(history: &History, from: f64, to: f64) -> Vec<App> {
     apps
 }
 
+/// The note for a run that has passed without the health check after its last step.
+fn unchecked_health(summary: &Summary, history: &History) -> Option<String> {
+    let ended = summary.window?.steps_ended;
+    let has_fault = history.injected().any(|it| it.period().end > ended + 0.001);
+    (summary.verdict == Verdict::Passed && has_fault).then(|| {
+        "a fault was still active after the last step, so nobody checked that the cluster recovers".to_owned()
+    })
+}
+
 /// What a reader should know besides the verdict and its reason.
 fn caveats(summary: &Summary) -> Vec<String> {
     let cleanup = summary
@@ -241,7 +307,6 @@ fn caveats(summary: &Summary) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::Verdict;
     use crate::report::numbers::Name;
     use crate::report::testing::{self, LogBuilder};
 

@@ -13,7 +13,7 @@ use super::requests::{App, Requests};
 use super::span::{Fault, Span, Step};
 use super::words::first_line;
 use crate::compare::Comparison;
-use crate::event::{Artifact, Provider, Verdict};
+use crate::event::{Artifact, InvariantResult, Provider, Verdict, Window};
 use crate::model::Adaptation;
 
 /// A run in numbers and messages. All times are seconds since the start of the run.
@@ -42,6 +42,9 @@ pub struct Summary {
     /// What Quorate took, replaced and left out of the user's own files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub adaptations: Vec<Adaptation>,
+    /// The time that invariants and numbers cover. Absent if the run did not get that far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<Window>,
     /// The invariants of the scenario, in order.
     pub always: Vec<Always>,
     /// The steps of the scenario, in order.
@@ -160,7 +163,10 @@ pub struct Always {
     pub invariant: String,
     /// Its line in the scenario file, from 1.
     pub line: u32,
-    /// Its first violation.
+    /// Its result.
+    #[serde(flatten)]
+    pub result: InvariantResult,
+    /// Its violation.
     pub violation: Option<Violation>,
 }
 

@@ -3,22 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::event::Phase;
-
-/// A measured duration, such as `0.4 s` or `2m03s`.
-pub fn time(seconds: f64) -> String {
-    if seconds < 99.95 {
-        return format!("{:.1} s", seconds.max(0.0));
-    }
-    let whole = seconds.round() as u64;
-    let hours = whole / 3600;
-    let minutes = whole / 60 % 60;
-    let seconds = whole % 60;
-    if hours > 0 {
-        format!("{hours}h{minutes:02}m")
-    } else {
-        format!("{minutes}m{seconds:02}s")
-    }
-}
+pub use quorate_model::text::time;
 
 /// A time of the run, such as `101.3 s`.
 pub(super) fn moment(at: f64) -> String {

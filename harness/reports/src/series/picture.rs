@@ -7,7 +7,6 @@ use crate::event::rounded;
 use crate::history::History;
 use crate::report::Summary;
 use crate::report::requests::{NOTABLE, Requests};
-use crate::report::text::time;
 
 /// What clients felt during a run. Times are seconds since its first fault.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
@@ -27,7 +26,7 @@ pub struct Picture {
 pub struct Lane {
     /// The client.
     pub name: String,
-    /// The same as `bars`, in words.
+    /// The worst of `bars`, with the figures that the report of the run has.
     pub felt: String,
     /// The times in which its requests failed.
     pub bars: Vec<Bar>,
@@ -101,26 +100,21 @@ impl Lane {
             .collect();
         Self {
             name: name.to_owned(),
-            felt: felt(&outages, &spells, requests.failed),
+            felt: felt(requests),
             bars: [spells, outages].concat(),
         }
     }
 }
 
-fn felt(outages: &[Bar], spells: &[Bar], failed: usize) -> String {
-    let seconds = |bars: &[Bar]| bars.iter().map(|it| it.end - it.start).sum::<f64>();
-    let mut parts = Vec::new();
-    if seconds(outages) > 0.0 {
-        let in_all = if outages.len() > 1 { " in all" } else { "" };
-        parts.push(format!("down for {}{in_all}", time(seconds(outages))));
-    }
-    if seconds(spells) >= NOTABLE {
-        let percent = 100.0 * spells.iter().map(Bar::cost).sum::<f64>() / seconds(spells);
-        parts.push(format!(
-            "{percent:.0} % failed for {}",
-            time(seconds(spells))
-        ));
-    }
+fn felt(requests: &Requests) -> String {
+    let outage = requests
+        .worst_outage()
+        .map(|time| format!("down for {time}"));
+    let spell = requests
+        .worst_spell()
+        .map(|(share, time)| format!("{share} failed for {time}"));
+    let parts: Vec<String> = outage.into_iter().chain(spell).collect();
+    let failed = requests.failed;
     match failed {
         _ if !parts.is_empty() => parts.join(", and "),
         0 => "no errors".to_owned(),

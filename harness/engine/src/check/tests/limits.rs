@@ -1,5 +1,6 @@
 //! When a limit has enough evidence, and what is to blame if it has not.
 
+use super::story::with_limit;
 use super::*;
 use crate::check::Doubt;
 use crate::check::Obstacle::{Cluster, Quorate, TooEarly};
@@ -19,7 +20,34 @@ fn obstacle(result: Result<(), Doubt>) -> Option<Obstacle> {
     result.err().map(|doubt| doubt.obstacle)
 }
 
+impl Invariant {
+    fn has_worked(&self, story: &Story) -> bool {
+        with_limit(self, &story.0, 0.0, 0.0, |it| it.has_worked()) == Judgement::True
+    }
+
+    fn has_last_evidence(&self, story: &Story, ended: f64) -> Result<(), Doubt> {
+        with_limit(self, &story.0, 0.0, ended, |it| it.has_last_evidence())
+    }
+
+    pub(super) fn was_observed(&self, story: &Story, from: f64) -> Result<(), Doubt> {
+        with_limit(self, &story.0, from, story.0.now, |it| it.was_observed())
+    }
+}
+
 impl Story {
+    /// An acknowledged write.
+    fn written(self, at: f64) -> Self {
+        let write = What::Write {
+            seq: 1,
+            object: String::new(),
+            acknowledged: true,
+            revision: None,
+            latency_ms: 0.0,
+            error: None,
+        };
+        self.add(at, write)
+    }
+
     /// One request to the API at each of these seconds.
     pub(super) fn samples(self, seconds: std::ops::Range<u32>, ok: bool) -> Self {
         seconds
@@ -38,23 +66,17 @@ impl Story {
 fn a_limit_begins_with_the_first_answer_to_its_own_client() {
     let watching = Story::default().stream(1.0, Delivers, 0.0, 0, 0);
     let answered = Story::default().samples(1..2, true);
-    assert_eq!(obstacle(SHARE.has_begun(&watching.0)), Some(TooEarly));
-    assert_eq!(obstacle(SHARE.has_begun(&answered.0)), None);
-    assert_eq!(
-        obstacle(Invariant::WatchNoneMissed.has_begun(&watching.0)),
-        None
-    );
-    assert_eq!(
-        obstacle(Invariant::WatchNoneMissed.has_begun(&answered.0)),
-        Some(TooEarly)
-    );
+    assert!(SHARE.has_worked(&answered) && !SHARE.has_worked(&watching));
+    assert!(Invariant::WatchNoneMissed.has_worked(&watching.written(2.0)));
+    assert!(!Invariant::WatchNoneMissed.has_worked(&answered.written(2.0)));
 }
 
 #[test]
 fn only_a_limit_on_outages_waits_for_the_end_of_an_outage() {
     let up = Story::default()
         .stream(0.0, Delivers, 0.0, 0, 0)
-        .samples(0..42, true);
+        .samples(0..42, true)
+        .written(42.0);
     let down = up
         .clone()
         .samples(42..44, false)
@@ -66,12 +88,12 @@ fn only_a_limit_on_outages_waits_for_the_end_of_an_outage() {
         (Invariant::WatchNoneMissed, None),
     ] {
         assert_eq!(
-            obstacle(limit.has_enough_requests(&up.0, 0.0, 41.0)),
+            obstacle(limit.has_last_evidence(&up, 41.0)),
             None,
             "{limit}"
         );
         assert_eq!(
-            obstacle(limit.has_enough_requests(&down.0, 0.0, 42.0)),
+            obstacle(limit.has_last_evidence(&down, 42.0)),
             expected,
             "{limit}"
         );
@@ -82,28 +104,22 @@ fn only_a_limit_on_outages_waits_for_the_end_of_an_outage() {
 fn the_cluster_is_to_blame_for_too_few_latencies_only_if_requests_failed() {
     let few = Story::default().samples(0..10, true);
     assert_eq!(
-        obstacle(LATENCY.has_enough_requests(&few.0, 0.0, 0.0)),
+        obstacle(LATENCY.has_last_evidence(&few, 0.0)),
         Some(TooEarly)
     );
     assert_eq!(
-        obstacle(LATENCY.has_enough_requests(&few.samples(10..11, false).0, 0.0, 0.0)),
+        obstacle(LATENCY.has_last_evidence(&few.samples(10..11, false), 0.0)),
         Some(Cluster)
     );
 }
 
 #[test]
-fn a_slow_host_gets_more_time_until_an_outage_or_an_answer_is_old() {
+fn a_slow_host_gets_more_time_until_an_answer_is_old() {
     let time = 10.0 * f64::from(slowness());
     let story = Story::default()
         .samples(99..100, true)
         .samples(100..105, false)
         .samples(105..106, true);
-    let is_found = |now| {
-        outage_below(5, Traffic::Api)
-            .recent_violation(&story.clone().until(now).0, 0.0)
-            .is_some()
-    };
-    assert!(is_found(105.0 + time) && !is_found(105.5 + time));
     story
         .clone()
         .until(105.0 + time)
@@ -131,9 +147,11 @@ fn an_outage_names_its_own_last_error() {
 #[test]
 fn the_watch_must_report_after_the_writer_has_stopped() {
     for (reported, expected) in [(9.0, Some(Quorate)), (10.0, None), (11.0, None)] {
-        let story = Story::default().stream(reported, Delivers, 0.0, 0, 0);
+        let story = Story::default()
+            .stream(reported, Delivers, 0.0, 0, 0)
+            .until(10.0);
         assert_eq!(
-            obstacle(Invariant::WatchNoneMissed.was_observed(&story.0, 0.0, 10.0)),
+            obstacle(Invariant::WatchNoneMissed.was_observed(&story, 0.0)),
             expected,
             "{reported}"
         );
@@ -144,7 +162,7 @@ fn the_watch_must_report_after_the_writer_has_stopped() {
 fn an_audit_without_any_write_proves_nothing() {
     let story = Story::default().audit(1.0, 0, [0; 3]);
     assert_eq!(
-        obstacle(Invariant::WritesNoneLost(None).was_observed(&story.0, 0.0, 0.0)),
+        obstacle(Invariant::WritesNoneLost(Traffic::Writes).was_observed(&story, 0.0)),
         Some(Quorate)
     );
 }
@@ -154,9 +172,10 @@ fn a_client_may_pause_for_less_than_the_tolerance() {
     for (resumed, expected) in [(39.5, None), (40.0, Some(Quorate))] {
         let story = Story::default()
             .sample(10.0, 10.0, true)
-            .sample(resumed, resumed, true);
+            .sample(resumed, resumed, true)
+            .samples(41..80, true);
         assert_eq!(
-            obstacle(SHARE.was_observed(&story.0, 10.0, 0.0)),
+            obstacle(SHARE.was_observed(&story, 10.0)),
             expected,
             "{resumed}"
         );
@@ -176,7 +195,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
     let limit = outage_below(5, Traffic::App(app));
     let reason = |story: Story| {
         limit
-            .was_observed(&story.0, 10.0, 0.0)
+            .was_observed(&story, 10.0)
             .err()
             .map(|doubt| doubt.reason)
     };
@@ -199,7 +218,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
     );
     assert_eq!(
         reason(paused).unwrap(),
-        "from 10.0 s to 20.0 s, Quorate sent no requests"
+        "from 10.0 s to 20.0 s, no request from master1 was seen"
     );
 }
 
@@ -215,7 +234,9 @@ fn failed_attempts_name_only_the_faults_and_the_workloads_that_they_can_be_about
     let story = Story::default()
         .owned_pod("deployment/web", 1.0, "web-a", Some("master1"), 0.0)
         .owned_pod("statefulset/db", 1.0, "db-0", Some("master2"), 0.0)
-        .add(2.0, attempt(true))
+        .add(2.0, attempt(true));
+    let story = (0..40)
+        .fold(story, |story, _| story.add(2.0, attempt(true)))
         .fault(3.0, 4.0, Verb::Reboot, "master1")
         .fault(5.0, 5.0, Verb::Kill, "master2")
         .add(6.0, attempt(false));

@@ -126,7 +126,9 @@ impl Story {
 
 /// Whether a limit has enough requests.
 fn is_judged(invariant: &Invariant, history: &History, since: f64) -> bool {
-    invariant.has_enough_requests(history, since, since).is_ok()
+    super::story::with_limit(invariant, history, since, since, |it| {
+        it.has_last_evidence().is_ok()
+    })
 }
 
 fn violated(invariant: &Invariant, story: &Story, since: f64) -> Option<String> {
@@ -339,8 +341,8 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
 
 #[test]
 fn no_write_is_lost_if_an_audit_of_all_found_them() {
-    let none_lost = Invariant::WritesNoneLost(None);
-    let judged = |story: &Story| none_lost.was_observed(&story.0, 0.0, 0.0).is_ok();
+    let none_lost = Invariant::WritesNoneLost(Traffic::Writes);
+    let judged = |story: &Story| none_lost.was_observed(&story, 0.0).is_ok();
     let story = Story::default()
         .write(1, 9.0, 9.1, true)
         .write(2, 9.5, 9.6, true);
@@ -498,7 +500,7 @@ fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
     assert_eq!(violated(&below(21), &later, 0.0), None);
     let message = violated(&below(20), &later, 0.0).unwrap();
     assert!(
-        message.contains("for 20.0 s (limit 20s); last error: connection reset"),
+        message.contains("for at least 20.0 s (limit 20s); last error: connection reset"),
         "{message}"
     );
     assert_eq!(violated(&below(20), &later, 15.0), None);
@@ -506,7 +508,7 @@ fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
         .stream(31.0, Delivers, 21.0, 0, 0)
         .sample(90.0, 90.1, true);
     assert!(
-        below(20).violation(&over.0, 0.0).is_some(),
+        final_violation(&below(20), &over.0, 0.0).is_some(),
         "a gap still counts after it has ended"
     );
     assert_eq!(violated(&below(20), &over, 40.0), None);
@@ -523,7 +525,7 @@ fn a_pause_between_writes_counts_from_the_time_the_invariants_apply() {
     assert!(
         violated(&below(8), &story, 0.0)
             .unwrap()
-            .starts_with("no write to the API was acknowledged for 8.0 s (limit 8s)")
+            .starts_with("no write to the API was acknowledged for at least 8.0 s (limit 8s)")
     );
     assert_eq!(violated(&below(8), &story, 12.0), None);
     let over = story.write(4, 18.0, 20.0, true).sample(90.0, 90.1, true);
@@ -640,7 +642,7 @@ fn a_violation_began_with_the_first_request_that_counts() {
             Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2)),
             None,
         ),
-        (Invariant::WritesNoneLost(None), None),
+        (Invariant::WritesNoneLost(Traffic::Writes), None),
     ] {
         assert_eq!(when(&invariant).as_deref(), expected, "{invariant}");
     }

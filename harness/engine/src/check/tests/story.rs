@@ -4,10 +4,10 @@ use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::check::{Check, Invariant};
+use crate::check::{Always, Check, Invariant, Limit};
 use crate::check::{DaemonSet, Doubt, Judgement, judge};
 use crate::event::names;
-use crate::event::{Etcd, EtcdHash, Event, Pod, Ready, Silence, What};
+use crate::event::{Etcd, EtcdHash, Event, Pod, Ready, Silence, What, Window};
 use crate::fault::Verb;
 use crate::fault::reverts;
 use crate::history::History;
@@ -44,9 +44,10 @@ pub(super) fn violation(
         .map(|check| judge(check, topology, history, since))
     {
         Some(Judgement::False(reason)) => Some(reason),
-        _ => invariant
-            .recent_violation(history, since)
-            .map(|violation| violation.message),
+        _ => with_limit(invariant, history, since, history.now, |it| {
+            it.violation_since(since)
+        })
+        .map(|violation| violation.message),
     }
 }
 
@@ -56,14 +57,43 @@ pub(super) fn final_violation(
     history: &History,
     since: f64,
 ) -> Option<String> {
-    invariant
-        .violation(history, since)
-        .map(|violation| violation.message)
+    with_limit(invariant, history, since, history.now, |it| {
+        it.measure()?.violation
+    })
+    .map(|violation| violation.message)
 }
 
 /// When a violation began.
 pub(super) fn began(invariant: &Invariant, history: &History, since: f64) -> Option<f64> {
-    invariant.violation(history, since)?.began
+    with_limit(invariant, history, since, history.now, |it| {
+        it.measure()?.violation?.began
+    })
+}
+
+/// Asks a limit that has no exceptions. It applies from `from` until now.
+pub(super) fn with_limit<T>(
+    invariant: &Invariant,
+    history: &History,
+    from: f64,
+    steps_ended: f64,
+    ask: impl FnOnce(Limit<'_>) -> T,
+) -> T {
+    let always = Always {
+        invariant: invariant.clone(),
+        line: 1,
+        known_failure: None,
+        except: Vec::new(),
+    };
+    ask(Limit {
+        always: &always,
+        topology: &topology(),
+        history,
+        window: Window {
+            from,
+            steps_ended,
+            to: history.now,
+        },
+    })
 }
 
 /// Builds a history.

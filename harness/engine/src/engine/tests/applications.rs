@@ -154,7 +154,7 @@ fn an_application_that_does_not_answer_fails_a_check_but_a_client_that_cannot_as
 
 #[test]
 fn an_invariant_about_an_object_that_a_command_creates_applies_once_it_is_true() {
-    let text = "always: [{ object: cluster/db, has: condition=Ready }]\nsteps: [{ run: { command: sleep 30, within: 1m } }]";
+    let text = "always: [{ object: cluster/db, has: condition=Ready, except: { during: start-up } }]\nsteps: [{ run: { command: sleep 30, within: 1m } }]";
     assert_verdict(text, &[(0.0..15.0, TestsFail)], Passed, "");
     assert_verdict(text, &[(20.0..25.0, TestsFail)], Failed, "at all times");
 }

@@ -1,6 +1,6 @@
 //! What a run counts as if its scenario has a known failure.
 
-use super::world::Trouble::{ApiDown, Silent};
+use super::world::Trouble::{ApiDown, Silent, WriteLost, WritesUnlisted};
 use super::{play, scenario};
 use crate::event::Verdict::{self, Broken, Failed, Passed};
 
@@ -129,4 +129,32 @@ fn a_check_that_is_false_before_the_first_step_has_reproduced_nothing() {
     let always = format!("{{ node: master1, is: not-ready, {LINK} }}");
     let text = format!("always: [{always}]\nsteps: [{{ hold: 1s }}]");
     assert_result(&text, Broken, Broken);
+}
+
+#[test]
+fn the_steps_go_on_after_a_known_violation() {
+    let always = format!("always: [{{ api: {{ outage-below: 5s }}, {LINK} }}]");
+    assert_result(
+        &format!("{always}\nsteps: [{{ hold: 30s }}, {{ {FALSE} }}]"),
+        Failed,
+        Failed,
+    );
+}
+
+#[test]
+fn a_known_failure_counts_only_if_the_writes_are_seen_to_be_there() {
+    let none_lost = "{ writes: { none-lost: true } }";
+    for text in [
+        format!("always: [{none_lost}]\nsteps: [{{ {FALSE}, {LINK} }}]"),
+        format!(
+            "always: [{none_lost}, {{ api: {{ outage-below: 5s }}, {LINK} }}]\nsteps: [{{ hold: 30s }}]"
+        ),
+    ] {
+        assert_result(&text, Failed, Passed);
+        for trouble in [WriteLost, WritesUnlisted] {
+            let timeline = [(5.0..15.0, ApiDown), (9.0..f64::MAX, trouble)];
+            let summary = play(&scenario(&text).unwrap(), &timeline);
+            assert_eq!(summary.counts_as(), Failed, "{text} {trouble:?}");
+        }
+    }
 }

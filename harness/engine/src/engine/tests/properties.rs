@@ -228,10 +228,10 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
             };
             latency.is_some_and(|it| it.p99 >= bound.as_secs_f64() * 1e3)
         }
-        Invariant::WritesNoneLost(None) => writes.lost > Some(0),
+        Invariant::WritesNoneLost(Traffic::Writes) => writes.lost > Some(0),
         Invariant::WatchNoneMissed => watch.missed > 0,
         Invariant::WatchNoneRepeated => watch.repeated > 0,
-        Invariant::WritesNoneLost(Some(_))
+        Invariant::WritesNoneLost(_)
         | Invariant::RefusedAbsent(_)
         | Invariant::NoneCrashed
         | Invariant::Stays(_) => false,

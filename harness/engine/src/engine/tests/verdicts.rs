@@ -19,7 +19,7 @@ fn invariants_hold_from_the_first_step() {
           - hold: 30s
           - start-service: { service: haproxy, on: balancer }
           - expect: { api: reachable, within: 1m }";
-    let reason = "the API did not answer through the balancer for 5.0 s (limit 5s); last error: connection refused; failed requests: 21 reached no server";
+    let reason = "the API did not answer through the balancer for at least 5.0 s (limit 5s); last error: connection refused; failed requests: 21 reached no server";
     let summary = assert_verdict(text, &[], Failed, reason);
     assert_eq!(summary.reason, reason);
     assert!(
@@ -44,10 +44,10 @@ fn what_the_cluster_hides_for_too_long_has_failed() {
             "always: [{{ nodes: ready }}]\nsteps: [{{ kill: masters }}, {{ hold: {time} }}, {{ start: masters }}]"
         )
     };
-    let reason = "expected all nodes Ready at all times, but nobody could tell for 30s: the API has not reported nodes since";
+    let reason = "cannot judge `all nodes Ready`: nobody could tell for 30s: the API has not reported nodes since";
     let summary = assert_verdict(&text("90s"), &[], Failed, reason);
-    let violation = summary.always[0].violation.as_ref().unwrap();
-    assert_eq!((violation.at - violation.begun).round(), 30.0);
+    assert_eq!(summary.always[0].violation, None);
+    assert_eq!(summary.always[0].result.unseen.round(), 30.0);
     assert_verdict(&text("15s"), &[], Passed, "");
     let text = "steps: [{ hold: { controllers: working, for: 1m } }]";
     assert_verdict(
@@ -265,7 +265,7 @@ fn an_outage_that_is_under_way_at_the_end_must_end_in_time() {
             &text,
             &[(4.0..EVER, ApiDown)],
             Failed,
-            "for 90.0 s (limit 1m30s)",
+            "for at least 90.0 s (limit 1m30s)",
         );
         assert_verdict(&text, &[(4.0..85.0, ApiDown)], Passed, "");
     }
@@ -375,7 +375,7 @@ fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
         ("deployment: late, pods: 4", Undeployed),
     ] {
         let text = format!(
-            "always: [{{ {invariant} }}]\nsteps: [{{ run: {{ command: sleep 40, within: 1m }} }}, {{ kill: master2 }}, {{ hold: 20s }}]"
+            "always: [{{ {invariant}, except: {{ during: start-up }} }}]\nsteps: [{{ run: {{ command: sleep 40, within: 1m }} }}, {{ kill: master2 }}, {{ hold: 20s }}]"
         );
         let summary = assert_verdict(&text, &[(BEFORE..50.0, missing)], Passed, "");
         assert!(summary.faults[0].begun > 50.0, "the fault must wait for it");
@@ -393,15 +393,13 @@ fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
             "step 2 (line 4, kill master2): cannot watch `",
         );
         assert!(never.faults.is_empty());
-        // If it is there already, or in a moment, a command must not break it.
-        assert_verdict(
-            &text,
-            &[(BEFORE..2.0, missing), (10.0..20.0, missing)],
-            Failed,
-            "",
-        );
+        // If it is there already, a command must not break it.
+        assert_verdict(&text, &[(10.0..20.0, missing)], Failed, "");
+        // Only the scenario can ask for that. The command alone changes nothing.
+        let unasked = scenario(&text.replace(", except: { during: start-up }", "")).unwrap();
+        assert_ne!(play(&unasked, &[(BEFORE..50.0, missing)]).verdict, Passed);
         let without_fault = format!(
-            "always: [{{ {invariant} }}]\nsteps: [{{ run: {{ command: sleep 1, within: 1m }} }}]"
+            "always: [{{ {invariant}, except: {{ during: start-up }} }}]\nsteps: [{{ run: {{ command: sleep 1, within: 1m }} }}]"
         );
         assert_verdict(
             &without_fault,
@@ -525,11 +523,11 @@ fn hold_notices_a_single_moment_in_which_its_check_is_false() {
 }
 
 #[test]
-fn hold_waits_for_its_check_only_at_the_beginning() {
+fn hold_waits_for_its_first_evidence_but_never_passes_over_a_false_answer() {
     let text = "steps: [{ hold: { dns: resolves, for: 10s } }]";
-    let summary = assert_verdict(text, &[(0.0..20.0, TestsFail)], Passed, "");
+    let summary = assert_verdict(text, &[(0.0..20.0, ScriptsFail)], Passed, "");
     assert!(summary.steps[0].seconds > Some(30.0));
-    assert_verdict(text, &[(0.0..30.0, TestsFail)], Failed, "the test failed");
+    assert_verdict(text, &[(0.0..0.5, TestsFail)], Failed, "the test failed");
     assert_verdict(
         text,
         &[(5.0..15.0, ScriptsFail), (15.0..20.0, TestsFail)],

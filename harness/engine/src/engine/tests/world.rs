@@ -761,6 +761,10 @@ impl World for Script<'_> {
         }
     }
 
+    async fn wind_down(&self, _: &Result<()>) {
+        self.faults.take();
+    }
+
     /// `sleep SECONDS` takes this long, `false` fails, and an upgrade takes a minute.
     async fn run(
         &self,

@@ -61,7 +61,7 @@ fn each_result_is_next_to_its_line() {
     };
     for (line, result) in [
         ("5", "violated"),
-        ("6", "not violated"),
+        ("6", "not judged"),
         ("8", "passed"),
         ("10", "failed"),
         ("11", "not reached"),

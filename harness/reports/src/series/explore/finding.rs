@@ -33,7 +33,7 @@ pub(super) enum Outcome {
 
 impl Tried {
     pub(in crate::series) fn of(schedule: &Schedule, summary: &Summary) -> Self {
-        let violated = summary.always.iter().find(|it| it.violation.is_some());
+        let violated = summary.decisive_invariant();
         let promise = violated.map_or("the cluster recovers", |it| &it.invariant);
         Self {
             schedule: schedule.clone(),

@@ -72,7 +72,7 @@ pub struct Row {
     pub result: &'static str,
     /// Why it did not pass. Empty if it passed.
     pub why: String,
-    /// The invariants of its scenario.
+    /// The result of each invariant of its scenario, in words.
     pub invariants: Vec<String>,
     /// The path of its report, relative to the page.
     pub link: String,
@@ -185,7 +185,7 @@ impl Row {
             invariants: summary
                 .always
                 .iter()
-                .map(|it| it.invariant.clone())
+                .map(|it| format!("{}: {}", it.label(), it.sentence()))
                 .collect(),
             link: link(base, &run.folder.join(PAGE)),
             picture: run.picture.clone(),

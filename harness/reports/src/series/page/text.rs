@@ -114,6 +114,7 @@ impl Page {
             let result = paint::verdict(row.verdict.into(), row.result);
             lines.push(format!("  {result}  {}  {}", row.name, row.run));
             lines.extend((!row.why.is_empty()).then(|| format!("    {}", row.why)));
+            lines.extend(row.invariants.iter().map(|it| format!("    {it}")));
             for lane in &row.picture.lanes {
                 let name = truncate_str(&lane.name, NAME, "…");
                 let strip = strip(&row.picture, lane, self.scale);

@@ -1,0 +1,79 @@
+//! A starved host makes a sound cluster miss its time limits, so the report must say so.
+
+use super::Summary;
+use crate::event::{Event, PRESSURE_INTERVAL, Verdict, What};
+
+/// From this pressure on, in percent, the host is starved.
+const STARVED: usize = 80;
+/// So many samples in a row are averaged.
+const SAMPLES: usize = 3;
+
+/// The note for a run whose host was starved in the time that led to its failure.
+pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
+    let failure = summary
+        .failure
+        .as_ref()
+        .filter(|_| summary.verdict != Verdict::Interrupted)?;
+    let step = summary
+        .steps
+        .iter()
+        .find(|it| Some(it.step) == failure.step);
+    let invariants = summary.always.iter().filter_map(|it| it.result.since);
+    let began = invariants
+        .chain(step.and_then(|it| it.start))
+        .fold(failure.logs_from, f64::min);
+    let interval = PRESSURE_INTERVAL.as_secs_f64();
+    let time = began.min(failure.at - SAMPLES as f64 * interval)..=failure.at + interval;
+    let (cpu, io): (Vec<usize>, Vec<usize>) = events
+        .iter()
+        .filter_map(|event| match event.what {
+            What::Pressure { cpu, io } if time.contains(&event.at) => {
+                Some((usize::from(cpu), usize::from(io)))
+            }
+            _ => None,
+        })
+        .unzip();
+    let cpu = peak(&cpu)?;
+    let io = peak(&io)?;
+    (cpu.max(io) >= STARVED).then(|| {
+        format!("the host was starved, with up to {cpu} % CPU pressure and {io} % I/O pressure. If a time limit was missed, repeat the run on an idle host")
+    })
+}
+
+fn peak(samples: &[usize]) -> Option<usize> {
+    samples
+        .windows(SAMPLES)
+        .map(|it| it.iter().sum::<usize>() / SAMPLES)
+        .max()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::testing;
+
+    #[test]
+    fn only_a_failure_on_a_starved_host_gets_the_note() {
+        let failed = Summary::of(&testing::failed()).failure.unwrap().at;
+        for (mut events, until, cpu, io, expected) in [
+            (testing::failed(), failed, 98, 0, true),
+            (testing::failed(), failed, 0, 90, true),
+            (testing::failed(), failed, 60, 10, false),
+            (testing::failed(), 10.0, 98, 0, false),
+            (testing::passed(), failed, 98, 0, false),
+        ] {
+            let samples = [4.0, 2.0, 0.0].map(|ago| Event {
+                at: until - ago,
+                wall: events[0].wall,
+                what: What::Pressure { cpu, io },
+            });
+            events.splice(1..1, samples);
+            let notes = Summary::of(&events).caveats;
+            assert_eq!(
+                notes.iter().any(|it| it.contains("starved")),
+                expected,
+                "{until} {cpu} {io}"
+            );
+        }
+    }
+}
