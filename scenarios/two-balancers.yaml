@@ -10,9 +10,11 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - kill: vip-holder as dead
   - expect: { virtual-address: held, within: 10s }
+  - expect: { api: reachable, within: 10s }
   - hold: { api: reachable, for: 10s }
   - start: dead
   - hold: 20s                       # it may take the address back
   - stop-service: { service: haproxy, on: vip-holder }
+  - expect: { api: reachable, within: 10s }
   - hold: { api: reachable, for: 10s }
   - start-service: { service: haproxy, on: chosen }

@@ -46,7 +46,7 @@ mod full {
         assert_verdict(
             "nodes-ready-without-masters",
             Failed,
-            &["at all times, but nobody could tell for 30s"],
+            &["cannot judge", "nobody could tell for 30s"],
         );
     }
 

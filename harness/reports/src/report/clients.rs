@@ -3,7 +3,7 @@
 use super::Summary;
 use super::applications::Application;
 use super::requests::{self, NOTABLE, Requests, Spell};
-use super::words::time;
+use super::words::{outage, time};
 use crate::model::App;
 
 /// Writes and the reused connection suffer with the API. They get their own line if their outage is
@@ -27,7 +27,7 @@ pub(super) fn felt(summary: &Summary) -> Vec<String> {
     lines.extend(writes.map(|it| {
         format!(
             "no write to the API was acknowledged for {}",
-            time(it.longest_gap)
+            outage(it.longest_gap, it.is_cut_short)
         )
     }));
     let reused = App::ReusedConnection.to_string();
@@ -118,12 +118,14 @@ fn sentence(name: &str, requests: &Requests) -> String {
 impl Requests {
     /// How long the longest outage lasted.
     pub(super) fn longest(&self) -> String {
-        let is_cut_short = self
-            .outages
+        outage(self.longest_outage, self.is_cut_short())
+    }
+
+    /// Whether the longest outage was still under way at the end.
+    pub(super) fn is_cut_short(&self) -> bool {
+        self.outages
             .iter()
-            .any(|it| it.open && it.seconds() == self.longest_outage);
-        let at_least = if is_cut_short { "at least " } else { "" };
-        format!("{at_least}{}", time(self.longest_outage))
+            .any(|it| it.open && it.seconds() == self.longest_outage)
     }
 
     /// The same with the number of outages, if there was a notable one.
@@ -140,12 +142,22 @@ impl Requests {
     pub(crate) fn worst_spell(&self) -> Option<(String, String)> {
         let spells = self.spells.iter().filter(|spell| spell.failed >= FEW);
         let worst = spells.clone().max_by_key(|spell| spell.failed)?;
-        let seconds = worst.seconds().max(1.0);
-        Some((
-            share(worst),
-            format!("{seconds:.0} s{}", worst_of("worst", spells.count())),
-        ))
+        let (share, time) = figures(worst);
+        Some((share, time + &worst_of("worst", spells.count())))
     }
+
+    /// The same for the spells that reach into this time.
+    pub(crate) fn worst_spell_between(&self, from: f64, to: f64) -> Option<(String, String)> {
+        let spells = self
+            .spells
+            .iter()
+            .filter(|it| it.failed >= FEW && it.start < to && it.end > from);
+        spells.max_by_key(|spell| spell.failed).map(figures)
+    }
+}
+
+fn figures(spell: &Spell) -> (String, String) {
+    (share(spell), format!("{:.0} s", spell.seconds().max(1.0)))
 }
 
 fn worst_of(worst: &str, count: usize) -> String {

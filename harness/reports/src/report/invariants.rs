@@ -6,7 +6,7 @@ use crate::event::{InvariantOutcome, LeftOut};
 
 impl Always {
     /// Its outcome, as reports label it.
-    pub(crate) fn label(&self) -> &'static str {
+    pub(super) fn label(&self) -> &'static str {
         match self.result.outcome {
             InvariantOutcome::NotJudged => "not judged",
             outcome => outcome.as_str(),
@@ -14,7 +14,7 @@ impl Always {
     }
 
     /// What must hold, its number, and all that did not count.
-    pub(crate) fn sentence(&self) -> String {
+    pub(super) fn sentence(&self) -> String {
         let result = &self.result;
         let mut parts = Vec::from_iter(result.measurement.as_ref().map(ToString::to_string));
         if parts.is_empty() || result.outcome == InvariantOutcome::NotJudged {
@@ -54,6 +54,14 @@ fn left_out(all: &[LeftOut]) -> String {
 }
 
 impl Summary {
+    /// A line for each invariant.
+    pub(crate) fn results(&self) -> Vec<String> {
+        self.always
+            .iter()
+            .map(|it| format!("{}: {}", it.label(), it.sentence()))
+            .collect()
+    }
+
     /// The invariant that the reason for the verdict is about.
     pub(crate) fn decisive_invariant(&self) -> Option<&Always> {
         self.always.iter().find(|always| {
@@ -65,5 +73,55 @@ impl Summary {
                         .ends_with(&format!("`{}`: {it}", always.invariant))
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::event::{InvariantResult, Measurement, Unit, What};
+    use crate::history::Log;
+    use crate::report::{html, junit, markdown, testing, text};
+
+    #[test]
+    fn every_report_of_a_passed_run_has_the_number_and_what_did_not_count() {
+        let mut events = testing::passed();
+        let result = InvariantResult {
+            outcome: InvariantOutcome::Held,
+            measurement: Some(Measurement {
+                name: "longest pause".to_owned(),
+                unit: Unit::Seconds,
+                value: 6.9,
+                limit: 8.0,
+                is_cut_short: false,
+            }),
+            left_out: vec![LeftOut {
+                machine: Some("worker1".to_owned()),
+                why: "while cut off".to_owned(),
+                seconds: 20.0,
+            }],
+            unseen: 3.0,
+            ..InvariantResult::default()
+        };
+        let mut judged = events.last().unwrap().clone();
+        judged.what = What::Judged {
+            invariant: String::new(),
+            result,
+        };
+        events.push(judged);
+        let mut xml = Vec::new();
+        junit::write(&[(&Summary::of(&events), Path::new("x"))], &mut xml).unwrap();
+        let log = Log { events };
+        let expected = "longest pause 6.9 s (limit 8s); left out 20.0 s on worker1 while cut off; no evidence for up to 3.0 s";
+        for report in [
+            text::report(&log, None, None).join("\n"),
+            markdown::markdown(&log, None),
+            html::html(&log).unwrap(),
+            String::from_utf8(xml).unwrap(),
+        ] {
+            assert!(report.contains(expected), "{report}");
+        }
     }
 }

@@ -32,6 +32,9 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
         ("verdict", summary.verdict.as_str()),
         ("evidence", &folder),
     ]);
+    if !summary.always.is_empty() {
+        suite.set_system_out(summary.results().join("\n"));
+    }
     let mut add = |name: &str, status, seconds: Option<f64>| {
         let mut case = TestCase::new(name, status);
         case.set_classname(run.scenario.clone());

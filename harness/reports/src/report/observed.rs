@@ -30,6 +30,9 @@ pub struct Writes {
     /// The longest outage of writes, in seconds: a time in which none was acknowledged.
     #[serde(default)]
     pub longest_gap: f64,
+    /// Whether that was still under way at the end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut_short: bool,
     /// Latency of acknowledged writes. Absent if there were none.
     #[serde(default)]
     pub latency_ms: Option<Latency>,
@@ -52,6 +55,9 @@ pub struct Watch {
     pub cuts: usize,
     /// Longest time in which it was cut or late, in seconds.
     pub longest_gap: f64,
+    /// Whether that was still under way at the end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut_short: bool,
     /// Number of acknowledged writes that it did not deliver.
     pub missed: u64,
     /// Number of changes that it delivered twice.
@@ -94,37 +100,33 @@ pub(super) fn last_audit<'a>(
 }
 
 pub(super) fn writes(all: &[Request], from: f64, to: f64) -> Option<Writes> {
-    let Requests {
-        samples,
-        failed,
-        longest_outage,
-        latency_ms,
-        ..
-    } = Requests::among(all, from, to)?;
-    let acknowledged = samples - failed;
+    let requests = Requests::among(all, from, to)?;
     Some(Writes {
-        acknowledged,
-        unacknowledged: failed,
-        longest_gap: longest_outage,
-        latency_ms,
+        acknowledged: requests.samples - requests.failed,
+        unacknowledged: requests.failed,
+        longest_gap: requests.longest_outage,
+        is_cut_short: requests.is_cut_short(),
+        latency_ms: requests.latency_ms,
         ..Writes::default()
     })
 }
 
 pub(super) fn watch(history: &History, from: f64, to: f64) -> Watch {
     let stream = &history.stream;
+    let gaps = history.watch_gaps(from, to).without(&history.stalls());
+    let longest = gaps
+        .iter()
+        .max_by(|one, other| (one.end - one.start).total_cmp(&(other.end - other.start)));
     Watch {
         cuts: stream
             .cuts
             .iter()
             .filter(|cut| (from..=to).contains(cut))
             .count(),
-        longest_gap: history
-            .watch_gaps(from, to)
-            .without(&history.stalls())
-            .iter()
-            .map(|gap| rounded(gap.end - gap.start))
-            .fold(0.0, f64::max),
+        longest_gap: longest
+            .as_ref()
+            .map_or(0.0, |gap| rounded(gap.end - gap.start)),
+        is_cut_short: longest.is_some_and(|gap| gap.end >= to),
         missed: stream.missed,
         repeated: stream.repeated,
         relisted: stream.relisted,
@@ -183,6 +185,7 @@ mod tests {
             acknowledged,
             unacknowledged,
             longest_gap: 1.004,
+            is_cut_short: false,
             latency_ms,
             lost,
             disordered,

@@ -6,7 +6,7 @@ use super::observed::{Watch, Writes};
 use super::requests::Requests;
 use super::span::Fault;
 use super::summary::Summary;
-use super::words::{label, time};
+use super::words::{label, outage, time};
 use crate::model::Service;
 
 /// The run itself: a name and a value in each row.
@@ -166,11 +166,7 @@ fn failed(api: &Requests) -> String {
 }
 
 fn api(api: &Requests) -> Vec<[String; 3]> {
-    let is_open = api
-        .outages
-        .iter()
-        .any(|outage| outage.open && outage.seconds() >= api.longest_outage);
-    let open = if is_open {
+    let open = if api.is_cut_short() {
         "not over when the scenario ended"
     } else {
         ""
@@ -234,7 +230,7 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
         ),
         row(
             "writes to the API: longest gap",
-            time(writes.longest_gap),
+            outage(writes.longest_gap, writes.is_cut_short),
             "",
         ),
     ]
@@ -253,7 +249,7 @@ fn watch(watch: &Watch) -> [[String; 3]; 2] {
         ),
         row(
             "watch on writes to the API: longest gap",
-            time(watch.longest_gap),
+            outage(watch.longest_gap, watch.is_cut_short),
             "",
         ),
     ]
@@ -277,6 +273,7 @@ mod tests {
             acknowledged,
             unacknowledged,
             longest_gap,
+            is_cut_short: false,
             latency_ms: None,
             lost,
             disordered,
@@ -285,6 +282,7 @@ mod tests {
         let watch = Watch {
             cuts: 4,
             longest_gap: 13.0,
+            is_cut_short: false,
             missed: 5,
             repeated: 6,
             relisted: 1,

@@ -5,6 +5,12 @@ use jiff::{SignedDuration, Timestamp};
 use crate::event::Phase;
 pub use quorate_model::text::time;
 
+/// How long an outage lasted. One that was cut short would have lasted longer.
+pub(super) fn outage(seconds: f64, is_cut_short: bool) -> String {
+    let at_least = if is_cut_short { "at least " } else { "" };
+    format!("{at_least}{}", time(seconds))
+}
+
 /// A time of the run, such as `101.3 s`.
 pub(super) fn moment(at: f64) -> String {
     format!("{at:.1} s")

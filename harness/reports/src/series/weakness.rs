@@ -13,6 +13,7 @@ use crate::history::{History, Outage, Request, between};
 use crate::model::{Role, Service};
 use crate::report::Summary;
 use crate::report::numbers::Name;
+use crate::report::requests::Requests;
 use crate::report::span::Fault;
 use crate::report::text::time;
 
@@ -298,6 +299,14 @@ impl<'a> Incident<'a> {
         }
     }
 
+    /// How the requests of a client failed, with the figures that the report of the run has.
+    fn failures(&self, requests: &Requests, to: &str) -> String {
+        match requests.worst_spell_between(self.fault.begun, self.until) {
+            Some((share, time)) => format!("{share} of the requests to {to} failed for {time}"),
+            None => format!("requests to {to} failed"),
+        }
+    }
+
     /// A part of the requests kept failing, long after a good check would have noticed, and not at
     /// other masters.
     fn blind_balancer(&self) -> Option<Sign> {
@@ -316,11 +325,8 @@ impl<'a> Incident<'a> {
             && (0.1..0.7).contains(&share)
             && 4 * elsewhere.count() < failed().count()
             && has_lasted;
-        let text = format!(
-            "{:.0} % of all requests kept failing until the master was repaired, {} later",
-            100.0 * share,
-            time(self.seconds())
-        );
+        let felt = self.failures(self.summary.api.as_ref()?, "the API");
+        let text = format!("{felt}. That went on until the master was repaired");
         is_shown.then(|| self.sign(Kind::BlindBalancer, &text, share * self.seconds()))
     }
 
@@ -361,12 +367,8 @@ impl<'a> Incident<'a> {
             let share = failed_share(requests, begun, noticed)?;
             let before = failed_share(requests, noticed - 15.0, noticed)?;
             let after = failed_share(requests, noticed + 5.0, self.until)?;
-            let text = format!(
-                "{:.0} % of the requests to {} failed until Kubernetes noticed, {} later",
-                100.0 * share,
-                app.name,
-                time(number.seconds)
-            );
+            let felt = self.failures(&app.requests, &app.name);
+            let text = format!("{felt}. Kubernetes noticed after {}", time(number.seconds));
             let cost = share * number.seconds;
             (before >= 0.1 && after < 0.05).then(|| self.sign(Kind::SlowToNotice, &text, cost))
         })

@@ -581,7 +581,7 @@ fn a_reused_connection_has_its_own_outages() {
     assert_eq!(violated(&below(Traffic::Api), &story, 0.0), None);
     let message = violated(&below(Traffic::App(app)), &story, 0.0).unwrap();
     assert!(
-        message.starts_with("the API over a reused connection did not work for 28."),
+        message.starts_with("the API over a reused connection did not work for at least 28."),
         "{message}"
     );
     assert!(
@@ -622,17 +622,21 @@ fn a_violation_began_with_the_first_request_that_counts() {
     let story = Story::default()
         .sample(9.0, 9.5, false)
         .sample(10.0, 11.0, true);
-    let story = story.sample(10.25, 14.25, false).sample(10.5, 10.75, false);
+    let story = story
+        .sample(10.25, 14.25, false)
+        .sample(10.5, 10.75, false)
+        .samples(15..53, true)
+        .sample(53.0, 53.0, true);
     let when =
         |invariant: &Invariant| began(invariant, &story.0, 9.25).map(|at| format!("{at:.2}"));
     for (invariant, expected) in [
         (
-            Invariant::ErrorShareBelow(Traffic::Api, Share(5.0)),
+            Invariant::ErrorShareBelow(Traffic::Api, Share(4.0)),
             Some("10.25"),
         ),
         (
             Invariant::OutageBelow(Traffic::Api, Duration::from_secs(1)),
-            Some("10.00"),
+            Some("9.25"),
         ),
         (
             Invariant::LatencyBelow(Traffic::Api, Duration::from_millis(500)),

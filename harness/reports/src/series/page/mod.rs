@@ -182,11 +182,7 @@ impl Row {
             verdict: summary.counts_as(),
             result: summary.headline(),
             why: summary.why().to_owned(),
-            invariants: summary
-                .always
-                .iter()
-                .map(|it| format!("{}: {}", it.label(), it.sentence()))
-                .collect(),
+            invariants: summary.results(),
             link: link(base, &run.folder.join(PAGE)),
             picture: run.picture.clone(),
         }
