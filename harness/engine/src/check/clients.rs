@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
+use crate::model::App;
 use crate::syntax::table::Field;
-use crate::syntax::target::ClientsInScope;
 use crate::syntax::{Node, Problems, Scope, did_you_mean, name, quoted, text};
 use crate::written;
 
@@ -18,7 +18,7 @@ pub(super) fn decode_of<'a>(
     node: &Node,
     scope: &'a Scope,
     problems: &mut Problems,
-) -> Option<(String, &'a ClientsInScope)> {
+) -> Option<(String, &'a [App])> {
     let name = text(node, problems)?;
     let Some(clients) = scope.clients.get(name) else {
         let fix = did_you_mean(name, scope.clients.keys().map(String::as_str))

@@ -2,12 +2,45 @@
 
 use super::except::Exception;
 use super::invariant::Violation;
-use crate::event::Window;
+use super::{evidence, kubelet};
+use crate::event::{Window, names};
 use crate::history::{ContainerExit, History};
-use crate::model::Topology;
+use crate::model::{Doubt, Obstacle, Topology};
 
 /// Kubernetes rounds the times of a container down to this many seconds.
 const ROUNDING: f64 = 1.0;
+/// Within this many seconds, a kubelet reports that a container has ended.
+const REPORT_DELAY: f64 = 4.0;
+
+/// Fails while a crash before the steps `ended` may not have been reported.
+pub(super) fn are_reported(
+    except: &[Exception],
+    topology: &Topology,
+    history: &History,
+    ended: f64,
+) -> Result<(), Doubt> {
+    evidence::watched(names::CONTAINERS, history, ended)?;
+    for node in topology.nodes().map(|it| it.name.as_str()) {
+        let mut of_all_containers = except.iter().filter(|it| it.containers.is_empty());
+        let is_left_out = of_all_containers
+            .any(|it| it.periods(Some(node), None, topology, history).is_ongoing());
+        if !is_left_out && !history.off(node).is_ongoing() {
+            kubelet::confirms_node(node, topology, history).map_err(|it| {
+                it.doubt(format!(
+                    "nobody has heard from {node} since {:.1} s",
+                    it.since
+                ))
+            })?;
+        }
+    }
+    if !evidence::is_older(ended, REPORT_DELAY, history) {
+        return Err(Doubt::new(
+            Obstacle::TooEarly,
+            "kubelets report a crash after a moment",
+        ));
+    }
+    Ok(())
+}
 
 /// The crashes that no exception leaves out, in the order in which they were reported.
 pub(super) fn crashes(

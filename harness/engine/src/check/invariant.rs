@@ -416,7 +416,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     let on = match key.name {
         "writes" if has_of => {
             let (of, clients) = clients::decode_of(fields.get("of")?, scope, problems)?;
-            Traffic::Clients(of, clients.all.clone())
+            Traffic::Clients(of, clients.to_vec())
         }
         "writes" => Traffic::Writes,
         "watch" => Traffic::Watch,

@@ -41,7 +41,11 @@ pub(super) struct Unconfirmed {
 
 impl Unconfirmed {
     pub(super) fn judgement(&self, reason: String) -> Judgement {
-        Doubt::new(self.obstacle, reason).since(self.alive).into()
+        self.doubt(reason).into()
+    }
+
+    pub(super) fn doubt(&self, reason: String) -> Doubt {
+        Doubt::new(self.obstacle, reason).since(self.alive)
     }
 }
 

@@ -8,14 +8,14 @@ use super::clients;
 use super::definition::{
     CheckSpec, Definition, IN_A_STEP, TestContext, Tested, latest_test, targeted,
 };
-use super::evidence::{self, ANSWER};
+use super::evidence::{self, SURVEY};
 use super::key::{Key, NODES};
 use super::statement::Check;
 use crate::event::WritesAudit;
 use crate::history::{History, Request, between};
-use crate::model::{Doubt, Judgement, Obstacle, Service, Target, Topology};
+use crate::model::{App, Doubt, Judgement, Obstacle, Service, Target, Topology};
 use crate::syntax::table::{Field, Words};
-use crate::syntax::target::{self, ClientsInScope};
+use crate::syntax::target;
 use crate::written;
 
 /// After this many seconds without an acknowledgement, writes count as stopped.
@@ -67,7 +67,7 @@ pub(super) static KEY: Key = Key {
             state: state?,
             of,
             on: given.machines("on", NODES, problems),
-            clients: clients.clone(),
+            clients: clients.to_vec(),
         }))
     },
 };
@@ -136,7 +136,7 @@ struct WritesTo {
     of: String,
     /// The nodes whose clients count, unless all do.
     on: Option<Target>,
-    clients: ClientsInScope,
+    clients: Vec<App>,
 }
 
 #[async_trait(?Send)]
@@ -176,9 +176,8 @@ impl Definition for WritesTo {
             WritesAre::Stopped => stopped,
             WritesAre::Present => return latest_test(&self.spec().words, history, since),
         };
-        let lifetime = ANSWER + self.clients.timeout.as_secs_f64();
         let nodes = targeted(self.on.as_ref(), topology, history);
-        let clients = self.clients.all.iter().filter(|it| match it.machine() {
+        let clients = self.clients.iter().filter(|it| match it.machine() {
             Some(node) => {
                 nodes.contains(&node.as_str()) && !history.off(node.as_str()).is_ongoing()
             }
@@ -194,7 +193,7 @@ impl Definition for WritesTo {
             evidence::last_request(
                 &what,
                 all,
-                lifetime,
+                SURVEY,
                 history,
                 back.map_or(since, |it| it.end.max(since)),
             )

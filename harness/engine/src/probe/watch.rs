@@ -94,20 +94,24 @@ fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
     }
 }
 
-/// Converts an object to an event. The second argument is true if the object was deleted.
-type ToEvent<K> = fn(&K, bool) -> Option<What>;
+/// Converts an object to events. The second argument is true if the object was deleted.
+type ToEvents<K, E> = fn(&K, bool) -> E;
 
-/// All objects of a kind, each with its last event.
-struct WatchedObjects<K> {
-    known: BTreeMap<String, (K, Option<What>)>,
-    to_event: ToEvent<K>,
+/// All objects of a kind, each with its last events.
+struct WatchedObjects<K, E> {
+    known: BTreeMap<String, (K, Vec<What>)>,
+    to_events: ToEvents<K, E>,
     recorder: Recorder,
 }
 
 /// Watches until cancelled. Lists all objects again after each refresh and each disconnect, and
 /// reports now and then that it is up to date.
-async fn watch<K>(of: &'static str, api: Api<K>, to_event: ToEvent<K>, mut context: ObserverContext)
-where
+async fn watch<K, E: IntoIterator<Item = What>>(
+    of: &'static str,
+    api: Api<K>,
+    to_events: ToEvents<K, E>,
+    mut context: ObserverContext,
+) where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
 {
     let recorder = context.recorder.clone();
@@ -120,7 +124,7 @@ where
     };
     let mut objects = WatchedObjects {
         known: BTreeMap::new(),
-        to_event,
+        to_events,
         recorder: recorder.clone(),
     };
     loop {
@@ -166,24 +170,21 @@ where
     }
 }
 
-impl<K: Resource<DynamicType = ()>> WatchedObjects<K> {
+impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = What>> WatchedObjects<K, E> {
     fn apply(&mut self, object: K) {
-        let event = (self.to_event)(&object, false);
-        let last = self.known.insert(key(&object), (object, event.clone()));
-        if let Some(event) = event
-            && last.is_none_or(|(_, last)| last.as_ref() != Some(&event))
-        {
+        let events = Vec::from_iter((self.to_events)(&object, false));
+        let last = self.known.insert(key(&object), (object, events.clone()));
+        let last = last.map(|(_, events)| events).unwrap_or_default();
+        for event in events.into_iter().filter(|it| !last.contains(it)) {
             self.recorder.record(event);
         }
     }
 
     fn delete(&mut self, name: &str) {
-        if let Some(event) = self
-            .known
-            .remove(name)
-            .and_then(|(object, _)| (self.to_event)(&object, true))
-        {
-            self.recorder.record(event);
+        if let Some((object, _)) = self.known.remove(name) {
+            for event in (self.to_events)(&object, true) {
+                self.recorder.record(event);
+            }
         }
     }
 
@@ -340,11 +341,12 @@ pub(crate) fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
         })
 }
 
-/// The container of a pod that has ended last, among those that kubelet starts again.
-fn exit(pod: &Pod, _deleted: bool) -> Option<What> {
-    let node = pod.spec.as_ref()?.node_name.as_deref()?;
-    let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
-    let exits = containers.iter().filter_map(|container| {
+/// The last end of each container of a pod that kubelet has started again, sidecars included.
+fn exit(pod: &Pod, deleted: bool) -> Vec<What> {
+    let status = pod.status.iter().filter(|_| !deleted);
+    let lists = status.flat_map(|it| [&it.init_container_statuses, &it.container_statuses]);
+    let exits = lists.flatten().flatten().filter_map(|container| {
+        let node = pod.spec.as_ref()?.node_name.as_deref()?;
         let last = container.last_state.as_ref()?.terminated.as_ref()?;
         Some(event::Exit {
             pod: key(pod),
@@ -355,7 +357,7 @@ fn exit(pod: &Pod, _deleted: bool) -> Option<What> {
             ended: last.finished_at.as_ref()?.0,
         })
     });
-    exits.max_by_key(|exit| exit.ended).map(What::Exit)
+    exits.map(What::Exit).collect()
 }
 
 fn pod(pod: &Pod, deleted: bool) -> Option<What> {
@@ -527,5 +529,16 @@ mod tests {
         // A ReplicaSet without a Deployment.
         assert_eq!(owner_of("ReplicaSet", "web", None), None);
         assert_eq!(owner_of("Job", "web", None), None);
+    }
+
+    #[test]
+    fn each_container_and_sidecar_has_its_own_exit() {
+        let last = serde_json::json!({ "terminated": { "exitCode": 1, "finishedAt": "2026-01-01T00:00:00Z" } });
+        let [a, b, c] =
+            ["a", "b", "c"].map(|name| serde_json::json!({ "name": name, "lastState": last }));
+        let status =
+            serde_json::json!({ "initContainerStatuses": [a], "containerStatuses": [b, c] });
+        let pod = serde_json::json!({ "spec": { "nodeName": "m1" }, "status": status });
+        assert_eq!(exit(&serde_json::from_value(pod).unwrap(), false).len(), 3);
     }
 }

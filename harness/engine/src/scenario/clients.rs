@@ -17,7 +17,6 @@ use crate::model::{
 };
 use crate::syntax::command::{self, Runs};
 use crate::syntax::table::{Choice, Fields};
-use crate::syntax::target::ClientsInScope;
 use crate::syntax::{
     Field, Node, Problems, Scope, Table, at_most, duration, name, number, number_schema, quoted,
     target, text, text_schema,
@@ -157,10 +156,7 @@ pub(super) fn decode(
         }
         name::check_label(&entry.key, "an application", &entry.place, problems);
         let spec = decode_one(&entry.key, &entry.value, scope, problems);
-        let clients = spec.as_ref().map(|spec| ClientsInScope {
-            all: spec.clients(),
-            timeout: spec.timeout,
-        });
+        let clients = spec.as_ref().map(ClientSpec::clients);
         scope
             .clients
             .insert(entry.key.clone(), clients.unwrap_or_default());

@@ -1,7 +1,6 @@
 //! Targets: the machines that a step acts on.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use indexmap::IndexMap;
 use serde_json::{Value as Json, json};
@@ -29,20 +28,12 @@ pub(crate) struct Scope {
     /// Whether the scenario runs commands, which can create more than the workload.
     pub runs: bool,
     /// The clients of each application, by its name.
-    pub(crate) clients: BTreeMap<String, ClientsInScope>,
+    pub(crate) clients: BTreeMap<String, Vec<App>>,
     /// The names that steps give to choices with `as`.
     pub(crate) choices: Vec<(String, Place)>,
     /// The machines of choices that were made already, by their name. `None` is the latest one.
     /// Only a Rust test reads steps that late.
     pub(crate) chosen: BTreeMap<Option<String>, Vec<MachineName>>,
-}
-
-/// The clients of an application.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct ClientsInScope {
-    pub(crate) all: Vec<App>,
-    /// How long one of their writes can take.
-    pub(crate) timeout: Duration,
 }
 
 impl Scope {

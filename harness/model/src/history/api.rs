@@ -6,6 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Periods;
 use crate::event::{Event, What, WriteOutcome, rounded};
 use crate::slowness::slowness;
 
@@ -129,17 +130,25 @@ pub struct Outage {
     pub failed: usize,
     /// Whether no later request was answered.
     pub open: bool,
+    /// The seconds of it in which the client's machine was off. They do not count.
+    #[serde(default)]
+    pub off: f64,
 }
 
 impl Outage {
     /// Its length.
     pub fn seconds(&self) -> f64 {
-        rounded(self.end - self.start)
+        rounded(self.end - self.start - self.off)
     }
 
     /// The outages between `from` and `to` that a client with these requests experienced, in order.
-    /// This is the only definition of an outage.
     pub fn among(requests: &[Request], from: f64, to: f64) -> Vec<Self> {
+        Self::across(&Periods::default(), requests, from, to)
+    }
+
+    /// The same for a client that was off at these times, which does not end an outage. This is the
+    /// only definition of an outage.
+    pub fn across(off: &Periods, requests: &[Request], from: f64, to: f64) -> Vec<Self> {
         let answers = answers(requests, from, to);
         let mut outages: Vec<Self> = Vec::new();
         let mut awaited = None;
@@ -153,7 +162,11 @@ impl Outage {
             let failed = usize::from(!request.ok);
             match outages.last_mut() {
                 Some(outage)
-                    if answer == awaited && request.sent - outage.end <= longest_break() =>
+                    if answer == awaited
+                        && request.sent
+                            - outage.end
+                            - off.seconds_within(outage.end..request.sent)
+                            <= longest_break() =>
                 {
                     outage.end = outage.end.max(end);
                     outage.failed += failed;
@@ -163,9 +176,13 @@ impl Outage {
                     end,
                     failed,
                     open: answer.is_none(),
+                    off: 0.0,
                 }),
             }
             awaited = answer;
+        }
+        for outage in &mut outages {
+            outage.off = off.seconds_within(outage.start..outage.end);
         }
         outages.retain(|outage| outage.seconds() >= SHORTEST_OUTAGE.as_secs_f64());
         outages

@@ -17,7 +17,7 @@ use crate::event::{
 };
 use crate::model::Doubt;
 use crate::model::Verb;
-use crate::model::{App, Judgement, State};
+use crate::model::{App, Judgement, Peers, State};
 pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
 pub(crate) use faults::ActiveFault;
 pub use log::Log;
@@ -307,6 +307,13 @@ impl History {
         self.clients.get(application).into_iter().flatten()
     }
 
+    /// When the machine of the client with this name was off.
+    pub fn client_off(&self, client: &str) -> Periods {
+        App::sender(client)
+            .map(|it| self.off(it))
+            .unwrap_or_default()
+    }
+
     /// The times in which Quorate did not run.
     pub fn stalls(&self) -> Periods {
         self.stalls
@@ -501,7 +508,7 @@ impl History {
 
     fn app_request(&mut self, event: &Event, app: &str) {
         // A client that is frozen or shut down with its machine measures nothing.
-        let off = App::sender(app).map(|it| self.off(it)).unwrap_or_default();
+        let off = self.client_off(app);
         let off = off.iter().map(|it| (it.start, it.end));
         let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
         let requests = self.apps.entry(app.to_owned()).or_default();
@@ -565,6 +572,7 @@ impl History {
             verb,
             machine,
             begun,
+            reverted,
             ..
         } = &event.what
         else {
@@ -581,6 +589,18 @@ impl History {
         let wall = if verb.reverts() { *begun } else { event.wall };
         self.disturbed
             .insert(machine.clone(), Disturbance { wall, booted });
+        // A partition acts on both of its sides.
+        for verb in reverted.iter().chain([verb]) {
+            if let Verb::Partition {
+                from: Peers::Machines(peers),
+                ..
+            } = verb
+            {
+                for peer in peers {
+                    self.disturbed.entry(peer.to_string()).or_default().wall = wall;
+                }
+            }
+        }
         // A step that acts on several machines injects one fault.
         let same = self
             .last_fault

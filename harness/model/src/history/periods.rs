@@ -20,9 +20,12 @@ impl Periods {
         self.0.iter().cloned()
     }
 
-    /// Their total length.
-    pub fn seconds(&self) -> f64 {
-        rounded(self.iter().fold(0.0, |sum, it| sum + (it.end - it.start)))
+    /// How many seconds of this time they cover.
+    pub fn seconds_within(&self, time: Range<f64>) -> f64 {
+        let parts = self
+            .iter()
+            .map(|it| it.end.min(time.end) - it.start.max(time.start));
+        rounded(parts.fold(0.0, |sum, part| sum + part.max(0.0)))
     }
 
     /// Whether one of them has a moment in common with this time.
@@ -87,7 +90,7 @@ mod tests {
         assert_eq!(one.0, [1.0..4.0, 6.0..9.0]);
         assert_eq!(one.without(&other).0, [2.0..4.0, 6.0..7.0]);
         assert_eq!(one.intersection(&other).0, [1.0..2.0, 7.0..9.0]);
-        assert_eq!(one.seconds(), 6.0);
+        assert_eq!(one.seconds_within(2.0..99.0), 5.0);
         assert!(other.is_ongoing() && !one.is_ongoing());
     }
 }

@@ -72,7 +72,12 @@ pub(super) fn applications(
         let client = |client: &crate::model::App| {
             Some(App {
                 name: client.to_string(),
-                requests: Requests::among(history.app(client), from, to)?,
+                requests: Requests::across(
+                    &history.client_off(&client.to_string()),
+                    history.app(client),
+                    from,
+                    to,
+                )?,
             })
         };
         let terms = history

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::event::rounded;
-use crate::history::{Outage, Request, between, percentile};
+use crate::history::{Outage, Periods, Request, between, percentile};
 
 /// Failures that are at most this many seconds apart belong together.
 const SAME_SPELL: f64 = 5.0;
@@ -117,6 +117,11 @@ impl Requests {
     /// The numbers for requests that were sent after `from` and ended before `to`, if there were
     /// any.
     pub(crate) fn among(requests: &[Request], from: f64, to: f64) -> Option<Self> {
+        Self::across(&Periods::default(), requests, from, to)
+    }
+
+    /// The same for a client that was off at these times.
+    pub(super) fn across(off: &Periods, requests: &[Request], from: f64, to: f64) -> Option<Self> {
         let (good, bad): (Vec<_>, Vec<_>) =
             between(requests, from, to).partition(|request| request.ok);
         let samples = good.len() + bad.len();
@@ -127,7 +132,7 @@ impl Requests {
         for server in bad.iter().filter_map(|request| request.server.clone()) {
             *failed_by_server.entry(server).or_default() += 1;
         }
-        let outages = Outage::among(requests, from, to);
+        let outages = Outage::across(off, requests, from, to);
         Some(Self {
             samples,
             failed: bad.len(),

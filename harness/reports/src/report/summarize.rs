@@ -273,7 +273,7 @@ fn apps(history: &History, from: f64, to: f64) -> Vec<App> {
     let clients: Vec<String> = clients.map(ToString::to_string).collect();
     for (name, all) in history.apps.iter().filter(|it| !clients.contains(it.0)) {
         let since = Request::first_answered(all).map_or(from, |sent| sent.max(from));
-        if let Some(requests) = Requests::among(all, since, to) {
+        if let Some(requests) = Requests::across(&history.client_off(name), all, since, to) {
             let name = name.clone();
             apps.push(App { name, requests });
         }

@@ -4,9 +4,10 @@
 use std::ops::Range;
 
 use super::{Client, ENOUGH_REQUESTS, Limit};
-use crate::check::evidence::{TOLERANCE, watched};
+use crate::check::containers;
+use crate::check::evidence::TOLERANCE;
 use crate::check::invariant::{Invariant, Traffic};
-use crate::event::{names, rounded};
+use crate::event::{Window, rounded};
 use crate::history::{Outage, Periods, SHORTEST_OUTAGE, between, idle, longest_break};
 use crate::model::{Doubt, Judgement, Obstacle};
 use crate::process::slowness;
@@ -38,7 +39,12 @@ impl Limit<'_> {
     pub(crate) fn has_last_evidence(&self) -> Result<(), Doubt> {
         let ended = self.window.steps_ended;
         if self.always.invariant == Invariant::NoneCrashed {
-            return watched(names::CONTAINERS, self.history, ended);
+            return containers::are_reported(
+                &self.always.except,
+                self.topology,
+                self.history,
+                ended,
+            );
         }
         for client in self.clients().iter().filter(|it| !it.left_out.is_ongoing()) {
             let Some(last) = between(client.requests, ended, self.window.to).next_back() else {
@@ -56,6 +62,12 @@ impl Limit<'_> {
                 return Err(Doubt::new(Obstacle::TooEarly, reason));
             }
             self.has_enough_requests(client)?;
+            // A request that hangs looks like a silence until it is recorded.
+            let window = Window {
+                from: last.done,
+                ..self.window
+            };
+            Self { window, ..*self }.was_looking(client)?;
         }
         Ok(())
     }
@@ -184,8 +196,7 @@ impl Limit<'_> {
             .fold(0.0, f64::max)
     }
 
-    /// The times in which a client should have had a request under way, but had none. After the
-    /// steps, it may have one that is not recorded yet.
+    /// The times in which a client should have had a request under way, but had none.
     fn silences(&self, client: &Client<'_>) -> Vec<Range<f64>> {
         let mut silences = Vec::new();
         for time in idle(client.requests, self.window.from, self.window.to) {
@@ -198,7 +209,6 @@ impl Limit<'_> {
             let parts = Periods::from(time).without(&client.left_out);
             silences.extend(parts.iter().filter(|it| it.end - it.start > usual));
         }
-        silences.retain(|it| it.start <= self.window.steps_ended || it.end < self.window.to);
         silences
     }
 

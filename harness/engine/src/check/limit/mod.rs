@@ -7,7 +7,7 @@ mod number;
 use std::ops::Range;
 
 use super::invariant::{Always, Invariant, Traffic};
-use crate::event::{LeftOut, Window};
+use crate::event::{LeftOut, Window, rounded};
 use crate::history::{History, Periods, Request, between};
 use crate::model::Topology;
 
@@ -104,13 +104,12 @@ impl<'a> Limit<'a> {
                 .map(|it| (it.machine(), self.left_out_of(it)))
                 .collect(),
         };
-        let window = Periods::from(self.window.from..self.window.to);
         let mut all = Vec::new();
         for (machine, reasons) in places {
             all.extend(reasons.into_iter().map(|(why, periods)| LeftOut {
                 machine: machine.map(str::to_owned),
                 why,
-                seconds: periods.intersection(&window).seconds(),
+                seconds: periods.seconds_within(self.window.from..self.window.to),
             }));
         }
         all.retain(|it| it.seconds > 0.0);
@@ -127,7 +126,7 @@ impl Client<'_> {
 
     /// The seconds of a period that count.
     fn seconds(&self, period: Range<f64>) -> f64 {
-        Periods::from(period).without(&self.left_out).seconds()
+        rounded(period.end - period.start - self.left_out.seconds_within(period))
     }
 
     /// When its last success up to this time came, or else when the window begins.

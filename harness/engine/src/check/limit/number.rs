@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Client, ENOUGH_REQUESTS, Limit};
 use crate::check::invariant::{Invariant, Traffic, Violation};
-use crate::check::{api, app, containers, writes};
+use crate::check::{TOLERANCE, api, app, containers, writes};
 use crate::event::{Measurement, Unit, WritesAudit};
 use crate::history::{Outage, between, percentile};
 use crate::model::App;
@@ -131,7 +131,8 @@ impl Limit<'_> {
             Traffic::App(App::Client(..)) => ("longest pause", format!("{on} could not write")),
             _ => ("longest outage", format!("{on} did not work")),
         };
-        let outages = Outage::among(
+        let outages = Outage::across(
+            &client.left_out,
             client.requests,
             client.success_before(checked),
             self.window.to,
@@ -161,14 +162,9 @@ impl Limit<'_> {
     }
 
     fn gap(&self, writer: &Client<'_>, bound: Duration, checked: f64) -> Number {
-        // A gap that has reached the limit since then lies within this time. The watch reports a
-        // gap late, and requests are recorded when they are over.
-        let recent = 2.0 * bound.as_secs_f64()
-            + crate::check::TOLERANCE.as_secs_f64()
-            + writer
-                .left_out
-                .intersection(&(self.window.from..self.window.to).into())
-                .seconds();
+        // Look back far enough for a gap of the limit's length, which may be reported late.
+        let left_out = writer.left_out.seconds_within(self.window.from..checked);
+        let recent = (bound + TOLERANCE).as_secs_f64() + left_out;
         let from = self.window.from.max(checked - recent);
         let gaps = self
             .history
@@ -177,8 +173,8 @@ impl Limit<'_> {
         let gaps = gaps.iter().map(|gap| Outage {
             start: gap.start,
             end: gap.end,
-            failed: 0,
             open: gap.end >= self.window.to,
+            ..Outage::default()
         });
         let (gap, measurement) = writer.longest(gaps, "longest gap", bound);
         let error = self.history.stream.error.as_deref();

@@ -342,7 +342,7 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
 #[test]
 fn no_write_is_lost_if_an_audit_of_all_found_them() {
     let none_lost = Invariant::WritesNoneLost(Traffic::Writes);
-    let judged = |story: &Story| none_lost.was_observed(&story, 0.0).is_ok();
+    let judged = |story: &Story| none_lost.was_observed(story, 0.0).is_ok();
     let story = Story::default()
         .write(1, 9.0, 9.1, true)
         .write(2, 9.5, 9.6, true);

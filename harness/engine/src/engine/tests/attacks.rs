@@ -155,3 +155,21 @@ fn a_client_is_not_waiting_while_its_own_machine_is_paused() {
     // Its requests hang for 3 s before the pause, and during the pause.
     assert_verdict(text, &[(2.0..8.0, ApiFrozen)], Passed, "");
 }
+
+#[test]
+fn pausing_a_client_does_not_cut_its_outage_in_two() {
+    let text = "
+        always: [{ tcp: { address: 'master1:80', from: worker1, outage-below: 8s } }]
+        steps: [{ hold: 7s }, { pause: worker1 }, { hold: 5s }, { resume: worker1 }, { hold: 9s }]";
+    let summary = assert_verdict(text, &[(1.0..18.0, AppDown)], Failed, "(limit 8s)");
+    let measurement = summary.always[0].result.measurement.as_ref().unwrap();
+    assert_eq!(summary.apps[0].requests.longest_outage, measurement.value);
+}
+
+#[test]
+fn a_silent_kubelet_does_not_prove_that_nothing_has_crashed() {
+    let text = "
+        always: [{ containers: { none-crashed: true } }]
+        steps: [{ stop-service: { service: kubelet, on: worker1 } }]";
+    assert_verdict(text, &[], Failed, "nobody has heard from worker1");
+}
