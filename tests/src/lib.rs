@@ -180,8 +180,12 @@ impl Bench {
 
     /// Runs a command such as `quorate ls`.
     pub fn quorate(&self, args: &[&str]) -> Output {
-        let command = self.command(args, &self.env);
-        host::capture(&command).unwrap()
+        let before = runs(&self.state);
+        let output = host::capture(&self.command(args, &self.env)).unwrap();
+        for run in runs(&self.state).difference(&before) {
+            assert_judges_agree(run);
+        }
+        output
     }
 
     /// The output of `quorate ls`.
@@ -427,6 +431,9 @@ impl Running<'_> {
         let events = folder
             .as_ref()
             .and_then(|folder| read_log(&folder.join("events.jsonl")).ok());
+        for run in runs(&self.bench.state).difference(&self.before) {
+            assert_judges_agree(run);
+        }
         Finished {
             status,
             output: self.output(),
@@ -658,6 +665,22 @@ impl Finished {
     pub fn killed_by(&self) -> Option<i32> {
         self.status.signal()
     }
+}
+
+/// Asserts that the second judge agrees with the results of a run.
+fn assert_judges_agree(folder: &Path) {
+    // The events do not say by how much the engine has stretched its times.
+    if quorate_model::slowness::slowness() > 1 {
+        return;
+    }
+    let path = folder.join("events.jsonl");
+    let events = std::fs::read_to_string(&path).unwrap_or_default();
+    let disagreements = quorate_judge::review(&events, quorate_judge::Clock::Real).disagreements;
+    assert!(
+        disagreements.is_empty(),
+        "the second judge disagrees with {}: {disagreements:#?}",
+        path.display()
+    );
 }
 
 /// The label of a run's containers and networks.

@@ -4,11 +4,13 @@
 mod applications;
 mod attacks;
 mod clients;
+mod generator;
 mod known_failures;
 mod language;
 mod progress;
 mod properties;
 mod rust;
+mod second_judge;
 mod time_limits;
 mod verdicts;
 mod world;

@@ -17,11 +17,11 @@ use crate::engine::failure::{Failure, Result};
 use crate::engine::{Inspection, World};
 use crate::event::names;
 use crate::event::{
-    Etcd, EtcdHash, Pod, Ready, Readyz, Silence, StreamState, What, WriteOutcome, WritesAudit,
+    Etcd, EtcdHash, Exit, Pod, Ready, Readyz, Silence, StreamState, What, WriteOutcome, WritesAudit,
 };
 use crate::fault::VerbExt;
 use crate::fault::active::ActiveFaults;
-use crate::fault::{Ended, Verb};
+use crate::fault::{Ended, Peers, Verb};
 use crate::history::History;
 use crate::model::{App, MachineName, Selector, Service, State};
 use crate::probe::locate::{Holder, RunningPod};
@@ -49,6 +49,12 @@ pub(super) enum Trouble {
     ReadOnly,
     /// All requests to applications fail.
     AppDown,
+    /// A client that writes to an application does not recover from a fault of its machine.
+    ClientsStuck,
+    /// The container `app` on this node exits once.
+    Exits(&'static str),
+    /// An application has stored a write that it has refused.
+    RefusedPresent,
     /// The long watch delivers nothing.
     WatchStalls,
     /// The long watch misses a write, and repeats another one.
@@ -73,6 +79,8 @@ pub(super) enum Trouble {
     ScriptsFail,
     /// The injection of a fault does not end.
     FaultsHang,
+    /// Injections and reverts take three seconds.
+    FaultsSlow,
     /// The injection of a fault fails.
     FaultsFail,
     /// No API server lists the writes.
@@ -111,6 +119,13 @@ pub(super) struct Script<'a> {
     steps: RefCell<Vec<(MachineName, Verb, f64)>>,
     /// The applications that have a client.
     apps: RefCell<BTreeSet<&'a App>>,
+    rebooting: RefCell<Vec<MachineName>>,
+    /// The machines that have been off or cut off.
+    disconnected: RefCell<BTreeSet<MachineName>>,
+    /// The exits of containers that the API has yet to report.
+    exits: RefCell<Vec<Exit>>,
+    /// The result of [`Self::changes`] when the states were last reported.
+    reported_changes: Cell<usize>,
     is_refreshed: Cell<bool>,
     is_writing: Cell<bool>,
     acknowledged: Cell<usize>,
@@ -133,22 +148,29 @@ impl<'a> Script<'a> {
             faults: RefCell::default(),
             steps: RefCell::default(),
             apps: RefCell::new(scenario.limited_apps().collect()),
+            rebooting: RefCell::default(),
+            disconnected: RefCell::default(),
+            exits: RefCell::default(),
+            reported_changes: Cell::default(),
             is_refreshed: Cell::new(true),
             is_writing: Cell::new(true),
             acknowledged: Cell::default(),
         }
     }
 
+    /// The time on the timeline.
+    fn elapsed(&self) -> f64 {
+        self.begun
+            .get()
+            .map_or(-f64::MIN_POSITIVE, |begun| self.recorder.now() - begun)
+    }
+
     /// When a trouble ends, in seconds from now, if it is under way.
     fn rest_of(&self, trouble: Trouble) -> Option<f64> {
-        let now = self
-            .begun
-            .get()
-            .map_or(-f64::MIN_POSITIVE, |begun| self.recorder.now() - begun);
         self.timeline
             .iter()
-            .find(|(time, it)| *it == trouble && time.contains(&now))
-            .map(|(time, _)| time.end - now)
+            .find(|(time, it)| *it == trouble && time.contains(&self.elapsed()))
+            .map(|(time, _)| time.end - self.elapsed())
     }
 
     fn has(&self, trouble: Trouble) -> bool {
@@ -157,6 +179,91 @@ impl<'a> Script<'a> {
 
     fn is_off(&self, machine: &MachineName) -> bool {
         self.faults.borrow().on(machine).any(Verb::halts)
+    }
+
+    /// Whether a fault of one machine drops its packets to or from another.
+    fn drops(&self, on: &MachineName, other: &MachineName) -> bool {
+        self.faults.borrow().on(on).any(|fault| match fault {
+            Verb::Partition {
+                from: Peers::Machines(peers),
+                ..
+            } => peers.contains(other),
+            Verb::Isolate | Verb::ChangeAddress => on != other,
+            _ => false,
+        })
+    }
+
+    /// Whether a machine cannot reach the primary of applications, or no quorum of etcd.
+    fn is_cut_off(&self, machine: &MachineName) -> bool {
+        let is_apart = |other| self.drops(machine, other) || self.drops(other, machine);
+        let topology = &self.scenario.topology;
+        let lost = topology.members().filter(|it| is_apart(&it.name)).count();
+        2 * lost >= topology.members().count() || self.workers().last().is_some_and(is_apart)
+    }
+
+    fn can_write(&self, machine: &MachineName) -> bool {
+        !(self.disconnected.borrow().contains(machine)
+            && (self.has(Trouble::ClientsStuck) || self.is_cut_off(machine)))
+    }
+
+    /// A fault as real events have it: a partition names its peers.
+    fn resolved(&self, verb: &Verb, on: &[MachineName]) -> Verb {
+        let mut verb = verb.clone();
+        if let Verb::Partition { from, .. } = &mut verb {
+            let machines = self.scenario.topology.machines.values();
+            let peers =
+                machines.filter(|it| !on.contains(&it.name) && from.include(&it.name, it.role));
+            *from = Peers::Machines(peers.map(|it| it.name.clone()).collect());
+        }
+        verb
+    }
+
+    /// Ends a container, which has run since its machine last booted.
+    fn exit(&self, node: &str, container: &str) {
+        let steps = self.steps.borrow();
+        let boot = steps
+            .iter()
+            .rfind(|(on, verb, _)| on.as_str() == node && boots(verb));
+        let age = self.recorder.now() - boot.map_or(0.0, |(.., at)| at + 0.005);
+        let ended = self.recorder.wall();
+        self.exits.borrow_mut().push(Exit {
+            pod: format!("{container}-{node}"),
+            container: container.to_owned(),
+            node: node.to_owned(),
+            code: 137,
+            started: Some(ended - Duration::from_secs_f64(age.max(0.0))),
+            ended,
+        });
+    }
+
+    /// Ends the containers whose time has come after `since`, and records what the API shows.
+    fn report_exits(&self, since: f64) {
+        for (time, trouble) in self.timeline {
+            if let Trouble::Exits(node) = trouble
+                && since < time.start
+                && time.start <= self.elapsed()
+            {
+                self.exit(node, "app");
+            }
+        }
+        if !self.exits.borrow().is_empty() && self.is_api_up() && !self.has(Trouble::ApiFrozen) {
+            for exit in self.exits.take() {
+                self.recorder.record(What::Exit(exit));
+            }
+        }
+    }
+
+    /// A number that grows whenever a state may have changed.
+    fn changes(&self) -> usize {
+        let (now, elapsed) = (self.recorder.now(), self.elapsed());
+        let edges = self
+            .timeline
+            .iter()
+            .flat_map(|(time, _)| [time.start, time.end]);
+        let steps = self.steps.borrow();
+        let noticed = steps.iter().filter(|(.., at)| now - at > GRACE).count();
+        let renewals = (now / 10.0) as usize;
+        edges.filter(|it| *it <= elapsed).count() + steps.len() + noticed + renewals
     }
 
     fn runs(&self, service: Service, machine: &MachineName) -> bool {
@@ -203,6 +310,7 @@ impl<'a> Script<'a> {
         let mut reported = Vec::new();
         let mut gap = None;
         let mut tick = 0;
+        let mut observed = f64::MIN;
         loop {
             if let Some(rest) = self.rest_of(Trouble::Stall) {
                 tokio::time::advance(Duration::from_secs_f64(rest + 0.001)).await;
@@ -215,6 +323,8 @@ impl<'a> Script<'a> {
             } else {
                 self.send(tick, &mut waiting);
                 self.stream(tick, &mut gap);
+                self.report_exits(observed);
+                observed = self.elapsed();
                 self.report(tick, &mut reported);
             }
             tick += 1;
@@ -241,7 +351,7 @@ impl<'a> Script<'a> {
                 Client::App(App::ReusedConnection) => tick.is_multiple_of(4),
                 Client::App(
                     App::FromPod(_, on) | App::ApiFromPod(on) | App::Client(_, Some(on)),
-                ) if self.is_off(on) => false,
+                ) if self.is_off(on) || self.rebooting.borrow().contains(on) => false,
                 Client::App(app @ (App::FromPod(..) | App::ApiFromPod(_) | App::Client(..)))
                     if self.has(Trouble::ScriptsFail) =>
                 {
@@ -273,7 +383,8 @@ impl<'a> Script<'a> {
         number: usize,
     ) -> Option<Result<(), &'static str>> {
         let is_app = matches!(client, Client::App(app) if !app.address().is_empty() || matches!(app, App::Client(..)));
-        let is_cut_off = matches!(client, Client::App(App::Client(_, Some(on))) if self.faults.borrow().on(on).any(|it| matches!(it, Verb::Partition { .. })));
+        let is_cut_off =
+            matches!(client, Client::App(App::Client(_, Some(on))) if !self.can_write(on));
         Some(match () {
             () if waited >= TIMEOUT => Err("no answer within 4s"),
             () if is_app => {
@@ -403,15 +514,8 @@ impl<'a> Script<'a> {
     /// refresh.
     fn report(&self, tick: usize, reported: &mut Vec<What>) {
         let is_due = self.is_refreshed.take() || tick.is_multiple_of(20);
-        let is_changing = self
-            .timeline
-            .iter()
-            .any(|(_, trouble)| *trouble != Trouble::Silent)
-            || self
-                .steps
-                .borrow()
-                .iter()
-                .any(|(_, verb, _)| !matches!(verb, Verb::StopUnit { .. }));
+        let changes = self.changes();
+        let is_changing = self.reported_changes.replace(changes) != changes;
         if !is_due && !is_changing {
             return;
         }
@@ -603,11 +707,7 @@ impl<'a> Script<'a> {
     /// `sh-cgi` runs on each master. All other workloads have four pods on the workers.
     fn pods(&self) -> Vec<What> {
         let pod = |owner: &str, index: usize, on: &MachineName, phase: &str| {
-            let booted = self
-                .last(on, |verb| {
-                    matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash)
-                })
-                .unwrap_or(0.0);
+            let booted = self.last(on, boots).unwrap_or(0.0);
             let age = Duration::from_millis(((self.recorder.now() - booted) * 1e3).round() as u64);
             What::Pod(Pod {
                 owner: owner.to_owned(),
@@ -686,6 +786,10 @@ impl<'a> Script<'a> {
     }
 }
 
+fn boots(verb: &Verb) -> bool {
+    matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash)
+}
+
 fn script_error() -> Doubt {
     Doubt::new(Obstacle::Quorate, "nsenter: command not found")
 }
@@ -715,7 +819,18 @@ impl World for Script<'_> {
         if self.has(Trouble::FaultsFail) {
             return Err(Failure::Broken("the fault had no effect".to_owned()));
         }
+        if self.has(Trouble::FaultsSlow) {
+            if boots(verb) {
+                self.rebooting.replace(on.to_vec());
+            }
+            sleep(Duration::from_secs(3)).await;
+            self.rebooting.take();
+        }
+        let verb = &self.resolved(verb, on);
         for name in on {
+            if boots(verb) || verb.as_str() == "kill-pod" {
+                self.exit(name.as_str(), "web");
+            }
             let was_off = self.is_off(name);
             let reverted = self.faults.borrow_mut().revert(name, verb);
             self.faults.borrow_mut().add(name.clone(), verb);
@@ -745,6 +860,9 @@ impl World for Script<'_> {
                 proof: String::new(),
             });
         }
+        let machines = self.scenario.topology.machines.keys();
+        let disconnected = machines.filter(|it| self.is_off(it) || self.is_cut_off(it));
+        self.disconnected.borrow_mut().extend(disconnected.cloned());
         Ok(())
     }
 
@@ -884,6 +1002,7 @@ impl World for Script<'_> {
             acknowledged,
             of: of.map(str::to_owned),
             lost,
+            refused_present: usize::from(of.is_some() && self.has(Trouble::RefusedPresent)),
             ..WritesAudit::default()
         };
         if !self.has(Trouble::Silent) {

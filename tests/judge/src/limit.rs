@@ -1,0 +1,470 @@
+//! The number of a limit, and the evidence for it.
+//!
+//! Each limit is measured twice. The lenient reading decides everything that is borderline in
+//! favor of the cluster, and the strict one against it. The engine must be between the two.
+
+use serde_json::Value as Json;
+
+use crate::faults::{Faults, POWER_CUTS};
+use crate::language::{excepts_start_up, number, text};
+use crate::log::{API, Client, Log, Request, at, float, wall_time};
+use crate::time::{FOREVER, Period, Periods};
+use crate::{Clock, MAX_SILENCE};
+
+const MIN_OUTAGE: f64 = 0.5;
+const MIN_REQUESTS: usize = 40;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Evidence {
+    Complete,
+    /// It might have arrived if the run had waited longer.
+    Pending,
+    Missing,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Measurement {
+    pub(crate) value: f64,
+    pub(crate) evidence: Evidence,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Limit<'a> {
+    pub(crate) log: &'a Log,
+    pub(crate) faults: &'a Faults<'a>,
+    pub(crate) entry: &'a Json,
+    pub(crate) subject: &'a str,
+    pub(crate) key: &'a str,
+    pub(crate) is_lenient: bool,
+}
+
+/// What a limit sees of one client.
+struct Traffic {
+    requests: Vec<Request>,
+    excepted: Periods,
+    /// That, and the time in which its machine is off.
+    left_out: Periods,
+}
+
+impl Limit<'_> {
+    /// The lowest number that violates it.
+    pub(crate) fn threshold(&self) -> f64 {
+        number(&self.entry[self.subject][self.key]).unwrap_or(1.0)
+    }
+
+    /// The seconds that this reading gives to the cluster, or takes from it.
+    fn favor(&self) -> f64 {
+        self.log.clock.slack() * if self.is_lenient { 1.0 } else { -1.0 }
+    }
+
+    fn opposite(&self) -> Self {
+        Self {
+            is_lenient: !self.is_lenient,
+            ..*self
+        }
+    }
+
+    fn window(&self) -> Period {
+        self.log.measured().widened(-self.favor())
+    }
+
+    pub(crate) fn is_about_outages(&self) -> bool {
+        matches!(self.key, "outage-below" | "pause-below" | "gap-below")
+    }
+
+    /// None if this judge does not know the limit's clients.
+    pub(crate) fn measure(&self) -> Option<Measurement> {
+        if self.key == "none-crashed" {
+            return self.crashes();
+        }
+        let clients = self.log.clients(self.subject, &self.entry[self.subject])?;
+        let is_statistic = matches!(self.key, "error-share-below" | "latency-p99-below");
+        let mut value: f64 = 0.0;
+        let mut evidence = Evidence::Complete;
+        let mut has_requests = false;
+        for client in &clients {
+            let traffic = self.traffic(client)?;
+            // The lenient reading has the fewest requests that do harm, and the most that help.
+            let harming = self.counted(&traffic);
+            let helping = self.opposite().counted(&self.opposite().traffic(client)?);
+            has_requests |= !helping.is_empty();
+            evidence = evidence.max(self.evidence(client, &traffic, &clients));
+            if is_statistic && helping.len() < MIN_REQUESTS {
+                // No more will come from a client that is left out to the end.
+                let is_over = traffic.left_out.contain(FOREVER / 2.0);
+                evidence = evidence.max(if is_over {
+                    Evidence::Missing
+                } else {
+                    Evidence::Pending
+                });
+            }
+            let own = match self.key {
+                _ if is_statistic && harming.len() < MIN_REQUESTS => Some(0.0),
+                "error-share-below" => Some(error_share(&harming, &helping)),
+                "latency-p99-below" => Some(p99(&harming, helping.len())),
+                "outage-below" | "pause-below" => {
+                    Some(self.longest(&self.outages(&traffic.requests), &traffic))
+                }
+                "gap-below" => Some(self.longest(&self.gaps(&traffic)?, &traffic)),
+                _ => self.wrong_writes(),
+            };
+            match own {
+                Some(own) => value = value.max(own),
+                None => evidence = Evidence::Missing,
+            }
+        }
+        if self.is_about_outages() && !has_requests {
+            evidence = Evidence::Missing;
+        }
+        if self.subject == "watch" && !self.is_lenient && !self.watch_has_caught_up() {
+            evidence = Evidence::Missing;
+        }
+        Some(Measurement { value, evidence })
+    }
+
+    fn traffic(&self, client: &Client) -> Option<Traffic> {
+        let off = self.faults.off(client).widened(self.favor());
+        let excepted = self
+            .faults
+            .excepted(&self.entry["except"], client)?
+            .widened(self.favor());
+        let blind = self.log.stalls().widened(self.favor()).and(&off);
+        let mut requests = self.log.requests(&client.name).to_vec();
+        requests.retain(|it| it.ok || !blind.touch(it.time));
+        for success in requests.iter_mut().filter(|it| blind.touch(it.time)) {
+            success.time.start = success.time.end;
+        }
+        let left_out = excepted.and(&off);
+        Some(Traffic {
+            requests,
+            excepted,
+            left_out,
+        })
+    }
+
+    /// The requests that are not left out.
+    fn counted(&self, traffic: &Traffic) -> Vec<Request> {
+        let window = self.window();
+        let mut requests = traffic.requests.clone();
+        requests.retain(|it| it.ok || self.key != "latency-p99-below");
+        if self.is_lenient {
+            requests.retain(|it| {
+                window.contains(it.time.start)
+                    && window.contains(it.time.end)
+                    && !traffic.left_out.touch(it.time)
+            });
+        } else {
+            requests.retain(|it| window.touches(it.time) && !traffic.excepted.touch(it.time));
+        }
+        requests
+    }
+
+    fn longest(&self, periods: &[Period], traffic: &Traffic) -> f64 {
+        let window = self.window();
+        periods
+            .iter()
+            .map(|it| traffic.left_out.subtract_from(it.within(window)))
+            .fold(0.0, f64::max)
+    }
+
+    /// An outage ends if its client sends nothing for longer than this.
+    fn longest_break(&self) -> f64 {
+        let is_troubled = !self.log.all("unsent").is_empty() || !self.log.all("stall").is_empty();
+        if self.is_lenient && is_troubled {
+            0.49
+        } else {
+            2.0 - self.favor()
+        }
+    }
+
+    fn outages(&self, requests: &[Request]) -> Vec<Period> {
+        let window = self.window();
+        let mut known = requests.to_vec();
+        known.retain(|it| !self.is_lenient || it.time.end <= window.end);
+        let mut outages = Vec::new();
+        let mut last_success = -FOREVER;
+        let mut rest = known.as_slice();
+        for stretch in known.split_inclusive(|it| it.ok) {
+            let between = Period::new(last_success, stretch[stretch.len() - 1].time.end);
+            if between.seconds() >= MIN_OUTAGE + self.favor() {
+                let waiting = rest.iter().filter(|it| {
+                    !self.is_lenient || it.time.start > last_success.max(window.start)
+                });
+                let waiting: Periods = waiting.map(|it| it.time.within(between)).collect();
+                let reach = self.longest_break() / 2.0;
+                outages.extend(waiting.widened(reach).widened(-reach).0);
+            }
+            last_success = between.end;
+            rest = &rest[stretch.len()..];
+        }
+        outages.retain(|it| {
+            !self.is_lenient || it.within(window).seconds() >= MIN_OUTAGE + self.favor()
+        });
+        outages
+    }
+
+    /// When the watch was cut or late, or the API neither answered nor acknowledged a write.
+    fn gaps(&self, writer: &Traffic) -> Option<Vec<Period>> {
+        let reader = Client {
+            name: API.to_owned(),
+            machine: None,
+        };
+        let mut requests = self.traffic(&reader)?.requests;
+        requests.extend(&writer.requests);
+        requests.sort_by(|a, b| a.time.end.total_cmp(&b.time.end));
+        let mut gaps = self.outages(&requests);
+        let events = self.log.all("stream");
+        for (index, event) in events.iter().enumerate() {
+            let end = match text(&event["state"]) {
+                "delivers" => at(event),
+                _ => events.get(index + 1).map_or(FOREVER, at),
+            };
+            if !self.is_lenient || at(event) <= self.window().end {
+                gaps.push(Period::new(at(event) - float(&event["gap"]), end));
+            }
+        }
+        let stalls = self.log.stalls();
+        gaps.retain(|it| !self.is_lenient || !stalls.touch(*it));
+        Some(Periods::from_iter(gaps.iter().map(|it| it.widened(-self.favor()))).0)
+    }
+
+    fn watch_has_caught_up(&self) -> bool {
+        let events = self.log.all("stream");
+        let before_end = events.iter().rfind(|it| at(it) < self.log.measured().end);
+        let last = self.log.last("stream");
+        before_end.is_some_and(|it| it["state"] == "delivers")
+            && last["state"] == "delivers"
+            && at(last) >= self.log.steps_ended()
+    }
+
+    /// None if nobody has read the writes back after the last step.
+    fn wrong_writes(&self) -> Option<f64> {
+        let judged = at(self.log.last("judged"));
+        if self.subject == "watch" {
+            let event = self.log.all("stream").iter().rfind(|it| at(it) <= judged)?;
+            return event[self.key.strip_prefix("none-")?].as_f64();
+        }
+        let end = Period::new(self.log.steps_ended(), judged);
+        let mut audits = self.log.all("writes-audit").iter();
+        let audit =
+            audits.rfind(|it| it["of"] == self.entry["writes"]["of"] && end.contains(at(it)))?;
+        match self.key {
+            // A write may be wrong in more than one way.
+            "none-lost" if self.is_lenient && audit["lost"] != 0 => audit["lost"].as_f64(),
+            "none-lost" if self.is_lenient => {
+                Some(float(&audit["disordered"]).max(float(&audit["leftover"])))
+            }
+            "none-lost" => Some(
+                float(&audit["lost"]) + float(&audit["disordered"]) + float(&audit["leftover"]),
+            ),
+            _ => audit["refused-present"].as_f64(),
+        }
+    }
+
+    fn crashes(&self) -> Option<Measurement> {
+        // Kubernetes gives these times in whole seconds, by the clock of the node.
+        let favor = self.favor()
+            * if self.log.clock == Clock::Real {
+                3.0
+            } else {
+                1.0
+            };
+        let window = self.log.measured().widened(-favor);
+        let mut value = 0.0;
+        for exit in self.log.all("exit") {
+            let ended = wall_time(exit, "ended")?;
+            let life = Period::new(wall_time(exit, "started").unwrap_or(ended), ended);
+            let container = Client {
+                name: text(&exit["container"]).to_owned(),
+                machine: Some(text(&exit["node"]).to_owned()),
+            };
+            let off = self
+                .faults
+                .times(|it| exit["node"] == it.machine && POWER_CUTS.contains(&it.verb));
+            let is_excused = if self.is_lenient {
+                off.widened(favor.max(1.0)).touch(life) || at(exit) > window.end
+            } else {
+                off.0
+                    .iter()
+                    .any(|it| life.widened(favor).contains(it.start))
+            };
+            let excepted = self.faults.excepted(&self.entry["except"], &container)?;
+            if window.contains(ended)
+                && !is_excused
+                && !excepted
+                    .widened(if self.is_lenient {
+                        favor.max(1.0)
+                    } else {
+                        favor
+                    })
+                    .contain(ended)
+            {
+                value += 1.0;
+            }
+        }
+        let evidence = if self.have_kubelets_reported() {
+            Evidence::Complete
+        } else {
+            Evidence::Missing
+        };
+        Some(Measurement { value, evidence })
+    }
+
+    /// The lenient reading is content with any sign of the API, and the strict one needs all nodes.
+    fn have_kubelets_reported(&self) -> bool {
+        let (ended, leases) = (self.log.steps_ended(), self.log.all("node-lease"));
+        if self.is_lenient {
+            let watches = self
+                .log
+                .all("watch")
+                .iter()
+                .filter(|it| it["connected"] == true);
+            return !self.entry["except"].is_null()
+                || watches.chain(leases).any(|it| at(it) >= ended);
+        }
+        let is_cut = self
+            .log
+            .all("watch")
+            .iter()
+            .any(|it| at(it) >= ended && it["connected"] == false);
+        let fresh = leases.iter().filter(|it| {
+            at(it) <= self.window().end && wall_time(it, "renewed") > Some(ended + 4.0)
+        });
+        !is_cut
+            && self
+                .log
+                .group("nodes")
+                .iter()
+                .all(|node| fresh.clone().any(|it| it["node"] == *node))
+    }
+
+    fn evidence(&self, client: &Client, traffic: &Traffic, all: &[Client]) -> Evidence {
+        let window = self.window();
+        let due = if excepts_start_up(self.entry) {
+            self.log.measured().end
+        } else {
+            self.log.measured().start
+        };
+        let has_worked = traffic
+            .requests
+            .iter()
+            .any(|it| it.ok && it.time.end <= due + self.favor().max(0.0));
+        let is_ignored = self.is_lenient && traffic.excepted.subtract_from(window) <= 0.0;
+        if !has_worked && !is_ignored || self.was_silent(client, traffic, all) {
+            return Evidence::Missing;
+        }
+        let end = Period::new(
+            self.log.steps_ended() - self.favor(),
+            self.log.measured().end + self.favor().max(0.0),
+        );
+        let mut again = traffic.requests.iter().filter(|it| {
+            it.time.start >= end.start && it.time.end <= end.end && (self.is_lenient || !it.is_late)
+        });
+        let is_complete = match (self.is_about_outages(), self.is_lenient) {
+            (false, _) => again.next().is_some(),
+            (true, true) => again.any(|it| it.ok) || self.key == "gap-below",
+            (true, false) => again.next_back().is_some_and(|it| it.ok),
+        };
+        let is_left_out = traffic.left_out.contain(if self.is_lenient {
+            window.end
+        } else {
+            FOREVER / 2.0
+        });
+        if is_complete || is_left_out {
+            Evidence::Complete
+        } else {
+            Evidence::Pending
+        }
+    }
+
+    fn was_silent(&self, client: &Client, traffic: &Traffic, all: &[Client]) -> bool {
+        let window = self.window();
+        if self.key == "pause-below" {
+            let any_on: Periods = all
+                .iter()
+                .flat_map(|it| self.faults.off(it).gaps().0)
+                .collect();
+            for all_off in any_on.gaps().0.iter().filter(|it| it.touches(window)) {
+                let unseen = if self.is_lenient {
+                    // A client may still succeed while its machine is going down.
+                    let requests = all.iter().flat_map(|it| self.log.requests(&it.name));
+                    let successes = requests.filter(|it| it.ok && all_off.contains(it.time.end));
+                    Period::new(
+                        successes
+                            .map(|it| it.time.end)
+                            .fold(all_off.start, f64::max),
+                        all_off.end,
+                    )
+                } else {
+                    between_successes(traffic, *all_off)
+                };
+                if traffic.excepted.subtract_from(unseen.within(window))
+                    >= self.threshold().min(MAX_SILENCE) + self.favor()
+                {
+                    return true;
+                }
+            }
+        }
+        let unsent = self
+            .log
+            .all("unsent")
+            .iter()
+            .filter(|it| it["client"] == client.name);
+        let troubles = Periods::from_iter(unsent.map(|it| Period::new(at(it), at(it))))
+            .and(&self.log.stalls());
+        let mut sent = self.log.requests(&client.name).to_vec();
+        if !self.is_lenient {
+            let blind = self.log.stalls().and(&self.faults.off(client));
+            sent.retain(|it| it.time.end <= window.end && !blind.touch(it.time));
+        }
+        let busy: Periods = sent.iter().map(|it| it.time).collect();
+        busy.gaps().0.into_iter().any(|gap| {
+            let gap = gap.within(window);
+            let seconds = traffic.left_out.subtract_from(gap);
+            let tolerated = if troubles.touch(gap) { 0.5 } else { 2.0 };
+            let idle = if self.is_lenient {
+                seconds
+            } else {
+                gap.seconds()
+            };
+            // A real stall may be recorded after the engine has judged.
+            let is_late = self.is_lenient
+                && self.log.clock == Clock::Real
+                && gap.end >= window.end
+                && gap.start >= self.log.steps_ended();
+            if is_late || idle <= tolerated + self.favor() {
+                return false;
+            }
+            let unseen = traffic
+                .left_out
+                .subtract_from(between_successes(traffic, gap).within(window));
+            seconds >= MAX_SILENCE + self.favor()
+                || self.is_about_outages() && unseen >= self.threshold() + self.favor()
+        })
+    }
+}
+
+/// From the last success before a period to the first one after it.
+fn between_successes(traffic: &Traffic, period: Period) -> Period {
+    let mut successes = traffic
+        .requests
+        .iter()
+        .filter(|it| it.ok)
+        .map(|it| it.time.end);
+    let before = successes.clone().rfind(|it| *it <= period.start);
+    let after = successes.find(|it| *it >= period.end);
+    Period::new(before.unwrap_or(-FOREVER), after.unwrap_or(FOREVER))
+}
+
+fn error_share(harming: &[Request], helping: &[Request]) -> f64 {
+    let failed = harming.iter().filter(|it| !it.ok).count();
+    let succeeded = helping.iter().filter(|it| it.ok).count();
+    100.0 * failed as f64 / (failed + succeeded).max(1) as f64
+}
+
+/// The nearest rank passes over the slowest hundredth of `count` requests.
+fn p99(requests: &[Request], count: usize) -> f64 {
+    let mut latencies: Vec<_> = requests.iter().map(|it| it.time.seconds()).collect();
+    latencies.sort_by(|a, b| b.total_cmp(a));
+    latencies.get(count / 100).copied().unwrap_or_default()
+}

@@ -1,0 +1,242 @@
+//! Reads an event log, and sorts its events by what they are about.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+use crate::Clock;
+use crate::language::{list, text};
+use crate::time::{FOREVER, Period, Periods};
+
+pub(crate) const API: &str = "the API";
+pub(crate) const WRITER: &str = "writes to the API";
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Request {
+    pub(crate) time: Period,
+    pub(crate) ok: bool,
+    /// Whether it was recorded after Quorate had stopped measuring.
+    pub(crate) is_late: bool,
+}
+
+/// Somebody who sends requests.
+pub(crate) struct Client {
+    pub(crate) name: String,
+    /// Its machine, unless it runs on the host.
+    pub(crate) machine: Option<String>,
+}
+
+/// A step, or another task of the run.
+pub(crate) struct Span {
+    pub(crate) step: Option<usize>,
+    pub(crate) title: String,
+    pub(crate) time: Period,
+    pub(crate) verdict: String,
+}
+
+/// The keys of requests. Most events are requests, and this is quicker to read than [`Json`].
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Line<'a> {
+    at: f64,
+    kind: &'a str,
+    latency_ms: Option<f64>,
+    #[serde(default, alias = "acknowledged", alias = "outcome")]
+    ok: Json,
+    #[serde(default, alias = "of")]
+    app: Json,
+    #[serde(default)]
+    from: Json,
+}
+
+pub(crate) struct Log {
+    pub(crate) clock: Clock,
+    /// Null for a test in Rust.
+    pub(crate) scenario: Json,
+    requests: BTreeMap<String, Vec<Request>>,
+    events: BTreeMap<String, Vec<Json>>,
+}
+
+impl Log {
+    pub(crate) fn read(lines: &str, clock: Clock) -> Self {
+        let mut log = Self {
+            clock,
+            scenario: Json::Null,
+            requests: BTreeMap::new(),
+            events: BTreeMap::new(),
+        };
+        for line in lines.lines() {
+            if let Some((client, request)) = request(line, !log.all("measured").is_empty()) {
+                log.requests.entry(client).or_default().push(request);
+            } else if let Ok(event) = serde_json::from_str::<Json>(line) {
+                let kind = text(&event["kind"]).to_owned();
+                log.events.entry(kind).or_default().push(event);
+            }
+        }
+        let started = log.last("run-started");
+        if !text(&started["path"]).ends_with(".rs") {
+            log.scenario = serde_saphyr::from_str(text(&started["text"])).unwrap_or_default();
+        }
+        log
+    }
+
+    pub(crate) fn all(&self, kind: &str) -> &[Json] {
+        self.events.get(kind).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn last(&self, kind: &str) -> &Json {
+        self.all(kind).last().unwrap_or(&Json::Null)
+    }
+
+    /// The requests of a client, in the order in which they ended.
+    pub(crate) fn requests(&self, client: &str) -> &[Request] {
+        self.requests.get(client).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn measured(&self) -> Period {
+        from_to(self.last("measured"))
+    }
+
+    pub(crate) fn steps_ended(&self) -> f64 {
+        float(&self.last("measured")["steps-ended"])
+    }
+
+    pub(crate) fn stalls(&self) -> Periods {
+        self.all("stall").iter().map(from_to).collect()
+    }
+
+    pub(crate) fn spans(&self) -> Vec<Span> {
+        let mut spans = Vec::new();
+        for start in self
+            .all("span-started")
+            .iter()
+            .filter(|it| it["phase"] == "scenario")
+        {
+            let end = self
+                .all("span-ended")
+                .iter()
+                .find(|it| it["span"] == start["span"]);
+            spans.push(Span {
+                step: start["step"].as_u64().map(|it| it as usize),
+                title: text(&start["title"]).to_owned(),
+                time: Period::new(at(start), end.map_or(FOREVER, at)),
+                verdict: end
+                    .map_or("interrupted", |it| text(&it["verdict"]))
+                    .to_owned(),
+            });
+        }
+        spans
+    }
+
+    /// The machines of a target, unless this judge does not know them.
+    pub(crate) fn machines(&self, target: &Json) -> Option<Vec<&str>> {
+        let each = list(target).iter().map(|it| self.group(text(it)));
+        let groups: Vec<_> = each.collect();
+        groups
+            .iter()
+            .all(|it| !it.is_empty())
+            .then(|| groups.concat())
+    }
+
+    /// The machines of a group, or the machine with this name.
+    pub(crate) fn group(&self, group: &str) -> Vec<&str> {
+        let mut machines = Vec::new();
+        for (key, value) in self.last("settings")["settings"]
+            .as_object()
+            .into_iter()
+            .flatten()
+        {
+            let Some(name) = key.strip_prefix("machines.").filter(|it| !it.contains('.')) else {
+                continue;
+            };
+            let role = text(value).split(',').next().unwrap_or_default();
+            let belongs = match group {
+                "masters" | "all-masters" | "control-plane" => role == "master",
+                "workers" => role == "worker",
+                "nodes" => role == "master" || role == "worker",
+                "etcd" | "balancer" => role == group,
+                _ => group == "machines" || group == name,
+            };
+            machines.extend(belongs.then_some(name));
+        }
+        if group == "etcd" && machines.is_empty() {
+            return self.group("masters");
+        }
+        machines
+    }
+
+    /// The clients of a check or a limit with these keys, unless this judge does not know them.
+    pub(crate) fn clients(&self, subject: &str, keys: &Json) -> Option<Vec<Client>> {
+        if let Some(application) = keys["of"].as_str() {
+            let nodes = self.machines(&self.scenario["clients"][application]["from"])?;
+            let host = nodes.is_empty().then_some(None);
+            let clients = nodes.into_iter().map(Some).chain(host).map(|node| Client {
+                name: writer_name(application, node),
+                machine: node.map(str::to_owned),
+            });
+            return Some(clients.collect());
+        }
+        let mut name = match subject {
+            "api" if self.last("settings")["settings"]["load-balancer.on"] == "workers" => {
+                return None;
+            }
+            "api" => API.to_owned(),
+            "writes" | "watch" => WRITER.to_owned(),
+            "lookup" => format!("the lookup of {}", text(&keys["name"])),
+            _ => [subject, "url", "address"]
+                .map(|key| text(&keys[key]))
+                .concat(),
+        };
+        if keys["connection"] == "reused" {
+            name += " over a reused connection";
+        }
+        let machine = self.machines(&keys["from"])?.pop().map(str::to_owned);
+        if let Some(machine) = &machine {
+            name += &format!(" from a pod on {machine}");
+        }
+        let is_known = self.clock == Clock::Simulated || self.requests.contains_key(&name);
+        is_known.then(|| vec![Client { name, machine }])
+    }
+}
+
+fn request(line: &str, is_late: bool) -> Option<(String, Request)> {
+    let line: Line<'_> = serde_json::from_str(line).ok()?;
+    let client = match line.kind {
+        "api-sample" => API.to_owned(),
+        "write" => WRITER.to_owned(),
+        "app-sample" => text(&line.app).to_owned(),
+        "client-write" => writer_name(text(&line.app), line.from.as_str()),
+        _ => return None,
+    };
+    let time = Period::new(line.at - line.latency_ms? / 1e3, line.at);
+    let ok = line.ok == true || line.ok == "acknowledged";
+    Some((client, Request { time, ok, is_late }))
+}
+
+fn writer_name(application: &str, node: Option<&str>) -> String {
+    match node {
+        Some(node) => format!("the client of {application} on {node}"),
+        None => format!("the client of {application}"),
+    }
+}
+
+fn from_to(event: &Json) -> Period {
+    Period::new(float(&event["from"]), float(&event["to"]))
+}
+
+pub(crate) fn float(value: &Json) -> f64 {
+    value.as_f64().unwrap_or_default()
+}
+
+pub(crate) fn at(event: &Json) -> f64 {
+    float(&event["at"])
+}
+
+/// A time that an event gives by the wall clock, in seconds since the run started.
+pub(crate) fn wall_time(event: &Json, key: &str) -> Option<f64> {
+    let now: Timestamp = text(&event["wall"]).parse().ok()?;
+    let then: Timestamp = text(&event[key]).parse().ok()?;
+    Some(at(event) - now.duration_since(then).as_secs_f64())
+}
