@@ -121,6 +121,25 @@ mod full {
     }
 
     #[test]
+    fn an_observer_survives_the_drain_of_its_node() {
+        assert_verdict("drained-observer", Passed, &[]);
+    }
+
+    #[test]
+    fn a_run_step_can_create_a_workload_but_does_not_excuse_a_typo() {
+        assert_verdict("mistyped-name", Broken, &["the Deployment `wep`"]);
+    }
+
+    #[test]
+    fn the_gate_misses_the_pod_of_an_operator_in_spite_of_a_run_step() {
+        assert_verdict(
+            "operator-loses-a-pod",
+            Failed,
+            &["after the last step", "0 of its 1 pods"],
+        );
+    }
+
+    #[test]
     fn a_paused_client_has_no_outage() {
         assert_verdict("client-paused", Passed, &[]);
     }

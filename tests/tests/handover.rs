@@ -87,10 +87,21 @@ fn a_kept_cluster_is_reused_and_becomes_orphaned_if_that_run_is_killed() {
 
 /// Only `--profile full` runs these tests.
 mod full {
-    use quorate_model::event::{Event, What};
     use quorate_scenarios::host;
 
-    use super::{has_span, run_twice};
+    use super::*;
+
+    #[test]
+    fn a_cluster_on_which_a_pod_has_moved_is_replaced() {
+        let bench = Bench::new(QUORATE);
+        let file = fixture("evidence/drain-moves-the-pod.yaml");
+        let first = bench.run(&file, &[file.to_str().unwrap(), "--provider", "docker"]);
+        let second = first.other_run(&bench.runs()[1]);
+        for run in [&first, &second] {
+            run.assert(Verdict::Failed).assert_clean(&bench);
+        }
+        assert!(has_span(&second.events, "start the machines"));
+    }
 
     #[test]
     fn the_next_scenario_reuses_a_healthy_cluster() {

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::definition::{CheckSpec, Definition, TestContext, Tested};
 use super::key::Key;
 use super::statement::Check;
-use crate::model::{Doubt, Judgement, MachineName, Obstacle};
+use crate::model::{Judgement, MachineName, Obstacle};
 use crate::probe::pod::{SCRIPT, attempt, doubt};
 use crate::syntax::table::{Field, Words};
 use crate::written;
@@ -60,34 +60,17 @@ impl Definition for DnsResolves {
                 json!({ "machines": [] }),
             );
         }
-        let tested = join_all(
-            running
-                .into_iter()
-                .map(async |it| Some((it.as_str(), look_up(it, context).await?))),
-        )
-        .await;
-        let (machines, lookups): (Vec<_>, Vec<_>) = tested.into_iter().flatten().unzip();
-        (resolves(lookups), json!({ "machines": machines }))
+        let lookups = join_all(running.iter().map(|it| look_up(it, context))).await;
+        let machines: Vec<_> = running.iter().map(|it| it.as_str()).collect();
+        (Judgement::all(lookups), json!({ "machines": machines }))
     }
 }
 
-/// Whether the lookups on all machines succeeded.
-fn resolves(lookups: Vec<Judgement>) -> Judgement {
-    if lookups.is_empty() {
-        return Judgement::unknown(
-            Obstacle::TooEarly,
-            "no running node has a pod that uses the cluster's DNS",
-        );
-    }
-    Judgement::all(lookups)
-}
-
-/// Looks up a Service in a pod on this machine. `None` if the machine has no such pod, and needs
-/// none.
-async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Option<Judgement> {
+/// Looks up a Service in Quorate's pod on this machine.
+async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Judgement {
     let session = match context.fleet.ssh(machine) {
         Ok(session) => session,
-        Err(error) => return Some(Judgement::unknown(Obstacle::Quorate, error.to_string())),
+        Err(error) => return Judgement::unknown(Obstacle::Quorate, error.to_string()),
     };
     let script = session
         .script(SCRIPT, &[SERVICE, &LOOKUPS.to_string()])
@@ -97,22 +80,9 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Option<Jud
         .run_async(context.cancel)
         .await
     {
-        Ok(output) => Some(judge_lookups(machine, &output.stdout)),
-        Err(error) => {
-            // This workload has a pod on every node.
-            let on_all = context
-                .topology
-                .recipe()
-                .is_some_and(|recipe| recipe.workload.is_default());
-            without_lookups(doubt(machine, &error), on_all)
-        }
+        Ok(output) => judge_lookups(machine, &output.stdout),
+        Err(error) => doubt(machine, &error).into(),
     }
-}
-
-/// The answer for a machine on which the script failed. `None` if it only lacks a pod, and needs
-/// none.
-fn without_lookups(doubt: Doubt, needs_pod: bool) -> Option<Judgement> {
-    (needs_pod || doubt.obstacle == Obstacle::Quorate).then(|| doubt.into())
 }
 
 /// Whether all lookups succeeded, from the output of the script.
@@ -142,24 +112,6 @@ impl written::Check {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_dns_works_when_lookups_on_all_nodes_succeed() {
-        assert!(matches!(resolves(Vec::new()), Judgement::Unknown(_)));
-        assert_eq!(resolves(vec![Judgement::True]), Judgement::True);
-        let failed = Judgement::False("no answer".to_owned());
-        assert_eq!(resolves(vec![Judgement::True, failed.clone()]), failed);
-    }
-
-    #[test]
-    fn a_machine_is_left_out_only_if_it_lacks_a_pod_and_needs_none() {
-        let counts = |obstacle, needs_pod| {
-            without_lookups(Doubt::new(obstacle, "no lookups"), needs_pod).is_some()
-        };
-        assert!(!counts(Obstacle::Cluster, false));
-        assert!(counts(Obstacle::Cluster, true));
-        assert!(counts(Obstacle::Quorate, false));
-    }
 
     #[test]
     fn every_lookup_must_succeed() {

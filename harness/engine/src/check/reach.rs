@@ -24,8 +24,8 @@ use crate::written;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The port that the DaemonSet `sh-cgi` listens on.
 pub(crate) const PORT: u16 = 8080;
-/// The DaemonSet that tests the user's network plugin.
-pub(crate) const POD_NETWORK: &str = "kube-system/quorate-pod-network";
+/// The DaemonSet of the observers, which also tests the user's network plugin.
+pub(crate) const POD_NETWORK: &str = "kube-system/quorate-observer";
 
 static CONNECTED: Words<()> = Words {
     what: "`connected`",
@@ -147,13 +147,11 @@ impl PodsConnected {
         let mut pods = Vec::new();
         for pod in running.filter(|pod| !pod.terminating) {
             let machine = MachineName(pod.node.clone().unwrap_or_default());
-            if !topology.machines.contains_key(&machine) {
+            // The API goes on reporting the pods of a machine that is off as Running.
+            if !topology.machines.contains_key(&machine)
+                || history.halted(machine.as_str()).is_some()
+            {
                 continue;
-            }
-            if let Some(state) = history.halted(machine.as_str()) {
-                return Err(Judgement::False(format!(
-                    "the pod on {machine} does not run: its machine is {state}"
-                )));
             }
             let Some(address) = pod.address.clone() else {
                 return Err(Judgement::False(format!(
@@ -315,10 +313,12 @@ mod tests {
             );
         assert_eq!(pods(addressed(others)).unwrap().len(), 3);
         let off = addressed(Story::healthy()).machine(11.0, "master2", State::Stopped);
-        assert_eq!(
-            wrong(off),
-            "the pod on master2 does not run: its machine is stopped"
-        );
+        let running = pods(off).unwrap().into_iter().map(|pod| pod.machine.0);
+        assert_eq!(running.collect::<Vec<_>>(), ["master1", "master3"]);
+        let two_off = addressed(Story::healthy())
+            .machine(11.0, "master2", State::Stopped)
+            .machine(11.0, "master3", State::Stopped);
+        assert!(matches!(pods(two_off), Err(Judgement::Unknown(_))));
         let alone = addressed(Story::default().listed(10.0).pod(
             10.0,
             "sh-cgi-a",

@@ -119,8 +119,8 @@ async fn missing(
     uses: &[Use<'_>],
     cancel: &CancellationToken,
 ) -> Result<Problems> {
-    // A Rust test may create its workloads itself. The run looks for them after it has installed
-    // the workload of the scenario.
+    // A Rust test may create its workloads itself. So may the workload of the scenario. The run
+    // then checks the names at its end.
     let workloads = if scenario.test.is_some() || !scenario.workload.parts.is_empty() {
         Vec::new()
     } else {

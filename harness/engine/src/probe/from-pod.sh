@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Uses an application four times a second, as a pod on this machine would: from-pod.sh URL|HOST:PORT|NAME|kubernetes:ADDRESS [ATTEMPTS [CLIENT]]
+# Uses an application four times a second, from Quorate's pod on this machine: from-pod.sh URL|HOST:PORT|NAME|kubernetes:ADDRESS [ATTEMPTS [CLIENT]]
 # A number of ATTEMPTS is made at once. A CLIENT is the text of reused.pl, which then makes the attempts.
 # Prints a line for each attempt: how many milliseconds it took, and the error if there was one. Fails if it cannot try.
 set -euo pipefail
@@ -9,7 +9,7 @@ http://* | https://* | kubernetes:*) programs=(curl) ;;
 *) programs=(timeout getent) ;;
 esac
 if [ -n "${3:-}" ]; then programs=(perl); fi
-for program in grep sort nsenter unshare "${programs[@]}"; do "$program" --version > /dev/null; done
+for program in grep sed nsenter unshare "${programs[@]}"; do "$program" --version > /dev/null; done
 # Prints the folder with the service account of a process. In many images, /var/run is a link that leads out of /proc/PID/root.
 account_of() {
   for folder in "/proc/$1/root"/{run,var/run}/secrets/kubernetes.io/serviceaccount; do
@@ -17,41 +17,29 @@ account_of() {
   done
   return 1
 }
-# lsns would not do: it names one process for each network, which may be another copy of this script.
-while IFS=/ read -r _ _ pid _; do
-  if [ -e "/proc/$pid/ns/net" ] && [ ! "/proc/$pid/ns/net" -ef /proc/1/ns/net ]; then
-    pod=${pod:-$pid}
-    if [[ $1 == kubernetes:* ]]; then
-      if account=$(account_of "$pid"); then
-        pod=$pid
-        break
-      fi
-    # Some pods use the machine's DNS instead of the cluster's. Those of the cluster's DNS do.
-    elif grep -qs '^search.* svc\.' "/proc/$pid/root/etc/resolv.conf"; then
-      pod=$pid has_dns=1
-      break
-    fi
+if [[ $1 == kubernetes:127.0.0.1:* ]]; then
+  # The machine itself is the client of its own balancer.
+  pod=1
+else
+  while IFS=/ read -r _ _ pid _; do
+    # The first process of a container has the id 1 there. Its children may end at any time.
+    if grep -qs '^NSpid:.*[[:space:]]1$' "/proc/$pid/status"; then pod=$pid; fi
+  done < <(grep -lsxz QUORATE_OBSERVER=1 /proc/[0-9]*/environ)
+  if [ -z "${pod:-}" ]; then
+    echo "no pod of the DaemonSet quorate-observer runs here" >&2
+    exit 1
   fi
-done < <(grep -ls kubepods /proc/[0-9]*/cgroup | sort --version-sort)
-# The machine itself is the client of its own balancer.
-if [[ $1 == kubernetes:127.0.0.1:* ]]; then pod=1 account=''; fi
-if [ -z "${pod:-}" ]; then
-  echo "no pod here has a network of its own" >&2
-  exit 1
-fi
-if [ -z "${has_dns:-}" ] && [[ $1 != *:* || $1 == *.svc[.:/]* || $1 == *.svc ]]; then
-  echo "no pod here uses the cluster's DNS" >&2
-  exit 1
-fi
-if [[ $1 == kubernetes:* && $pod != 1 && -z ${account:-} ]]; then
-  echo "no pod here has both a network of its own and the token of a service account" >&2
-  exit 1
+  if [[ $1 == kubernetes:* ]] && ! account=$(account_of "$pod"); then
+    echo "the pod of the DaemonSet quorate-observer has no token of a service account" >&2
+    exit 1
+  fi
 fi
 exec nsenter --target "$pod" --net unshare --mount bash -s -- "$pod" "$1" "${2:-}" "${3:-}" "${account:-}" << 'EOF'
-# Names are looked up as in the pod. Its file is a copy, because mounts cannot be taken from another mount namespace.
+# Names are looked up as in a pod of the namespace `default`. The file is a copy, because mounts cannot be taken from another mount namespace.
 files=/proc/$1/root
 if [ -e "$files/etc/resolv.conf" ]; then
-  mount -t tmpfs tmpfs /mnt && cp "$files/etc/resolv.conf" /mnt/ && mount --bind /mnt/resolv.conf /etc/resolv.conf || exit
+  mount -t tmpfs tmpfs /mnt && sed 's/^search [^. ]*\.svc\./search default.svc./' "$files/etc/resolv.conf" > /mnt/resolv.conf &&
+    mount --bind /mnt/resolv.conf /etc/resolv.conf || exit
 fi
 if [ -n "$4" ]; then exec perl -e "$4" "$2" "$files"; fi
 account=$5

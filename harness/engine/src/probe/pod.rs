@@ -18,7 +18,7 @@ use super::{ObserverContext, RESTART};
 pub(crate) const SCRIPT: &str = include_str!("from-pod.sh");
 /// The client that keeps its connection open.
 const REUSED: &str = include_str!("reused.pl");
-/// The error of a script starts with this if the machine has no suitable pod.
+/// The error of a script starts with this if the pod that it needs does not run.
 const NO_POD: &str = "no pod";
 
 /// Uses the application at `address` until cancelled.
@@ -153,6 +153,8 @@ mod tests {
     use std::net::TcpListener;
     use std::process::Stdio;
 
+    use quorate_connector::Connector;
+
     use super::*;
 
     #[test]
@@ -164,20 +166,59 @@ mod tests {
             (format!("HTTP/1.1 103 Early Hints\r\n\r\n{chunked}\r\n"), ""),
             (chunked.to_owned(), "the open connection hangs"),
         ] {
-            let server = TcpListener::bind("127.0.0.1:0").unwrap();
-            let url = format!("http://{}/", server.local_addr().unwrap());
-            let mut perl = std::process::Command::new("perl");
-            let perl = perl.args(["-e", REUSED, &url]).stdout(Stdio::piped());
-            let mut client = perl.spawn().unwrap();
-            let (mut connection, _) = server.accept().unwrap();
-            connection.read_exact(&mut [0; 3]).unwrap();
-            connection.write_all(response.as_bytes()).unwrap();
-            let mut lines = BufReader::new(client.stdout.take().unwrap()).lines();
-            let line = lines.next().unwrap().unwrap();
-            client.kill().unwrap();
-            client.wait().unwrap();
-            let (_, error) = attempt(line.as_str()).unwrap();
+            let error = error_of_reused(&response, false);
             assert_eq!(error.split(':').next(), Some(expected), "{response}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_response_that_breaks_off_fails_over_new_and_reused_connections() {
+        for (rest, is_complete) in [
+            ("Content-Length: 2\r\n\r\nok", true),
+            ("\r\nends with the connection", true),
+            ("Content-Length: 3\r\n\r\nok", false),
+            ("Content-Ty", false),
+            ("Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n", false),
+            ("Transfer-Encoding: chunked\r\n\r\nf\r\n0\r\n\r\n", false),
+        ] {
+            let response = format!("HTTP/1.1 200 OK\r\n{rest}");
+            assert_eq!(
+                error_of_reused(&response, true).is_empty(),
+                is_complete,
+                "{rest}"
+            );
+            let connector = Connector::plain(&serve(&response, true).parse().unwrap());
+            let answer = connector.connect().await.unwrap().get("/").await;
+            assert_eq!(answer.is_ok(), is_complete, "{rest}");
+        }
+    }
+
+    /// Answers one request. Returns the URL.
+    fn serve(response: &str, closes: bool) -> String {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/", server.local_addr().unwrap());
+        let response = response.to_owned();
+        std::thread::spawn(move || {
+            let (mut connection, _) = server.accept().unwrap();
+            let mut request = BufReader::new(&connection).lines().map_while(Result::ok);
+            request.find(String::is_empty);
+            connection.write_all(response.as_bytes()).unwrap();
+            if !closes {
+                let _ = connection.read_to_end(&mut Vec::new());
+            }
+        });
+        url
+    }
+
+    /// The error of the first attempt of `reused.pl`.
+    fn error_of_reused(response: &str, closes: bool) -> String {
+        let mut perl = std::process::Command::new("perl");
+        let perl = perl.args(["-e", REUSED, &serve(response, closes)]);
+        let mut client = perl.stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(client.stdout.take().unwrap()).lines();
+        let line = lines.next().unwrap().unwrap();
+        client.kill().unwrap();
+        client.wait().unwrap();
+        attempt(&line).unwrap().1.to_owned()
     }
 }

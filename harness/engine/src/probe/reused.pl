@@ -51,15 +51,14 @@ sub use_http {
     my $socket = open_connection();
     while (1) {
         my $started = now();
-        my $response = request($socket);
+        my ($response, $is_closed) = request($socket);
         if ($response eq '') {
             # Like other clients, it repeats the request if the old connection has ended.
             $socket = open_connection();
             $started = now() if now() - $started >= $TIMEOUT;
-            $response = request($socket);
+            ($response, $is_closed) = request($socket);
         }
-        my ($status) = $response =~ m{^HTTP/1\.. (\d+)};
-        my $error = !$status ? 'the connection ended without an HTTP response' : $status >= 400 ? "HTTP status $status" : '';
+        my $error = error_of($response, $is_closed);
         my $took = now() - $started;
         # Later than that, the attempt was reported as failed already.
         report($took, $error) if $took < $TIMEOUT;
@@ -69,7 +68,18 @@ sub use_http {
     }
 }
 
-# Returns what the server has sent when the response is complete or the connection has ended.
+sub error_of {
+    my ($response, $is_closed) = @_;
+    my ($status) = $response =~ m{^HTTP/1\.. (\d+)} or return 'the connection ended without an HTTP response';
+    return "HTTP status $status" if $status >= 400;
+    return '' if is_complete($response);
+    # A body without a length ends when the server closes the connection.
+    my ($head, $body) = split /\r?\n\r?\n/, $response, 2;
+    return '' if $is_closed && defined $body && $head !~ /^(content-length:|transfer-encoding:.*chunked)/im;
+    return 'the connection ended in the middle of the response';
+}
+
+# Returns what the server has sent when the response is complete or the connection has ended, and whether it ended without an error.
 sub request {
     my ($socket) = @_;
     my $overdue = now() + $TIMEOUT;
@@ -77,7 +87,8 @@ sub request {
     syswrite $socket, "GET $path HTTP/1.1\r\nHost: $server\r\n\r\n" or return '';
     until (is_complete($response)) {
         if (IO::Select->new($socket)->can_read(0.1)) {
-            sysread $socket, $response, 65536, length $response or last;
+            my $read = sysread $socket, $response, 65536, length $response;
+            return ($response, defined $read) if !$read;
             # An interim response, such as 103 Early Hints, is not the answer.
             1 while $response =~ s{\AHTTP/1\.. 1\d\d.*?\r?\n\r?\n}{}s;
         }
@@ -92,8 +103,20 @@ sub is_complete {
     my ($head, $body) = split /\r?\n\r?\n/, $_[0], 2;
     return 0 if !defined $body;
     return 1 if $head =~ m{^HTTP/1\.. [23]04};
-    return scalar $body =~ /(\A|\r\n)0\r\n([\w-]+:.*\r\n)*\r\n\z/ if $head =~ /^transfer-encoding: *chunked/im;
+    return has_all_chunks($body) if $head =~ /^transfer-encoding:.*chunked/im;
     return $head =~ /^content-length: *(\d+)/im && length $body >= $1;
+}
+
+# Follows the sizes of the chunks, because their data can look like the last chunk.
+sub has_all_chunks {
+    my ($body) = @_;
+    while ($body =~ /\G([0-9a-f]+)[^\r\n]*\r\n/gci) {
+        my $size = hex $1;
+        return scalar $body =~ /\G([^\r\n]+\r\n)*\r\n/ if $size == 0;
+        pos($body) += $size;
+        $body =~ /\G\r\n/gc or last;
+    }
+    return 0;
 }
 
 # Any data could upset the server, so this sends keepalive probes, which its kernel answers.

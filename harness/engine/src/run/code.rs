@@ -75,6 +75,7 @@ pub(super) async fn run(
     let has_dns = has_coredns || !testbed.fleet.is_built();
 
     let server = Server::new(engine, test, async |step: &Step| {
+        testbed.names.borrow_mut().add_step(step);
         supports(testbed, has_dns, step).await
     });
     let ended = engine.run(async {
@@ -182,6 +183,10 @@ fn namespace(testbed: &Testbed) -> String {
     format!("{LABEL}-{}", testbed.folder.run())
 }
 
+pub(super) fn is_namespace_of_test(name: &str) -> bool {
+    name.starts_with(&format!("{LABEL}-"))
+}
+
 /// Deletes the namespaces of earlier tests, and waits until their pods no longer run. The operator
 /// of one test must not do the work of the next one's.
 pub(super) async fn clear(api: &Client) -> kube::Result<()> {
@@ -189,7 +194,7 @@ pub(super) async fn clear(api: &Client) -> kube::Result<()> {
     let labeled = ListParams::default().labels(&format!("{LABEL}=true"));
     for namespace in namespaces.list(&labeled).await? {
         let name = namespace.name_any();
-        if !name.starts_with(&format!("{LABEL}-")) {
+        if !is_namespace_of_test(&name) {
             continue;
         }
         while delete(api, &name).await? && has_running_pods(api, &name).await? {

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::testbed::Testbed;
-use crate::check::{Check, DnsResolves, Doubt, Judgement, Obstacle};
+use crate::check::{Check, DnsResolves, Judgement};
 use crate::engine::World;
 use crate::engine::failure::{Failure, Result, broken, unseen};
 use crate::machine::Fleet;
@@ -122,12 +122,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client, world: &dyn World) -> R
         .await
         .0
     {
-        // A workload of the user's may have no pod that uses the DNS.
-        Judgement::True
-        | Judgement::Unknown(Doubt {
-            obstacle: Obstacle::TooEarly,
-            ..
-        }) => Ok(()),
+        Judgement::True => Ok(()),
         Judgement::False(reason) => Err(Failure::Failed(reason)),
         Judgement::Unknown(doubt) => Err(unseen("cannot test the DNS", doubt)),
     }

@@ -10,7 +10,7 @@ use super::render::Workloads;
 use super::session::Session;
 use super::store::Folder;
 use super::testbed::Testbed;
-use super::workload;
+use super::workload::{self, names, observer_pods, versions};
 use super::world::{RealWorld, wind_down};
 use super::{
     Ending, Link, attach, build, clients, code, evidence, finally, images, reuse, settings,
@@ -325,6 +325,8 @@ impl Session {
             cancel: self.cancel.clone(),
             seed: self.seed,
             workloads: self.workloads.clone(),
+            inventory: OnceCell::new(),
+            names: RefCell::default(),
             owned: RefCell::default(),
             proven: Cell::default(),
             is_blameless: Cell::default(),
@@ -336,7 +338,13 @@ impl Session {
         let ended = Box::pin(on_cluster(&testbed, &self.link, &applications, get)).await;
         let applications = applications.into_inner().unwrap_or_default();
         let ended = images::blame(ended, registry.problem());
-        let reverted = wind_down(&testbed, &ended).await;
+        // The troubles of a cluster that is replaced now would not explain the verdict of the run.
+        let is_rejected = folder.run() != own.run() && !testbed.proven.get();
+        let reverted = if is_rejected {
+            Ok(())
+        } else {
+            wind_down(&testbed, &ended).await
+        };
         evidence::collect(&testbed).await;
         clients::clean_up(&testbed, applications).await;
         let finished = finally::run(&testbed).await;
@@ -366,6 +374,15 @@ fn is_as_built(testbed: &Testbed, ended: &Result<()>) -> bool {
         }
         Err(Failure::Broken(_) | Failure::Interrupted) => false,
     }
+}
+
+/// Prepares a cluster that has passed the gate for the first step.
+async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<()> {
+    observer_pods::provide(testbed, api).await?;
+    // A reused cluster was compared before the gate too, but pods can move while it recovers.
+    versions::save_or_compare(testbed, api).await?;
+    testbed.proven.set(true);
+    workload::complete(testbed, api).await
 }
 
 /// Gets the cluster, and runs the scenario on it under observation.
@@ -404,11 +421,8 @@ async fn on_cluster(
     // Without optimization, futures of this size would overflow the stack as they are passed on.
     let work = Box::pin(async {
         engine.prove().await?;
-        testbed.proven.set(true);
-        testbed
-            .monitor
-            .follow(workload::install_own(testbed))
-            .await?;
+        let set_up = Box::pin(set_up(testbed, observers.balancer()));
+        testbed.monitor.follow(set_up).await?;
         build::flush(testbed).await?;
         let start = clients::start(testbed, observers.balancer(), applications);
         testbed.monitor.follow(start).await?;
@@ -420,6 +434,7 @@ async fn on_cluster(
                 None => engine.run(engine.take_all()).await,
             }
         };
+        let steps = names::guard(testbed, observers.balancer(), Box::pin(steps));
         clients::guard(
             testbed,
             observers.balancer(),

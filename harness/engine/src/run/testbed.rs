@@ -7,6 +7,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::render::Workloads;
 use super::store::Folder;
+use super::workload::inventory::Inventory;
+use super::workload::names::Names;
 use crate::access::Access;
 use crate::engine::Monitor;
 use crate::engine::failure::{Failure, Result, end, stopped};
@@ -32,6 +34,9 @@ pub(super) struct Testbed {
     pub(super) active: Active,
     pub(super) seed: u64,
     pub(super) workloads: Workloads,
+    /// What the workloads consisted of before the first step.
+    pub(super) inventory: OnceCell<Inventory>,
+    pub(super) names: RefCell<Names>,
     /// The objects that the workload of the scenario has created, or is about to create.
     pub(super) owned: RefCell<Vec<Object>>,
     /// Whether the cluster has passed the gate before the first step.

@@ -5,11 +5,14 @@
 //! still lack. `owned` removes the scenario's, and `versions` notices changes to the topology's.
 
 mod install;
+pub(super) mod inventory;
+pub(super) mod names;
 mod objects;
+pub(super) mod observer_pods;
 pub(super) mod owned;
 mod ready;
 mod storage;
-mod versions;
+pub(super) mod versions;
 
 use std::time::Duration;
 
@@ -20,9 +23,9 @@ use kube::{Api, Client};
 use super::testbed::Testbed;
 use crate::engine::failure::{Failure, Result, broken, within};
 use crate::event::{Phase, Verdict};
-use crate::model::{DEFAULT_NAMESPACE, Object, Recipe};
-use crate::problem::Problem;
+use crate::model::Recipe;
 use install::Installer;
+use inventory::Inventory;
 use ready::Pods;
 
 /// The pause before the cluster is asked again.
@@ -50,31 +53,32 @@ pub(super) async fn install_shared(testbed: &Testbed, recipe: &Recipe) -> Result
             .await?;
     }
     if has_own_plugin {
-        finish_network(&installer).await?;
+        spread_dns(&installer).await?;
     }
-    versions::save(&installer).await
+    observer_pods::create(testbed, &installer.client).await
 }
 
 /// Fails if an earlier run has changed the workload. Replaces the volumes that it has used.
 pub(super) async fn prepare_reuse(testbed: &Testbed) -> Result<()> {
     let installer = Installer::new(testbed).await?;
-    versions::compare(&installer).await?;
+    versions::compare(testbed, &installer.client).await?;
     if storage::is_needed(&testbed.scenario) {
         storage::provide(&installer).await?;
     }
     Ok(())
 }
 
-/// Installs the workload of the scenario on a healthy cluster. Then all objects that its checks
-/// name must exist.
-pub(super) async fn install_own(testbed: &Testbed) -> Result<()> {
-    let scenario = &testbed.scenario;
-    let is_known = scenario.workload.parts.is_empty()
-        && scenario
-            .topology
-            .recipe()
-            .is_none_or(|recipe| !recipe.workload.has_unknown_objects());
-    if is_known {
+/// Installs the workload of the scenario on a healthy cluster, and notes what the gate must find
+/// after the last step.
+pub(super) async fn complete(testbed: &Testbed, client: &Client) -> Result<()> {
+    install_own(testbed).await?;
+    let inventory = ask(testbed, async || Inventory::take(testbed, client).await).await?;
+    testbed.inventory.get_or_init(|| inventory);
+    Ok(())
+}
+
+async fn install_own(testbed: &Testbed) -> Result<()> {
+    if testbed.workloads.own.is_empty() {
         return Ok(());
     }
     let installer = Installer::new(testbed).await?;
@@ -85,7 +89,7 @@ pub(super) async fn install_own(testbed: &Testbed) -> Result<()> {
         let claimed = owned::claim_release(&installer, &rendered.part).await;
         installed.and(claimed)?;
     }
-    find_named_objects(&installer).await
+    Ok(())
 }
 
 /// Removes the workload of the scenario from a cluster that the next run will use. Returns whether
@@ -112,24 +116,30 @@ pub(super) async fn remove_own(testbed: &Testbed) -> bool {
 
 /// The part of the gate that fails unless the workloads have all their pods.
 pub(super) async fn inspect(testbed: &Testbed, client: &Client) -> Result<()> {
-    let has_begun = testbed.proven.get();
+    match lack(testbed, client).await {
+        Ok(None) => Ok(()),
+        Ok(Some(lack)) => Err(Failure::Failed(lack)),
+        Err(error) => Err(Failure::Failed(format!("cannot get the workload: {error}"))),
+    }
+}
+
+async fn lack(testbed: &Testbed, client: &Client) -> kube::Result<Option<String>> {
+    let inventory = testbed.inventory.get();
+    // First, so that a pod which appears meanwhile must be ready too.
+    if let Some(inventory) = inventory
+        && let Some(lack) = inventory.lack(client).await?
+    {
+        return Ok(Some(lack));
+    }
+    let has_begun = inventory.is_some();
     let own = testbed.workloads.own.iter().filter(|_| has_begun);
-    // Commands, tests and other users of the cluster may start pods that never run.
-    let may_have_changed =
-        has_begun && (testbed.scenario.has_procedure() || !testbed.fleet.is_built());
     for rendered in testbed.workloads.shared.iter().chain(own) {
-        let pods = if may_have_changed {
-            Pods::OfObjects
-        } else {
-            Pods::of(testbed, rendered)
-        };
-        let lack = ready::lack(client, rendered, pods, has_begun).await;
-        let failed = |error| Failure::Failed(format!("cannot get the workload: {error}"));
-        if let Some(lack) = lack.map_err(failed)? {
-            return Err(Failure::Failed(lack.to_string()));
+        let pods = Pods::of(testbed, rendered);
+        if let Some(lack) = ready::lack(client, rendered, pods, has_begun).await? {
+            return Ok(Some(lack.to_string()));
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Waits until pods can be scheduled on all nodes. Otherwise, all would go to those that are ready
@@ -157,46 +167,35 @@ async fn await_nodes(installer: &Installer<'_>) {
         .await;
 }
 
-/// Starts the pods that test the user's network plugin, and spreads those of the DNS, which have
-/// gone to the first node that was ready.
-async fn finish_network(installer: &Installer<'_>) -> Result<()> {
+/// Spreads the pods of the DNS, which have gone to the first node that was ready.
+async fn spread_dns(installer: &Installer<'_>) -> Result<()> {
     await_nodes(installer).await;
     let work = async {
-        installer
-            .apply(include_str!("pod-network.yaml"), None)
-            .await?;
         let pods: Api<Pod> = Api::namespaced(installer.client.clone(), "kube-system");
         let dns = ListParams::default().labels("k8s-app=kube-dns");
         let deleted = pods.delete_collection(&DeleteParams::default(), &dns).await;
         deleted.map(drop).map_err(broken)
     };
     installer
-        .step("start the pods that test the network", SHORT, work)
+        .step("spread the pods of the DNS", SHORT, work)
         .await
 }
 
-/// Fails if a check names an object that does not exist. A typo must not be blamed on the cluster.
-async fn find_named_objects(installer: &Installer<'_>) -> Result<()> {
-    let scenario = &installer.testbed.scenario;
-    if scenario.has_procedure() {
-        return Ok(());
-    }
-    for (step, check) in scenario.checks() {
-        let Some((kind, name)) = check.spec().workload else {
-            continue;
-        };
-        let (namespace, name) = name.split_once('/').unwrap_or((DEFAULT_NAMESPACE, name));
-        let object = Object {
-            api_version: "apps/v1".to_owned(),
-            ..Object::core(kind, namespace, name)
-        };
-        let found = objects::get(&installer.client, &object).await;
-        if found.map_err(broken)?.is_none() {
-            return Err(broken(Problem::new(
-                format!("line {} needs {object}, which does not exist", step.line()),
-                "correct the name; write `NAMESPACE/NAME` if it is not in `default`",
-            )));
+/// Reads from the API, and tries again for a while if that fails.
+async fn ask<T>(testbed: &Testbed, read: impl AsyncFn() -> kube::Result<T>) -> Result<T> {
+    let mut reason = "the API does not answer".to_owned();
+    let attempts = Box::pin(async {
+        loop {
+            match read().await {
+                Ok(answer) => return answer,
+                Err(error) => reason = error.to_string(),
+            }
+            tokio::time::sleep(PAUSE).await;
         }
-    }
-    Ok(())
+    });
+    let answer = tokio::time::timeout(testbed.fleet.timeout(SHORT), attempts);
+    let answer = testbed.cancel.run_until_cancelled(answer).await;
+    answer
+        .ok_or(Failure::Interrupted)?
+        .map_err(|_| broken(format!("cannot read the workload: {reason}")))
 }

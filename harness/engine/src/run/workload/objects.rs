@@ -1,8 +1,9 @@
 //! Gets objects of any kind from the API.
 
+use k8s_openapi::api::core::v1::Pod;
 use kube::core::{DynamicObject, GroupVersionKind};
 use kube::discovery::{self, Scope};
-use kube::{Api, Client, Error};
+use kube::{Api, Client, Error, ResourceExt};
 
 use crate::model::Object;
 
@@ -32,4 +33,19 @@ pub(super) async fn get(client: &Client, object: &Object) -> kube::Result<Option
         Some(api) => api.get_opt(&object.name).await,
         None => Ok(None),
     }
+}
+
+/// Identifies a pod.
+pub(super) fn of_pod(pod: &Pod) -> Object {
+    Object::core("Pod", &pod.namespace().unwrap_or_default(), &pod.name_any())
+}
+
+/// The object that would replace a pod.
+pub(super) fn controller(pod: &Pod) -> Option<Object> {
+    let mut owners = pod.owner_references().iter();
+    let owner = owners.find(|it| it.controller == Some(true))?;
+    Some(Object {
+        api_version: owner.api_version.clone(),
+        ..Object::core(&owner.kind, &pod.namespace()?, &owner.name)
+    })
 }

@@ -42,7 +42,7 @@ impl Pods {
     }
 
     /// Whether a pod is one of these, besides those that objects ask for.
-    fn include(self, pod: &Pod, rendered: &Rendered) -> bool {
+    pub(super) fn include(self, pod: &Pod, rendered: &Rendered) -> bool {
         match self {
             Self::OfObjects => false,
             // The control plane and the DNS have checks of their own, and the DNS cannot start
@@ -81,7 +81,7 @@ impl fmt::Display for Lack {
     }
 }
 
-/// What a part lacks, if anything. `may_be_gone` says whether a step may have deleted its objects.
+/// What a part lacks, if anything. With `may_be_gone`, the caller looks for missing objects itself.
 pub(super) async fn lack(
     client: &Client,
     rendered: &Rendered,
@@ -162,6 +162,16 @@ fn belongs_to(pod: &Pod, object: &Object) -> bool {
 fn has_ended(pod: &Pod) -> bool {
     let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
     phase == Some("Failed") || pod.metadata.deletion_timestamp.is_some()
+}
+
+/// Whether a pod should keep running, on a node that was chosen for it. Static pods and those of
+/// DaemonSets come and go with their nodes.
+pub(super) fn is_permanent(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
+    let kind = objects::controller(pod).map(|it| it.kind);
+    !has_ended(pod)
+        && phase != Some("Succeeded")
+        && !matches!(kind.as_deref(), Some("Node" | "DaemonSet" | "Job"))
 }
 
 async fn warnings(client: &Client, pod: &Pod) -> kube::Result<Vec<String>> {
@@ -279,7 +289,7 @@ fn has_condition(status: &Json, condition: &str) -> bool {
 }
 
 /// Why a pod is not ready, unless it is.
-fn trouble(pod: &Pod) -> Option<String> {
+pub(super) fn trouble(pod: &Pod) -> Option<String> {
     let status = serde_json::to_value(&pod.status)
         .ok()
         .filter(|status| !is_ready(status))?;
