@@ -103,7 +103,10 @@ impl Limit<'_> {
                 "error-share-below" => Some(error_share(&harming, &helping)),
                 "latency-p99-below" => Some(p99(&harming, helping.len())),
                 "outage-below" | "pause-below" => {
-                    Some(self.longest(&self.outages(&traffic.requests), &traffic))
+                    let outages = self.outages(&traffic.requests, &self.bridges(client)?);
+                    let longest = self.longest(&outages, &traffic);
+                    let is_too_short = self.is_lenient && longest < MIN_OUTAGE + self.favor();
+                    Some(if is_too_short { 0.0 } else { longest })
                 }
                 "gap-below" => Some(self.longest(&self.gaps(&traffic)?, &traffic)),
                 _ => self.wrong_writes(),
@@ -177,7 +180,19 @@ impl Limit<'_> {
         }
     }
 
-    fn outages(&self, requests: &[Request]) -> Vec<Period> {
+    /// The times in which a client may send nothing without ending its outage.
+    fn bridges(&self, client: &Client) -> Option<Periods> {
+        let traffic = self.opposite().traffic(client)?;
+        // While all clients of an application are off, that time is not left out.
+        let may_all_be_off = self.is_lenient && self.key == "pause-below";
+        Some(if may_all_be_off {
+            traffic.excepted
+        } else {
+            traffic.left_out
+        })
+    }
+
+    fn outages(&self, requests: &[Request], bridges: &Periods) -> Vec<Period> {
         let window = self.window();
         let mut known = requests.to_vec();
         known.retain(|it| !self.is_lenient || it.time.end <= window.end);
@@ -190,9 +205,16 @@ impl Limit<'_> {
                 let waiting = rest.iter().filter(|it| {
                     !self.is_lenient || it.time.start > last_success.max(window.start)
                 });
-                let waiting: Periods = waiting.map(|it| it.time.within(between)).collect();
-                let reach = self.longest_break() / 2.0;
-                outages.extend(waiting.widened(reach).widened(-reach).0);
+                let mut waiting: Periods = waiting.map(|it| it.time.within(between)).collect();
+                waiting.0.dedup_by(|later, earlier| {
+                    let hole = Period::new(earlier.end, later.start);
+                    let goes_on = bridges.subtract_from(hole) <= self.longest_break();
+                    if goes_on {
+                        earlier.end = later.end;
+                    }
+                    goes_on
+                });
+                outages.extend(waiting.0);
             }
             last_success = between.end;
             rest = &rest[stretch.len()..];
@@ -212,7 +234,7 @@ impl Limit<'_> {
         let mut requests = self.traffic(&reader)?.requests;
         requests.extend(&writer.requests);
         requests.sort_by(|a, b| a.time.end.total_cmp(&b.time.end));
-        let mut gaps = self.outages(&requests);
+        let mut gaps = self.outages(&requests, &Periods::from_iter([]));
         let events = self.log.all("stream");
         for (index, event) in events.iter().enumerate() {
             let end = match text(&event["state"]) {
