@@ -75,7 +75,7 @@ pub(super) async fn run(
     let has_dns = has_coredns || !testbed.fleet.is_built();
 
     let server = Server::new(engine, test, async |step: &Step| {
-        testbed.names.borrow_mut().add_step(step);
+        testbed.test_steps.borrow_mut().push(step.clone());
         supports(testbed, has_dns, step).await
     });
     let ended = engine.run(async {

@@ -10,7 +10,7 @@ use super::render::Workloads;
 use super::session::Session;
 use super::store::Folder;
 use super::testbed::Testbed;
-use super::workload::{self, names, observer_pods, versions};
+use super::workload::{self, Inventory, names, observer_pods, versions};
 use super::world::{RealWorld, wind_down};
 use super::{
     Ending, Link, attach, build, clients, code, evidence, finally, images, reuse, settings,
@@ -325,8 +325,7 @@ impl Session {
             cancel: self.cancel.clone(),
             seed: self.seed,
             workloads: self.workloads.clone(),
-            inventory: OnceCell::new(),
-            names: RefCell::default(),
+            test_steps: RefCell::default(),
             owned: RefCell::default(),
             proven: Cell::default(),
             is_blameless: Cell::default(),
@@ -377,7 +376,7 @@ fn is_as_built(testbed: &Testbed, ended: &Result<()>) -> bool {
 }
 
 /// Prepares a cluster that has passed the gate for the first step.
-async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<()> {
+async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<Inventory> {
     observer_pods::provide(testbed, api).await?;
     // A reused cluster was compared before the gate too, but pods can move while it recovers.
     versions::save_or_compare(testbed, api).await?;
@@ -409,6 +408,7 @@ async fn on_cluster(
         observers: &observers,
         applications,
         saved: Cell::default(),
+        inventory: OnceCell::new(),
     };
     let engine = Engine::new(
         &testbed.scenario,
@@ -422,7 +422,8 @@ async fn on_cluster(
     let work = Box::pin(async {
         engine.prove().await?;
         let set_up = Box::pin(set_up(testbed, observers.balancer()));
-        testbed.monitor.follow(set_up).await?;
+        let inventory = testbed.monitor.follow(set_up).await?;
+        world.inventory.get_or_init(|| inventory);
         build::flush(testbed).await?;
         let start = clients::start(testbed, observers.balancer(), applications);
         testbed.monitor.follow(start).await?;

@@ -7,8 +7,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::render::Workloads;
 use super::store::Folder;
-use super::workload::inventory::Inventory;
-use super::workload::names::Names;
 use crate::access::Access;
 use crate::engine::Monitor;
 use crate::engine::failure::{Failure, Result, end, stopped};
@@ -18,7 +16,7 @@ use crate::fault::{self, FaultContext};
 use crate::machine::Fleet;
 use crate::model::{MachineName, Object};
 use crate::record::Recorder;
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, Step};
 use crate::syntax::command::{quote, variable};
 
 /// The shared state of a run that has a cluster.
@@ -34,9 +32,8 @@ pub(super) struct Testbed {
     pub(super) active: Active,
     pub(super) seed: u64,
     pub(super) workloads: Workloads,
-    /// What the workloads consisted of before the first step.
-    pub(super) inventory: OnceCell<Inventory>,
-    pub(super) names: RefCell<Names>,
+    /// The steps that a Rust test has asked for.
+    pub(super) test_steps: RefCell<Vec<Step>>,
     /// The objects that the workload of the scenario has created, or is about to create.
     pub(super) owned: RefCell<Vec<Object>>,
     /// Whether the cluster has passed the gate before the first step.

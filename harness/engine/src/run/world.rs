@@ -9,6 +9,7 @@ use kube::{Api, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
 use super::testbed::Testbed;
+use super::workload::{self, Inventory};
 use super::{diagnosis, inspect, pod_network, procedure};
 use crate::check::{Check, Doubt, TestContext, Tested};
 use crate::client::Application;
@@ -32,6 +33,8 @@ pub(super) struct RealWorld<'a> {
     /// How many writes had been acknowledged before and after the latest snapshot of etcd was
     /// saved.
     pub(super) saved: Cell<(usize, usize)>,
+    /// What the workloads consisted of before the first step.
+    pub(super) inventory: OnceCell<Inventory>,
 }
 
 impl RealWorld<'_> {
@@ -216,7 +219,12 @@ impl World for RealWorld<'_> {
             Inspection::Peers => inspect::peers(self.testbed).await,
             Inspection::Dns => inspect::dns(self.testbed, self.observers.balancer(), self).await,
             Inspection::Workload => {
-                super::workload::inspect(self.testbed, self.observers.balancer()).await
+                workload::inspect(
+                    self.testbed,
+                    self.observers.balancer(),
+                    self.inventory.get(),
+                )
+                .await
             }
         }
     }

@@ -5,7 +5,7 @@
 //! still lack. `owned` removes the scenario's, and `versions` notices changes to the topology's.
 
 mod install;
-pub(super) mod inventory;
+mod inventory;
 pub(super) mod names;
 mod objects;
 pub(super) mod observer_pods;
@@ -25,7 +25,7 @@ use crate::engine::failure::{Failure, Result, broken, within};
 use crate::event::{Phase, Verdict};
 use crate::model::Recipe;
 use install::Installer;
-use inventory::Inventory;
+pub(super) use inventory::Inventory;
 use ready::Pods;
 
 /// The pause before the cluster is asked again.
@@ -68,13 +68,11 @@ pub(super) async fn prepare_reuse(testbed: &Testbed) -> Result<()> {
     Ok(())
 }
 
-/// Installs the workload of the scenario on a healthy cluster, and notes what the gate must find
+/// Installs the workload of the scenario on a healthy cluster, and returns what the gate must find
 /// after the last step.
-pub(super) async fn complete(testbed: &Testbed, client: &Client) -> Result<()> {
+pub(super) async fn complete(testbed: &Testbed, client: &Client) -> Result<Inventory> {
     install_own(testbed).await?;
-    let inventory = ask(testbed, async || Inventory::take(testbed, client).await).await?;
-    testbed.inventory.get_or_init(|| inventory);
-    Ok(())
+    ask(testbed, async || Inventory::take(testbed, client).await).await
 }
 
 async fn install_own(testbed: &Testbed) -> Result<()> {
@@ -115,16 +113,23 @@ pub(super) async fn remove_own(testbed: &Testbed) -> bool {
 }
 
 /// The part of the gate that fails unless the workloads have all their pods.
-pub(super) async fn inspect(testbed: &Testbed, client: &Client) -> Result<()> {
-    match lack(testbed, client).await {
+pub(super) async fn inspect(
+    testbed: &Testbed,
+    client: &Client,
+    inventory: Option<&Inventory>,
+) -> Result<()> {
+    match lack(testbed, client, inventory).await {
         Ok(None) => Ok(()),
         Ok(Some(lack)) => Err(Failure::Failed(lack)),
         Err(error) => Err(Failure::Failed(format!("cannot get the workload: {error}"))),
     }
 }
 
-async fn lack(testbed: &Testbed, client: &Client) -> kube::Result<Option<String>> {
-    let inventory = testbed.inventory.get();
+async fn lack(
+    testbed: &Testbed,
+    client: &Client,
+    inventory: Option<&Inventory>,
+) -> kube::Result<Option<String>> {
     // First, so that a pod which appears meanwhile must be ready too.
     if let Some(inventory) = inventory
         && let Some(lack) = inventory.lack(client).await?

@@ -22,7 +22,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The workloads that checks have named, and those that the observers have seen.
 #[derive(Debug, Default)]
-pub(in crate::run) struct Names {
+struct Names {
     /// Each with the line of its check.
     named: Vec<(u32, Object)>,
     /// As events write the owner of a pod.
@@ -31,7 +31,7 @@ pub(in crate::run) struct Names {
 
 impl Names {
     /// Notes what a step names, when it begins.
-    pub(in crate::run) fn add_step(&mut self, step: &Step) {
+    fn add_step(&mut self, step: &Step) {
         self.add(step.line(), step.check());
     }
 
@@ -82,11 +82,14 @@ pub(in crate::run) async fn guard(
     client: &Client,
     steps: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let ended = observe_during(testbed, steps).await;
+    let mut names = Names::default();
+    let ended = observe_during(testbed, &mut names, steps).await;
     if matches!(ended, Err(Failure::Broken(_) | Failure::Interrupted)) {
         return ended;
     }
-    let mut names = testbed.names.take();
+    for step in testbed.test_steps.take() {
+        names.add_step(&step);
+    }
     for always in &testbed.scenario.always {
         names.add(always.line, always.invariant.check());
     }
@@ -101,10 +104,13 @@ pub(in crate::run) async fn guard(
     ended
 }
 
-async fn observe_during<T>(testbed: &Testbed, work: impl Future<Output = T>) -> T {
+async fn observe_during<T>(
+    testbed: &Testbed,
+    names: &mut Names,
+    work: impl Future<Output = T>,
+) -> T {
     let Testbed {
         scenario,
-        names,
         monitor,
         recorder,
         ..
@@ -116,8 +122,8 @@ async fn observe_during<T>(testbed: &Testbed, work: impl Future<Output = T>) -> 
         .values()
         .map(|it| it.owner.clone())
         .collect();
-    names.borrow_mut().seen = owners;
-    // A Rust test adds its steps as they arrive.
+    names.seen = owners;
+    // The steps of a Rust test are not in its scenario.
     let steps = if scenario.test.is_some() {
         &[]
     } else {
@@ -127,12 +133,12 @@ async fn observe_during<T>(testbed: &Testbed, work: impl Future<Output = T>) -> 
     let done = loop {
         tokio::select! {
             biased;
-            Some(event) = events.recv() => names.borrow_mut().observe(event.what, steps),
+            Some(event) = events.recv() => names.observe(event.what, steps),
             done = &mut work => break done,
         }
     };
     while let Ok(event) = events.try_recv() {
-        names.borrow_mut().observe(event.what, steps);
+        names.observe(event.what, steps);
     }
     done
 }
