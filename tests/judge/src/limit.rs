@@ -86,9 +86,10 @@ impl Limit<'_> {
             let traffic = self.traffic(client)?;
             // The lenient reading has the fewest requests that do harm, and the most that help.
             let harming = self.counted(&traffic);
-            let helping = self.opposite().counted(&self.opposite().traffic(client)?);
+            let helpful = self.opposite().traffic(client)?;
+            let helping = self.opposite().counted(&helpful);
             has_requests |= !helping.is_empty();
-            evidence = evidence.max(self.evidence(client, &traffic, &clients));
+            evidence = evidence.max(self.evidence(client, &traffic, &helpful.requests, &clients));
             if is_statistic && helping.len() < MIN_REQUESTS {
                 // No more will come from a client that is left out to the end.
                 let is_over = traffic.left_out.contain(FOREVER / 2.0);
@@ -157,7 +158,16 @@ impl Limit<'_> {
                     && !traffic.left_out.touch(it.time)
             });
         } else {
-            requests.retain(|it| window.touches(it.time) && !traffic.excepted.touch(it.time));
+            // Of a success during a stall, only the answer counts.
+            let stalls = self.log.stalls().widened(-self.favor());
+            requests.retain(|it| {
+                let start = if it.ok && stalls.touch(it.time) {
+                    it.time.end
+                } else {
+                    it.time.start
+                };
+                window.touches(it.time) && !traffic.excepted.touch(Period::new(start, it.time.end))
+            });
         }
         requests
     }
@@ -350,7 +360,7 @@ impl Limit<'_> {
             .iter()
             .any(|it| at(it) >= ended && it["connected"] == false);
         let fresh = leases.iter().filter(|it| {
-            at(it) <= self.window().end && wall_time(it, "renewed") > Some(ended + 4.0)
+            at(it) < self.log.measured().end && wall_time(it, "renewed") > Some(ended + 4.0)
         });
         !is_cut
             && self
@@ -360,7 +370,13 @@ impl Limit<'_> {
                 .all(|node| fresh.clone().any(|it| it["node"] == *node))
     }
 
-    fn evidence(&self, client: &Client, traffic: &Traffic, all: &[Client]) -> Evidence {
+    fn evidence(
+        &self,
+        client: &Client,
+        traffic: &Traffic,
+        helpful: &[Request],
+        all: &[Client],
+    ) -> Evidence {
         let window = self.window();
         let due = if excepts_start_up(self.entry) {
             self.log.measured().end
@@ -379,7 +395,12 @@ impl Limit<'_> {
             self.log.steps_ended() - self.favor(),
             self.log.measured().end + self.favor().max(0.0),
         );
-        let mut again = traffic.requests.iter().filter(|it| {
+        let sent = if self.is_about_outages() {
+            &traffic.requests
+        } else {
+            helpful
+        };
+        let mut again = sent.iter().filter(|it| {
             it.time.start >= end.start && it.time.end <= end.end && (self.is_lenient || !it.is_late)
         });
         let is_complete = match (self.is_about_outages(), self.is_lenient) {
@@ -387,11 +408,14 @@ impl Limit<'_> {
             (true, true) => again.any(|it| it.ok) || self.key == "gap-below",
             (true, false) => again.next_back().is_some_and(|it| it.ok),
         };
-        let is_left_out = traffic.left_out.contain(if self.is_lenient {
-            window.end
-        } else {
-            FOREVER / 2.0
-        });
+        let are_all_off = all
+            .iter()
+            .all(|it| self.faults.off(it).contain(FOREVER / 2.0));
+        let is_left_out = match self.key {
+            _ if self.is_lenient => traffic.left_out.contain(window.end),
+            "pause-below" if are_all_off => traffic.excepted.contain(FOREVER / 2.0),
+            _ => traffic.left_out.contain(FOREVER / 2.0),
+        };
         if is_complete || is_left_out {
             Evidence::Complete
         } else {

@@ -672,8 +672,9 @@ impl History {
             stream.error.clone_from(error);
         }
         if *state == StreamState::Delivers {
-            if stream.begun && *gap > 0.0 {
-                stream.gaps.push((at - gap, at));
+            let reported = (*gap > 0.0).then_some(at - gap);
+            if let Some(start) = reported.or(stream.gap_since).filter(|_| stream.begun) {
+                stream.gaps.push((start, at));
             }
             stream.begun = true;
             stream.gap_since = None;
