@@ -59,10 +59,7 @@ async fn unsupported(provider: &dyn Provider, file: &Path) -> Option<String> {
     let problems = unsupported_steps(&loaded.scenario, Some(provider), &CancellationToken::new())
         .await
         .unwrap();
-    problems
-        .iter()
-        .next()
-        .map(|problem| problem.message().to_owned())
+    problems.first_error()
 }
 
 fn assert_passes(file: &Path, provider: &str) {

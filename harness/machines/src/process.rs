@@ -144,6 +144,14 @@ impl Command {
         self
     }
 
+    /// Connects its input and output to a new socket, and returns the other end too.
+    pub fn connected(self) -> std::io::Result<(Self, tokio::net::UnixStream)> {
+        let (ours, theirs) = tokio::net::UnixStream::pair()?;
+        let theirs = theirs.into_std()?;
+        theirs.set_nonblocking(false)?;
+        Ok((self.talk_over(theirs.into()), ours))
+    }
+
     /// Sets the time limit.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;

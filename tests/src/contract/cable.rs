@@ -5,10 +5,12 @@ use std::time::Duration;
 use quorate_model::model::State;
 
 use super::findings::{Findings, Point};
+use super::peer;
 use super::rig::{Rig, message};
 use super::start::address;
 
-const POINTS: [Point; 4] = [
+const POINTS: [Point; 5] = [
+    Point::CableIsSilent,
     Point::CableCuts,
     Point::CableKeepsSsh,
     Point::CableRestores,
@@ -27,6 +29,7 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let subject = rig.subject();
     rig.wait_for_reachable(true, EFFECT_TIMEOUT).await?;
     findings.add(Point::CableReported, reported(rig, true).await);
+    peer::connect(rig).await?;
     rig.fleet.set_link(subject, false).await.map_err(message)?;
     let cut = rig.wait_for_reachable(false, EFFECT_TIMEOUT).await;
     findings.add(
@@ -34,6 +37,7 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
         cut.map(|_| format!("{} cannot reach it", rig.witness())),
     );
     findings.add(Point::CableReported, reported(rig, false).await);
+    findings.add(Point::CableIsSilent, peer::feels(rig, peer::SILENCE).await);
     findings.add(Point::CableKeepsSsh, ssh_works(rig).await);
     rig.fleet.set_link(subject, true).await.map_err(message)?;
     findings.add(Point::CableReported, reported(rig, true).await);

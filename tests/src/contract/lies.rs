@@ -12,7 +12,7 @@ use quorate_machines::machine::MachineError;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::finding::Finding;
 use quorate_machines::machine::host::Host;
-use quorate_machines::machine::power::{Link, MachineState, Power, Switch};
+use quorate_machines::machine::power::{Link, MachineState, Power, Switch, Together};
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::site::Site;
 use quorate_machines::machine::vagrant::Vagrant;
@@ -41,6 +41,9 @@ pub(super) enum Lie {
     IgnoresKill,
     KillsLate,
     KillsCleanly,
+    ClosesConnections,
+    KeepsUnsyncedFiles,
+    AnswersWhilePaused,
     ReportsRunning,
     LosesSyncedFiles,
     HidesRestarts,
@@ -51,7 +54,9 @@ pub(super) enum Lie {
 impl Lie {
     /// The lies about running machines. Lies in one group break different points, so one test can
     /// notice all of them.
-    const GROUPS: [&[Self]; 8] = [
+    const GROUPS: [&[Self]; 10] = [
+        &[Self::AnswersWhilePaused],
+        &[Self::ClosesConnections, Self::KeepsUnsyncedFiles],
         &[Self::IgnoresPause],
         &[Self::IgnoresResume],
         &[Self::IgnoresCable],
@@ -71,6 +76,9 @@ impl Lie {
             Self::ReportsCableUp => Point::CableReported,
             Self::LogsInByCable => Point::CableKeepsSsh,
             Self::IgnoresKill | Self::KillsLate => Point::KillAtOnce,
+            Self::ClosesConnections => Point::KillIsSilent,
+            Self::KeepsUnsyncedFiles => Point::UnsyncedIsLost,
+            Self::AnswersWhilePaused => Point::PauseIsSilent,
             Self::KillsCleanly => Point::KillIsAbrupt,
             Self::ReportsRunning => Point::KillReported,
             Self::LosesSyncedFiles => Point::DiskSurvives,
@@ -83,7 +91,9 @@ impl Lie {
     /// Runs the tests that should notice it.
     async fn check(self, rig: &Rig, findings: &mut Findings) {
         match self {
-            Self::IgnoresPause | Self::IgnoresResume => pause::check(rig, findings).await,
+            Self::IgnoresPause | Self::IgnoresResume | Self::AnswersWhilePaused => {
+                pause::check(rig, findings).await
+            }
             Self::IgnoresCable | Self::ReportsCableUp | Self::LogsInByCable => {
                 cable::check(rig, findings).await;
             }
@@ -246,28 +256,12 @@ async fn docker(args: &[&str]) -> Result<(), MachineError> {
 impl Power for Liar {
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
         let is_ignored = match to {
-            Switch::On => false,
-            Switch::Off => self.tells(Lie::IgnoresKill),
+            Switch::On | Switch::Off => false,
             Switch::Pause => self.tells(Lie::IgnoresPause),
             Switch::Resume => self.tells(Lie::IgnoresResume) || self.tells(Lie::IgnoresPause),
         };
         if is_ignored {
             return Ok(());
-        }
-        if to == Switch::Off && self.tells(Lie::KillsLate) {
-            let honest = named(self.name());
-            let id = id.to_owned();
-            tokio::spawn(async move {
-                tokio::time::sleep(LATE).await;
-                honest.switch(&id, Switch::Off).await
-            });
-            return Ok(());
-        }
-        if to == Switch::Off && self.tells(Lie::KillsCleanly) {
-            return docker(&["stop", "--time", "30", id]).await;
-        }
-        if to == Switch::Off && self.tells(Lie::LosesSyncedFiles) {
-            docker(&["exec", id, "rm", "--recursive", "/var/lib/quorate-contract"]).await?;
         }
         self.honest.switch(id, to).await
     }
@@ -348,6 +342,45 @@ impl Provider for Liar {
             String::new()
         };
         Ok(private + &config)
+    }
+
+    async fn cut_power(
+        &self,
+        id: &str,
+        network: Ipv4Net,
+        together: Together,
+    ) -> Result<Option<String>, MachineError> {
+        if self.tells(Lie::LosesSyncedFiles) {
+            docker(&["exec", id, "shred", "/var/lib/quorate-contract/kept"]).await?;
+        }
+        if self.tells(Lie::KillsLate) {
+            let honest = named(self.name());
+            let id = id.to_owned();
+            tokio::spawn(async move {
+                tokio::time::sleep(LATE).await;
+                honest.cut_power(&id, network, together).await
+            });
+        } else if self.tells(Lie::KillsCleanly) {
+            docker(&["stop", "--time", "30", id]).await?;
+        } else if self.tells(Lie::ClosesConnections) || self.tells(Lie::KeepsUnsyncedFiles) {
+            docker(&["kill", id]).await?;
+        } else if !self.tells(Lie::IgnoresKill) {
+            return self.honest.cut_power(id, network, together).await;
+        }
+        Ok(None)
+    }
+
+    async fn set_silent(
+        &self,
+        id: &str,
+        network: Ipv4Net,
+        silent: bool,
+    ) -> Result<(), MachineError> {
+        // A container that stays paused could not be made to answer again.
+        if self.tells(Lie::AnswersWhilePaused) || self.tells(Lie::IgnoresResume) {
+            return Ok(());
+        }
+        self.honest.set_silent(id, network, silent).await
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {

@@ -8,6 +8,7 @@ mod clock;
 mod findings;
 mod lies;
 mod pause;
+mod peer;
 mod power;
 mod removal;
 mod rig;
@@ -50,6 +51,7 @@ async fn check_machines(rig: &Rig, findings: &mut Findings) {
     clock::check(rig, findings).await;
     cable::check(rig, findings).await;
     power::check_halt(rig, findings).await;
+    power::check_foreign_disks(rig, findings).await;
     power::check_kill(rig, findings).await;
     removal::check_destroy(rig, findings).await;
 }

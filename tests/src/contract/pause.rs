@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 use quorate_model::model::State;
 
 use super::findings::{Findings, Point};
+use super::peer;
 use super::rig::{Counter, Rig, message};
 
-const POINTS: [Point; 3] = [
+const POINTS: [Point; 4] = [
+    Point::PauseIsSilent,
     Point::PauseFreezes,
     Point::ResumeContinues,
     Point::PauseReported,
@@ -36,6 +38,7 @@ async fn pause_and_resume(
     counter: &Counter,
     findings: &mut Findings,
 ) -> Result<(), String> {
+    peer::connect(rig).await?;
     counter.wait_for(1, TIMEOUT).await?;
     let started = Instant::now();
     let first = counter.last();
@@ -50,6 +53,7 @@ async fn pause_and_resume(
     let paused = Instant::now();
     let at_pause = counter.last();
     findings.add(Point::PauseReported, rig.expect_state(State::Paused).await);
+    findings.add(Point::PauseIsSilent, peer::feels(rig, peer::SILENCE).await);
     tokio::time::sleep(PAUSE.saturating_sub(paused.elapsed())).await;
     let at_resume = counter.last();
     let length = paused.elapsed().as_secs_f64();

@@ -2,14 +2,24 @@
 
 use std::time::{Duration, Instant};
 
+use quorate_machines::machine::power::Together;
 use quorate_model::model::State;
 
-use super::findings::{Findings, Point};
+use super::findings::{Finding, Findings, Point};
+use super::peer;
 use super::rig::{Rig, message};
 use super::start::{address, hostname};
 
-const HALT: [Point; 2] = [Point::HaltIsClean, Point::HaltReported];
-const KILL: [Point; 6] = [
+const HALT: [Point; 4] = [
+    Point::HaltSaysGoodbye,
+    Point::HaltKeepsFiles,
+    Point::HaltIsClean,
+    Point::HaltReported,
+];
+const KILL: [Point; 9] = [
+    Point::KillIsSilent,
+    Point::UnsyncedIsLost,
+    Point::NewBootId,
     Point::KillAtOnce,
     Point::KillIsAbrupt,
     Point::KillReported,
@@ -31,18 +41,24 @@ pub(super) async fn check_halt(rig: &Rig, findings: &mut Findings) {
 }
 
 async fn halted(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
-    prepare(rig, "before the halt").await?;
+    let token = "before the halt";
+    prepare(rig, token).await?;
     rig.fleet
         .halt(rig.subject(), &rig.cancel)
         .await
         .map_err(message)?;
+    findings.add(
+        Point::HaltSaysGoodbye,
+        peer::feels(rig, peer::GOODBYE).await,
+    );
     findings.add(Point::HaltReported, rig.expect_state(State::Stopped).await);
     rig.fleet
         .start(rig.subject(), &rig.cancel)
         .await
         .map_err(message)?;
     findings.add(Point::HaltReported, rig.expect_state(State::Running).await);
-    let after = inspect(rig).await?;
+    let after = inspect(rig, token).await?;
+    findings.add(Point::HaltKeepsFiles, files(&after.unsynced, "3 of 3"));
     findings.add(
         Point::HaltIsClean,
         match after.stopped_cleanly {
@@ -67,17 +83,18 @@ async fn killed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let before = rig.expect_state(State::Running).await?;
     let asked = Instant::now();
     rig.fleet
-        .kill(rig.subject(), &rig.cancel)
+        .kill(rig.subject(), Together::default(), &rig.cancel)
         .await
         .map_err(message)?;
     let call = asked.elapsed();
     findings.add(Point::KillAtOnce, at_once(rig, call).await);
+    findings.add(Point::KillIsSilent, peer::feels(rig, peer::SILENCE).await);
     findings.add(Point::KillReported, rig.expect_state(State::Stopped).await);
     rig.fleet
         .start(rig.subject(), &rig.cancel)
         .await
         .map_err(message)?;
-    let after = inspect(rig).await?;
+    let after = inspect(rig, &token).await?;
     findings.add(
         Point::KillIsAbrupt,
         match after.stopped_cleanly {
@@ -85,15 +102,14 @@ async fn killed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
             false => Ok("its test service was not stopped cleanly"),
         },
     );
+    findings.add(Point::DiskSurvives, files(&after.synced, "3 of 3"));
+    findings.add(Point::UnsyncedIsLost, files(&after.unsynced, "0 of 3"));
     findings.add(
-        Point::DiskSurvives,
-        match after.kept == token {
-            true => Ok("a synced file is unchanged".to_owned()),
-            false => Err(format!(
-                "a synced file contains {:?}, not {token:?}",
-                after.kept
-            )),
-        },
+        Point::NewBootId,
+        after
+            .new_boot_id
+            .then_some("it has changed")
+            .ok_or("it is the same"),
     );
     findings.add(
         Point::RestartReported,
@@ -102,6 +118,48 @@ async fn killed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     findings.add(Point::IdentityKept, address(rig, rig.subject()).await);
     findings.add(Point::IdentityKept, hostname(rig, rig.subject()).await);
     Ok(())
+}
+
+fn files(intact: &str, expected: &str) -> Result<String, String> {
+    let seen = format!("{intact} are intact (in /var, outside of it, and on a volume)");
+    if intact == expected {
+        Ok(seen)
+    } else {
+        Err(seen)
+    }
+}
+
+/// Tries to kill a container that has another file system where one of its disks should be.
+pub(super) async fn check_foreign_disks(rig: &Rig, findings: &mut Findings) {
+    if !rig.fleet.in_containers() {
+        let reason = "virtual machines cannot reach the file systems of the host";
+        return findings.record(
+            Point::KillSparesHost,
+            Finding::NotOffered(reason.to_owned()),
+        );
+    }
+    for kind in ["tmpfs", "ext4"] {
+        findings.add(Point::KillSparesHost, refused(rig, kind).await);
+    }
+}
+
+async fn refused(rig: &Rig, kind: &str) -> Result<String, String> {
+    let script = include_str!("scratch.sh");
+    rig.script(rig.subject(), script, &["cover", kind]).await?;
+    let kill = rig
+        .fleet
+        .kill(rig.subject(), Together::default(), &rig.cancel);
+    let refusal = kill
+        .await
+        .err()
+        .ok_or(format!("it stopped a foreign {kind}"))?
+        .to_string();
+    rig.script(rig.subject(), script, &["uncover"]).await?;
+    if refusal.contains("refusing to stop /var/covered") {
+        Ok(refusal)
+    } else {
+        Err(refusal)
+    }
 }
 
 /// Whether the witness cannot reach the machine soon after the kill.
@@ -129,20 +187,23 @@ async fn restarted(rig: &Rig, before: &str, new_boot: bool) -> Result<String, St
 }
 
 async fn prepare(rig: &Rig, token: &str) -> Result<(), String> {
+    peer::connect(rig).await?;
     rig.script(rig.subject(), include_str!("prepare.sh"), &[token])
         .await
         .map(drop)
 }
 
 struct Inspected {
-    kept: String,
+    synced: String,
+    unsynced: String,
+    new_boot_id: bool,
     stopped_cleanly: bool,
     new_boot: bool,
 }
 
-async fn inspect(rig: &Rig) -> Result<Inspected, String> {
+async fn inspect(rig: &Rig, token: &str) -> Result<Inspected, String> {
     let output = rig
-        .script(rig.subject(), include_str!("inspect.sh"), &[])
+        .script(rig.subject(), include_str!("inspect.sh"), &[token])
         .await?;
     let value = |name: &str| {
         let line = output
@@ -152,7 +213,9 @@ async fn inspect(rig: &Rig) -> Result<Inspected, String> {
             .ok_or_else(|| format!("inspect.sh did not print {name}: {output:?}"))
     };
     Ok(Inspected {
-        kept: value("kept")?,
+        synced: value("synced")?,
+        unsynced: value("unsynced")?,
+        new_boot_id: value("id")? == "new",
         stopped_cleanly: value("stopped")? == "cleanly",
         new_boot: value("boot")? == "new",
     })

@@ -1,4 +1,10 @@
 #!/usr/bin/env bash
-# Checks whether a port accepts a connection within two seconds.
+# Says what happens to a new connection within two seconds: reach.sh ADDRESS PORT
 # shellcheck disable=SC2016 # expanded by the inner shell
-if timeout 2 bash -c 'exec 3<> "/dev/tcp/$0/$1"' "$1" "$2" 2> /dev/null; then echo reached; else echo not reached; fi
+if error=$(LC_ALL=C timeout 2 bash -c 'exec 3<> "/dev/tcp/$0/$1"' "$1" "$2" 2>&1); then
+  echo 'is accepted'
+elif [[ $error == *refused* ]]; then
+  echo 'is refused'
+else
+  echo 'gets no answer'
+fi

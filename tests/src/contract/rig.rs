@@ -204,11 +204,13 @@ impl Rig {
 
     /// Whether the witness can connect to the subject on the private network.
     pub(super) async fn is_reachable(&self) -> Result<bool, String> {
+        Ok(self.new_connection().await? == "is accepted")
+    }
+
+    /// What happens to a new connection from the witness to the subject.
+    pub(super) async fn new_connection(&self) -> Result<String, String> {
         let address = self.topology.machines[self.subject()].ip.to_string();
-        let output = self
-            .script(self.witness(), REACH, &[&address, "22"])
-            .await?;
-        Ok(output == "reached")
+        self.script(self.witness(), REACH, &[&address, "22"]).await
     }
 
     /// Waits until the witness can reach the subject, or until it cannot. Returns how long that

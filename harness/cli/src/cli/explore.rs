@@ -189,6 +189,6 @@ impl Search {
                 .await
                 .map_err(|error| error.to_string())?,
         };
-        Ok(problems.iter().next().map(|it| it.message().to_owned()))
+        Ok(problems.first_error())
     }
 }

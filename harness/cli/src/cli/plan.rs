@@ -46,14 +46,19 @@ pub(crate) async fn run(args: Args) -> Exit {
     let Some(mut scenario) = load(&args.scenario, &options) else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    let provider = args
-        .provider
-        .as_deref()
-        .map(providers::by_name)
-        .transpose()?;
-    match plan::unsupported(&scenario, provider.as_deref(), &CancellationToken::new()).await {
-        Ok(problems) if problems.is_empty() => {}
-        Ok(problems) => return Err(problems.into()),
+    let machines = providers::by_name(args.provider.as_deref().unwrap_or("docker"))?;
+    let is_chosen = args.provider.is_some() || scenario.topology.attachment().is_some();
+    match plan::unsupported(
+        &scenario,
+        Some(machines.as_ref()),
+        &CancellationToken::new(),
+    )
+    .await
+    {
+        Ok(problems) if !problems.has_errors() => super::print_problems(&problems),
+        Ok(problems) if is_chosen => return Err(problems.into()),
+        // The run may use another provider.
+        Ok(_) => {}
         Err(error) if scenario.topology.attachment().is_some() => {
             let _ = writeln!(
                 output::stderr(),
@@ -63,7 +68,6 @@ pub(crate) async fn run(args: Args) -> Exit {
         Err(error) => return Err(error.to_string().into()),
     }
     // Show the addresses that a run would use now.
-    let machines = providers::by_name(args.provider.as_deref().unwrap_or("docker"))?;
     drop(network::reserve(&Host::here(), machines.as_ref(), &mut scenario.topology).await);
     super::print(&Outline::of(&scenario), args.json)
 }

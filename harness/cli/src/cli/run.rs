@@ -387,7 +387,7 @@ async fn obstacle(file: &Path, options: &LoadOptions) -> Result<Option<String>, 
         let unsupported = plan::unsupported(scenario, None, &CancellationToken::new()).await;
         problems = unsupported.map_err(|error| error.to_string())?;
     }
-    Ok(problems.iter().next().map(|it| it.message().to_owned()))
+    Ok(problems.first_error())
 }
 
 /// Moves scenarios that can share a cluster next to each other.

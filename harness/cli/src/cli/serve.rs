@@ -1,4 +1,4 @@
-//! `quorate serve`: lets the machines that a run has kept pull images.
+//! `quorate serve`: lets the machines that a run has kept pull images and get volumes.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -10,13 +10,14 @@ use crate::process::Signals;
 use crate::record::Recorder;
 use crate::run::images;
 use crate::run::store::{Folder, Owner};
+use crate::run::volumes::Volumes;
 
 /// How often to check whether the machines were removed.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Let the machines that a run has kept pull images
+/// Let the machines that a run has kept pull images and get volumes
 ///
-/// Machines get all images from Quorate, so they can pull only while a run or this command is in
+/// Machines get all images and volumes from Quorate, so only while a run or this command is in
 /// progress. It ends with Ctrl-C, or when the machines are removed.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -41,6 +42,8 @@ pub(crate) async fn run(args: Args) -> Exit {
     let recorder = Recorder::unwritten();
     let mut events = recorder.follow();
     let registry = images::serve_kept(&folder, &recorder)?;
+    let volumes = Volumes::of_kept(&folder);
+    let mut provided = Box::pin(volumes.provide());
     let run = folder.run();
     print_text(&format!(
         "the machines of run {run} can pull images until you press Ctrl-C\n"
@@ -48,6 +51,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     while !matches!(folder.owner(), Ok(Owner::Nothing) | Err(_)) {
         tokio::select! {
             () = signals.next() => break,
+            never = &mut provided => match never {},
             () = tokio::time::sleep(INTERVAL) => {}
             Some(event) = events.recv() => if let What::Notice { message } = event.what {
                 print_text(&format!("{message}\n"))?;

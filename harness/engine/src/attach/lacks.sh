@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 # Prints what a machine lacks of what faults need, one line each, and changes nothing: lacks.sh MANIFESTS NEED...
-# A NEED is a program, `etcd-disk` for a file system that holds only etcd's data, `restart` for a machine that can restart itself, or
-# `memory-limit` for a machine that cannot use up the memory of a host.
+# A NEED is a program, `etcd-disk` for a file system that holds only etcd's data, `restart` for a machine that can restart itself,
+# `own-kernel` for one that is not a container, or `memory-limit` for a machine that cannot use up the memory of a host.
 set -uo pipefail
 manifests=$1
 shift
+# Only the first process namespace has this number.
+is_container() { [ "$(readlink /proc/self/ns/pid)" != 'pid:[4026531836]' ]; }
 for need in "$@"; do
   case $need in
     etcd-disk)
@@ -16,11 +18,12 @@ for need in "$@"; do
       capabilities=0x$(sed -n 's/^CapEff:[[:space:]]*//p' /proc/1/status)
       [ $((capabilities >> 22 & 1)) = 1 ] || echo "$need it cannot restart itself: add \`power\` to it in the cluster file"
       ;;
+    own-kernel) if is_container; then echo "$need it is a container"; fi ;;
     memory-limit)
-      # The same check as in eat-memory.sh. Only the first process namespace has this number.
+      # The same check as in eat-memory.sh.
       limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2> /dev/null)
       total=$(awk '$1 == "MemTotal:" { printf "%.0f", $2 * 1024 }' /proc/meminfo)
-      if [ "$(readlink /proc/self/ns/pid)" != 'pid:[4026531836]' ] && { [ "${limit:-max}" = max ] || [ "$limit" -ge "$total" ]; }; then
+      if is_container && { [ "${limit:-max}" = max ] || [ "$limit" -ge "$total" ]; }; then
         echo "$need it is a container without a memory limit"
       fi
       ;;

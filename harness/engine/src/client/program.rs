@@ -61,11 +61,10 @@ struct Running {
 
 impl Running {
     fn start(command: Command) -> io::Result<Self> {
-        let (ours, theirs) = UnixStream::pair()?;
-        let theirs = theirs.into_std()?;
-        theirs.set_nonblocking(false)?;
-        let command = command.talk_over(theirs.into()).deadline(Duration::MAX);
-        let command = command.kill_leftovers();
+        let (command, ours) = command
+            .deadline(Duration::MAX)
+            .kill_leftovers()
+            .connected()?;
         Ok(Self {
             lines: BufReader::new(ours),
             ended: AbortOnDropHandle::new(tokio::spawn(command.output())),

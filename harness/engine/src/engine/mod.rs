@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 
-use crate::check::{self, Check, Doubt, Invariant, Judgement, Obstacle, TOLERANCE};
+use crate::check::{self, Check, Doubt, Judgement, Obstacle, TOLERANCE};
 use crate::event::{Marked, Phase, What};
 use crate::fault::{self, Ended, Fault, Peers, Verb};
 use crate::history::History;
@@ -116,7 +116,6 @@ pub(crate) fn record_plan(scenario: &Scenario, recorder: &Recorder) {
         recorder.record(What::InvariantPlanned {
             invariant: always.to_string(),
             line: always.line,
-            durability: matches!(always.invariant, Invariant::WritesNoneLost(_)),
         });
         let of = Marked::Invariant(always.to_string());
         record_known_failure(of, always.known_failure.as_deref(), recorder);

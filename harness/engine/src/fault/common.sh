@@ -39,3 +39,17 @@ etcd_option() {
   done
   fail "$1/etcd.yaml does not exist"
 }
+
+# Prints the folders of the volumes that Quorate has created for these pods, and fails if one of them has none: volumes_of UID...
+volumes_of() {
+  local pod mounted folder found
+  for pod; do
+    found=no
+    for mounted in "/var/lib/kubelet/pods/$pod/volumes/kubernetes.io~local-volume"/*; do
+      folder=$(readlink "/disks/${mounted##*/}") || continue
+      found=yes
+      echo "$folder"
+    done
+    [ "$found" = yes ] || fail "one of the pods has no volume of the storage class \`standard\`"
+  done | sort --unique
+}

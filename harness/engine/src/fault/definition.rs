@@ -130,7 +130,7 @@ impl FaultSpec {
 /// 4 if it refuses to inject it, and with 5 if its last line explains another error.
 pub(super) struct Script {
     pub(super) text: &'static str,
-    /// The arguments that inject the fault.
+    /// The arguments that inject the fault. If it acts on pods, their ids follow.
     pub(super) inject: Vec<String>,
     /// The arguments that revert it.
     pub(super) undo: Vec<String>,

@@ -1,12 +1,9 @@
 #!/usr/bin/env bash
-# Fills the file system that holds etcd's data, except for LEAVE bytes, or frees it again, and prints the proof:
-# fill-disk.sh MANIFESTS fill LEAVE | free
+# Fills the volumes of some pods, or else etcd's disk, except for LEAVE bytes, or frees them again, and prints the proof:
+# fill-disk.sh MANIFESTS fill LEAVE [POD_UID...] | free
 verb=$2 leave=${3:-0}
-[ "$verb" = free ] || looking
-state=/run/quorate/fill-disk # after a reboot, only the manifest says where the data is
-if [ "$verb" = free ] && [ -e "$state" ]; then data=$(cat "$state"); else data=$(etcd_option "$1" data-dir); fi
-fill=$data/quorate-fill
-free() { df --output=avail --block-size=1 "$data" | tail -n 1 | tr -d ' '; }
+state=/run/quorate/fill-disk # after a reboot, only the manifest says where etcd's data is
+free() { df --output=avail --block-size=1 "$1" | tail -n 1 | tr -d ' '; }
 # Whether etcd has been running for a minute. If it started later, the full disk may be about to stop it.
 runs() { [ "$(ps -o etimes= -p "$(static_pod_pid etcd)" 2> /dev/null || echo 0)" -ge 60 ]; }
 
@@ -18,22 +15,15 @@ asks_itself() {
   [ -n "$server" ] && [ -n "$(ip -o address show to "$server" 2> /dev/null)" ]
 }
 
-case $verb in
-fill)
-  # Otherwise, this would fill the host's disk.
-  mountpoint -q "$data" || refuse "refusing to fill the disk: $data is not a separate file system"
-  if [ -e "$fill" ]; then refuse "$fill already exists"; fi
+fill() {
+  local data=$1 fill=$1/quorate-fill size before now told said
   size=$(df --output=size --block-size=1M "$data" | tail -n 1 | tr -d ' ')
-  before=$(free)
-  if [ "$before" -le "$leave" ]; then refuse "only $before bytes are free, so there is nothing to fill"; fi
-  changing
-  mkdir -p "$(dirname "$state")"
-  echo "$data" > "$state"
+  before=$(free "$data")
   fallocate --length "$((before - leave))" "$fill" 2> /dev/null || true
   # Fill what is left block by block.
   if [ "$leave" = 0 ]; then dd if=/dev/zero of="$fill" bs=4k oflag=append conv=notrunc status=none 2> /dev/null || true; fi
   sync --file-system "$data"
-  now=$(free)
+  now=$(free "$data")
   if [ "$now" -gt "$((leave + 1048576))" ]; then fail "$now bytes are still free instead of $leave"; fi
   told="free space on the $size MiB file system went from $before to $now bytes"
   if [ "$leave" = 0 ]; then
@@ -47,17 +37,38 @@ fill)
     told="$told; writes fail with: ${said##*: }"
   fi
   echo "$told"
+}
+
+case $verb in
+fill)
+  looking
+  if [ $# -gt 3 ]; then folders=$(volumes_of "${@:4}"); else folders=$(etcd_option "$1" data-dir); fi
+  while read -r data; do
+    # Otherwise, this could fill the host's disk.
+    mountpoint -q "$data" || refuse "refusing to fill the disk: $data is not a separate file system"
+    [ ! -e "$data/quorate-fill" ] || refuse "$data/quorate-fill already exists"
+    [ "$(free "$data")" -gt "$leave" ] || refuse "only $(free "$data") bytes are free, so there is nothing to fill"
+  done <<< "$folders"
+  changing
+  mkdir -p "$(dirname "$state")"
+  echo "$folders" > "$state"
+  while read -r data; do fill "$data"; done <<< "$folders"
   ;;
 free)
-  if [ ! -e "$fill" ]; then
-    gone "$fill does not exist"
-  fi
-  ran=yes
-  runs || ran=no
-  rm "$fill"
+  if [ -e "$state" ]; then folders=$(cat "$state"); else folders=$(etcd_option "$1" data-dir); fi
+  ran=yes missing='' told=''
+  [[ $folders == /var/lib/quorate/volumes/* ]] || runs || ran=no
+  while read -r data; do
+    if [ ! -e "$data/quorate-fill" ]; then
+      missing=$data/quorate-fill
+      continue
+    fi
+    rm "$data/quorate-fill"
+    sync "$data"
+    told="${told:+$told; }$(free "$data") bytes are free again"
+  done <<< "$folders"
   rm -f "$state"
-  sync --file-system "$data"
-  told="$(free) bytes are free again"
+  [ -z "$missing" ] || gone "$missing does not exist"
   if [ "$ran" = no ] && systemctl is-active --quiet kubelet; then
     told="$told; etcd was not running or had just started"
     # kubelet waits up to five minutes before it restarts a container that keeps failing. Restarting kubelet resets this delay, but

@@ -4,18 +4,20 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use kube::ResourceExt;
 use tokio_util::sync::CancellationToken;
 
 use super::active::Active;
 use super::definition::Done;
 use super::error::{FaultError, Result};
-use super::network;
 use super::registry::VerbExt;
 use super::rules::describe;
 use super::tools::{FaultTools, LIMIT, OtherFaults};
+use super::{network, pod};
 use crate::access::Access;
 use crate::event::What;
 use crate::machine::Fleet;
+use crate::machine::power::Together;
 use crate::model::{Layout, MachineName, Verb};
 use crate::record::Recorder;
 use crate::syntax::duration::format_duration;
@@ -84,17 +86,28 @@ impl FaultContext<'_> {
         }
         // Every machine finishes, even if another one refuses. Otherwise nobody would know whether
         // it was changed.
-        let results =
-            futures::future::join_all(on.iter().map(|machine| self.inject_into(machine, verb)))
-                .await;
+        let each = on
+            .iter()
+            .zip(vec![Together::default(); on.len()])
+            .map(|(machine, together)| self.inject_into(machine, verb, together));
+        let results = futures::future::join_all(each).await;
         results.into_iter().collect()
     }
 
-    async fn inject_into(&self, machine: &MachineName, verb: &Verb) -> Result<()> {
+    async fn inject_into(
+        &self,
+        machine: &MachineName,
+        verb: &Verb,
+        together: Together,
+    ) -> Result<()> {
         // Before anything changes on the machine: what fails or is killed halfway may have
         // happened.
         self.active.begin(machine, verb)?;
-        let result = self.act(machine, verb, false).await;
+        let tools = FaultTools {
+            together: Cell::new(together),
+            ..self.tools()
+        };
+        let result = self.act(tools, machine, verb, false).await;
         if let Err(FaultError::Refused(_)) = result {
             // Otherwise the revert would change a machine that was not changed.
             self.active.give_up(machine, verb);
@@ -140,7 +153,7 @@ impl FaultContext<'_> {
     /// run.
     async fn restore_one(&self, machine: &MachineName, fault: &Verb) -> Result<()> {
         self.active.begin(machine, &Verb::Restore)?;
-        let (done, gone) = or_problem(self.act(machine, fault, true).await)?;
+        let (done, gone) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
         self.record(machine, &Verb::Restore, vec![fault.clone()], done);
@@ -151,10 +164,15 @@ impl FaultContext<'_> {
     }
 
     /// Injects a fault into a machine, or reverts it as a part of `restore`.
-    async fn act(&self, machine: &MachineName, verb: &Verb, restores: bool) -> Result<Done> {
+    async fn act(
+        &self,
+        tools: FaultTools<'_>,
+        machine: &MachineName,
+        verb: &Verb,
+        restores: bool,
+    ) -> Result<Done> {
         let spec = verb.spec();
         let name = verb.as_str();
-        let tools = self.tools();
         let Some(prepare) = spec.script else {
             let function = if restores { spec.restore } else { spec.inject };
             let function = function.ok_or_else(|| {
@@ -162,7 +180,15 @@ impl FaultContext<'_> {
             })?;
             return function(&tools, machine, verb).await;
         };
-        let script = prepare(&tools, machine);
+        let mut script = prepare(&tools, machine);
+        if !restores && spec.pods.is_some() {
+            let pods = pod::find(&tools, machine, spec.pods)
+                .await
+                .map_err(FaultError::refused)?;
+            script
+                .inject
+                .extend(pods.iter().filter_map(ResourceExt::uid));
+        }
         if !restores && spec.changes.is_some_and(|changes| changes.ends_itself) {
             self.take_lease(machine, verb, &script)
                 .await
@@ -193,6 +219,7 @@ impl FaultContext<'_> {
             active: self.active,
             layout: self.layout,
             answering: Cell::default(),
+            together: Cell::default(),
         }
     }
 

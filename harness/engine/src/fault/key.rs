@@ -10,6 +10,7 @@ use crate::syntax::source::Place;
 use crate::syntax::table::{Field, Fields, Table};
 use crate::syntax::target::{self, Scope};
 use crate::syntax::yaml::{MapEntry, Node, Value};
+use crate::syntax::{selector, text};
 
 /// The step of a fault: its key, and how the value of that key is read.
 pub(crate) struct Key {
@@ -154,6 +155,13 @@ impl<'a> Given<'a> {
     /// The place of a parameter, or else of all parameters.
     fn place(&self, name: &'static str) -> &'a Place {
         &self.fields.get(name).unwrap_or(self.node).place
+    }
+
+    /// Reads the parameter `pods`.
+    pub(super) fn pods(&self, problems: &mut Problems) -> Option<Selector> {
+        self.fields.read("pods", problems, |node, problems| {
+            selector::parse(text(node, problems)?, &node.place, problems)
+        })
     }
 
     /// Reports a problem with a parameter unless its value is good.

@@ -3,7 +3,8 @@
 name=$1
 
 # Match the command line, because the kernel truncates process names to 15 characters.
-mapfile -t pids < <(pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)" | grep -vx "$$" || true)
+own=$BASHPID
+mapfile -t pids < <(pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)" | grep -vx -e "$$" -e "$own" || true)
 [ "${#pids[@]}" -gt 0 ] || fail "no $name process is running here"
 kill -KILL "${pids[@]}"
 for _ in $(seq 100); do

@@ -16,7 +16,7 @@ use super::tools::FaultTools;
 use crate::model::{MachineName, Selector, Service, Verb};
 use crate::probe::locate;
 use crate::syntax::duration::format_duration;
-use crate::syntax::{Field, Problems, selector, target, text, text_schema};
+use crate::syntax::{Field, Problems, target, text_schema};
 use crate::written;
 
 const FIELDS: &[Field] = &[
@@ -72,10 +72,7 @@ fn schema(key: &Key) -> Json {
 }
 
 fn decode(key: &Key, given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
-    let pods = given.fields.read("pods", problems, |node, problems| {
-        selector::parse(text(node, problems)?, &node.place, problems)
-    });
-    Some(Verb::other(key.name(), json!(pods?)))
+    Some(Verb::other(key.name(), json!(given.pods(problems)?)))
 }
 
 fn spec(key: &Key, verb: &Verb) -> Option<FaultSpec> {
@@ -89,7 +86,7 @@ fn spec(key: &Key, verb: &Verb) -> Option<FaultSpec> {
 }
 
 /// The running pods of a step on one machine. There is at least one.
-async fn find(
+pub(super) async fn find(
     tools: &FaultTools<'_>,
     machine: &MachineName,
     selector: Option<Selector>,

@@ -162,7 +162,7 @@ async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> R
     {
         tools.fleet.record_state(machine, observed.clone());
     }
-    switched?;
+    let cut = switched?;
     let MachineState { state, proof, .. } = observed?;
     // Every boot has its own time in the proof, so a reboot that changed nothing did not happen.
     if state != to || proof == before.proof {
@@ -170,31 +170,36 @@ async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> R
             "`{name}` had no effect on {machine}: {proof}"
         )));
     }
+    let proof = cut
+        .into_iter()
+        .chain([proof])
+        .collect::<Vec<_>>()
+        .join("; ");
     Ok(Done { begun, proof })
 }
 
+/// Returns the proof of a power cut, if there is more than the new state of the machine.
 async fn tell_provider(
     tools: &FaultTools<'_>,
     machine: &MachineName,
     verb: &Verb,
-) -> Result<(), MachineError> {
+) -> Result<Option<String>, MachineError> {
     let fleet = tools.fleet;
     let cancel = tools.cancel;
+    let mut proof = None;
     match verb {
-        Verb::Start => fleet.start(machine, cancel).await,
-        Verb::Reboot => {
-            fleet.halt(machine, cancel).await?;
-            fleet.start(machine, cancel).await
+        Verb::Kill | Verb::Crash => {
+            proof = fleet.kill(machine, tools.together.take(), cancel).await?
         }
-        Verb::Crash => {
-            fleet.kill(machine, cancel).await?;
-            fleet.start(machine, cancel).await
-        }
-        Verb::Pause => fleet.pause(machine, cancel).await,
-        Verb::Resume => fleet.resume(machine, cancel).await,
-        Verb::Stop => fleet.halt(machine, cancel).await,
-        _ => fleet.kill(machine, cancel).await,
+        Verb::Stop | Verb::Reboot => fleet.halt(machine, cancel).await?,
+        Verb::Pause => fleet.pause(machine, cancel).await?,
+        Verb::Resume => fleet.resume(machine, cancel).await?,
+        _ => {}
     }
+    if matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash) {
+        fleet.start(machine, cancel).await?;
+    }
+    Ok(proof)
 }
 
 /// The state of a machine that a killed run may have told to shut down. It may still be doing so.
@@ -253,6 +258,7 @@ async fn restart_from_inside(
         Verb::Crash => &["reboot", "--force", "--force", "--no-sync"],
         _ => &["systemctl", "reboot"],
     };
+    tools.together.take().ready().await;
     let begun = Timestamp::now();
     let restart = tools
         .fleet

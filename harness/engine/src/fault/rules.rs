@@ -61,7 +61,7 @@ pub(crate) fn conflict(active: &Verb, next: &Verb) -> bool {
         // The member's manifest is set aside, so no other fault can do that.
         (FillEtcd, KillService { .. }) => false,
         // No member runs there, or one that starts again has no limit.
-        (FillEtcd | Wipe | SlowDisk { .. }, _) => uses(Service::Etcd),
+        (FillEtcd | Wipe | SlowDisk { pods: None, .. }, _) => uses(Service::Etcd),
         _ => false,
     }
 }

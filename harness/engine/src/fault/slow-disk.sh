@@ -1,62 +1,96 @@
 #!/usr/bin/env bash
-# Limits how fast etcd can write to its disk, and prints the proof: slow-disk.sh MANIFESTS add BYTES_PER_SECOND | remove
-# The limit is set on the control group of etcd's container. If kubelet starts a new container, the limit is gone.
+# Limits how fast some pods can write to their volumes, or else etcd to its disk, and prints the proof:
+# slow-disk.sh MANIFESTS add BYTES_PER_SECOND [POD_UID...] | remove
+# The limit is set on the control groups of the containers. If kubelet starts a new container, the limit is gone.
 verb=$2
 state=/run/quorate/slow-disk
 
 limit() { grep -h "^$device " "$1" 2> /dev/null || true; }
-# measure RATE: writes as much as RATE allows in two seconds, in etcd's control group, and prints the actual bytes per second.
+# measure RATE: writes as much as RATE allows in two seconds, in the control group, and prints the actual bytes per second.
 measure() {
-  local count=$((2 * $1 / 65536)) from to
+  local count=$((2 * $1 / 65536)) room from to
+  # A volume may be small.
+  room=$(($(df --output=avail --block-size=64K "$data" | tail -n 1) / 2))
+  if [ "$count" -gt "$room" ]; then count=$room; fi
   if [ "$count" -lt 2 ]; then count=2; fi
   from=$(date +%s%N)
-  GROUP=$group bash -c 'echo $$ > "$GROUP/cgroup.procs" && exec dd if=/dev/zero of="$0" bs=64k count="$1" oflag=dsync status=none' \
+  GROUP=${path%/*} bash -c 'echo $$ > "$GROUP/cgroup.procs" && exec dd if=/dev/zero of="$0" bs=64k count="$1" oflag=dsync status=none' \
     "$data/quorate-probe" "$count"
   to=$(date +%s%N)
   rm "$data/quorate-probe"
   echo $((count * 65536 * 1000 / ((to - from) / 1000000 + 1)))
 }
 
+# Prints the device of a folder, the file with the limits of a process, and the folder: target FOLDER PID
+target() {
+  local device path
+  # Limits apply to whole disks, not to partitions.
+  device=$(findmnt --noheadings --first-only --output MAJ:MIN --target "$1" | tr -d ' ')
+  if [ -e "/sys/dev/block/$device/partition" ]; then device=$(cat "/sys/dev/block/$device/../dev"); fi
+  # The process may have ended.
+  path=$(awk -F : '$2 == "blkio" { v1 = "/blkio" $3 "/blkio.throttle.write_bps_device" } $1 == 0 { v2 = $3 "/io.max" }
+    END { print "/sys/fs/cgroup" (v1 ? v1 : v2) }' "/proc/$2/cgroup" 2> /dev/null) || return 0
+  echo "$device $path $1"
+}
+
+targets_of_etcd() { # MANIFESTS
+  data=$(etcd_option "$1" data-dir)
+  pid=$(static_pod_pid etcd)
+  [ -n "$pid" ] || fail "the static pod etcd is not running here"
+  target "$data" "$pid"
+}
+
+targets_of_pods() { # UID...
+  for pod; do
+    folders=$(volumes_of "$pod")
+    pids=$(quorate_processes "$pod" '' | cut -d ' ' -f 2)
+    [ -n "$pids" ] || fail "one of the pods has no running container"
+    for data in $folders; do
+      for pid in $pids; do target "$data" "$pid"; done
+    done
+  done | sort --unique
+}
+
+shopt -s inherit_errexit
 case $verb in
 add)
   looking
   rate=$3
-  data=$(etcd_option "$1" data-dir)
-  pid=$(static_pod_pid etcd)
-  [ -n "$pid" ] || refuse "the static pod etcd is not running here"
-  # Limits apply to whole disks, not to partitions.
-  device=$(findmnt --noheadings --output MAJ:MIN --target "$data" | tr -d ' ')
-  if [ -e "/sys/dev/block/$device/partition" ]; then device=$(cat "/sys/dev/block/$device/../dev"); fi
-  group=$(awk -F : '$2 == "blkio" { print "/sys/fs/cgroup/blkio" $3 }' "/proc/$pid/cgroup") file=blkio.throttle.write_bps_device
-  if [ -z "$group" ]; then group=$(awk -F : '$1 == 0 { print "/sys/fs/cgroup" $3 }' "/proc/$pid/cgroup") file=io.max; fi
-  if [ -n "$(limit "$group/$file")" ]; then refuse "etcd's disk already has a limit: $(limit "$group/$file")"; fi
-  before=$(measure "$rate")
+  if [ $# -gt 3 ]; then targets=$(targets_of_pods "${@:4}"); else targets=$(targets_of_etcd "$1"); fi
+  while read -r device path data; do
+    [ -e "$path" ] || refuse "the control groups of this machine cannot limit disk writes"
+    [ -z "$(limit "$path")" ] || refuse "the disk of $data already has a limit: $(limit "$path")"
+    before=$(measure "$rate")
+  done <<< "$targets"
   changing
   mkdir -p "$(dirname "$state")"
-  echo "$device $group/$file" > "$state"
-  case $file in
-  io.max) echo "$device wbps=$rate" > "$group/$file" ;;
-  *) echo "$device $rate" > "$group/$file" ;;
-  esac
-  now=$(measure "$rate")
-  if [ "$now" -gt "$((rate * 3 / 2))" ]; then
-    fail "etcd can still write $now bytes per second"
-  fi
-  echo "writes to etcd's disk $device slowed down from $before to $now bytes per second"
+  echo "$targets" > "$state"
+  while read -r device path data; do
+    case $path in
+    */io.max) echo "$device wbps=$rate" > "$path" ;;
+    *) echo "$device $rate" > "$path" ;;
+    esac
+    now=$(measure "$rate")
+    [ "$now" -le "$((rate * 3 / 2))" ] || fail "$data still takes $now bytes per second"
+    echo "writes to $data on disk $device slowed down from $before to $now bytes per second"
+  done <<< "$targets"
   ;;
 remove)
-  [ -e "$state" ] || gone "the machine was rebooted, or etcd's disk never had a limit"
-  read -r device path < "$state"
-  held=$(limit "$path")
+  [ -e "$state" ] || gone "the machine was rebooted, or the disk never had a limit"
+  lasted=yes
+  while read -r device path data; do
+    if [ -z "$(limit "$path")" ]; then
+      lasted=no
+      continue
+    fi
+    case $path in
+    */io.max) echo "$device wbps=max" > "$path" ;;
+    *) echo "$device 0" > "$path" ;;
+    esac
+    [ -z "$(limit "$path")" ] || fail "the limit is still active: $(limit "$path")"
+    echo "removed the limit from the disk of $data"
+  done < "$state"
   rm "$state"
-  case $path in
-  */io.max) [ ! -e "$path" ] || echo "$device wbps=max" > "$path" ;;
-  *) [ ! -e "$path" ] || echo "$device 0" > "$path" ;;
-  esac
-  if [ -z "$held" ]; then
-    gone "etcd's container was replaced, or its limit was removed"
-  fi
-  [ -z "$(limit "$path")" ] || fail "the limit is still active: $(limit "$path")"
-  echo "removed the limit from etcd's disk $device"
+  [ "$lasted" = yes ] || gone "a container was replaced, or its limit was removed"
   ;;
 esac

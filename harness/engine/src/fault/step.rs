@@ -21,10 +21,11 @@ pub struct Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.verb.spec().pods {
+        let spec = self.verb.spec();
+        match spec.pods {
             // Their nodes go without saying.
             Some(pods) if self.on == nodes_of(pods.clone()) => {
-                write!(f, "{} {pods}", self.verb.as_str())
+                write!(f, "{} {pods}{}", spec.name, spec.details)
             }
             _ => f.write_str(&describe(&self.verb, &self.on)),
         }

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::error::{FaultError, Result};
 use crate::access::Access;
 use crate::machine::Fleet;
+use crate::machine::power::Together;
 use crate::model::{Layout, MachineName, Verb};
 use crate::process::ProcessError;
 
@@ -21,6 +22,9 @@ const SCRIPT: Duration = Duration::from_secs(LIMIT.as_secs() - 30);
 
 /// Functions for all scripts.
 pub(super) const COMMON: &str = include_str!("common.sh");
+
+/// What happens before and after each script.
+const AROUND: &str = include_str!("around.sh");
 
 /// The exit code of a script that has reverted a fault, or had nothing to revert, because the fault
 /// was gone.
@@ -47,6 +51,8 @@ pub(crate) struct FaultTools<'a> {
     pub(super) layout: &'static Layout,
     /// The client whose last request to the API was answered.
     pub(super) answering: Cell<Option<kube::Client>>,
+    /// Waits for the other machines of the step.
+    pub(super) together: Cell<Together>,
 }
 
 /// What one fault needs to know about the others that are active. It is a trait so that the modules
@@ -76,8 +82,7 @@ impl FaultTools<'_> {
     ) -> Result<String> {
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         let label = [&[name], args.as_slice()].concat().join(" ");
-        // A script goes on after its connection has ended, so the next one waits for it.
-        let script = format!("exec 9< /run && flock 9\n{COMMON}{script}");
+        let script = format!("{AROUND}(\n{COMMON}{script}\n)");
         let ssh = self
             .fleet
             .ssh(machine)

@@ -1,4 +1,4 @@
-//! Finds the steps that the machines do not support.
+//! Finds the steps that the machines do not support, or make kinder than they are in reality.
 
 use tokio_util::sync::CancellationToken;
 
@@ -16,13 +16,15 @@ use crate::problem::{Error, Problem};
 use crate::scenario::{Problems, Scenario, Step};
 
 const SSH: u16 = 22;
+/// The need in `attach/lacks.sh` that containers lack.
+const OWN_KERNEL: &str = "own-kernel";
 
 type Result<T> = std::result::Result<T, Error>;
 
 /// A step with a fault, and what it needs.
 struct Use<'a> {
     step: &'a Step,
-    verb: &'a str,
+    verb: &'a Verb,
     /// The machines that it may act on.
     machines: Vec<MachineName>,
     /// What they must have if somebody else built them.
@@ -31,7 +33,7 @@ struct Use<'a> {
 
 /// The steps that the machines do not support, with the reason and a fix. `provider` creates the
 /// machines, unless somebody else built the cluster. In that case, this logs in to the machines,
-/// but changes nothing.
+/// but changes nothing. Steps that work, but are kinder than in reality, get a warning.
 pub async fn unsupported(
     scenario: &Scenario,
     provider: Option<&dyn Provider>,
@@ -55,6 +57,7 @@ pub async fn unsupported(
         let mut needed = spec.programs.to_vec();
         let balancer = spec.acts_on.filter(|service| service.is_balancer());
         needed.extend(balancer.map(Service::as_str));
+        needed.extend(kindness_of_containers(verb).map(|_| OWN_KERNEL));
         let (who, lacks) = match (&attached, provider, spec.requires) {
             (_, _, None) | (None, None, _) => ("", None),
             (None, Some(provider), Some(capability)) => {
@@ -65,6 +68,13 @@ pub async fn unsupported(
                 needed.push("etcd-disk");
                 ("", None)
             }
+            (Some(_), _, Some(Capability::Volumes)) => (
+                "this cluster",
+                Some(Problem::new(
+                    "a volume may be shared, or move to another node while it has the fault",
+                    "run this scenario on a cluster that Quorate builds",
+                )),
+            ),
             (Some(attached), _, Some(capability)) => {
                 // Without power from outside, a machine restarts itself.
                 if capability == Capability::Restart
@@ -101,15 +111,40 @@ pub async fn unsupported(
         }
         uses.push(Use {
             step,
-            verb: verb.as_str(),
+            verb,
             machines,
             needed,
         });
     }
-    if attached.is_some() && problems.is_empty() {
-        missing(scenario, &uses, cancel).await
-    } else {
-        Ok(problems)
+    if !problems.is_empty() {
+        return Ok(problems);
+    }
+    if attached.is_some() {
+        return missing(scenario, &uses, cancel).await;
+    }
+    if let Some(provider) = provider
+        && let Some(cut) = uses
+            .iter()
+            .find(|it| matches!(it.verb, Verb::Kill | Verb::Crash))
+        && let Some(Problem { what, fix }) = provider.lacks(Capability::PowerLoss).await
+    {
+        let warning = format!(
+            "`{}` keeps data that was never synced: {what}",
+            cut.verb.as_str()
+        );
+        problems.warning(&cut.step.place, warning).fix(fix);
+    }
+    Ok(problems)
+}
+
+/// How a fault is kinder than in reality if somebody else built the machine as a container.
+fn kindness_of_containers(verb: &Verb) -> Option<&'static str> {
+    match verb {
+        Verb::Kill | Verb::Crash => {
+            Some("closes their connections, and keeps data that was never synced")
+        }
+        Verb::Pause => Some("lets them go on accepting connections"),
+        _ => None,
     }
 }
 
@@ -151,14 +186,25 @@ async fn missing(
         needed,
     } in uses
     {
-        let mut each = machines
+        let name = verb.as_str();
+        let (kernels, others): (Vec<_>, Vec<_>) = lacks
+            .machines
             .iter()
-            .flat_map(|on| needed.iter().map(|need| (on.clone(), (*need).to_owned())));
-        if let Some((on, reason)) = each.find_map(|need| lacks.machines.get_key_value(&need)) {
-            let problem = format!("this cluster cannot `{verb}`: on {}, {reason}", on.0);
+            .filter(|((on, need), _)| machines.contains(on) && needed.contains(&need.as_str()))
+            .partition(|((_, need), _)| need == OWN_KERNEL);
+        if let Some(((on, _), reason)) = others.first() {
+            let problem = format!("this cluster cannot `{name}`: on {on}, {reason}");
             problems
                 .error(&step.place, problem)
                 .fix("change the machine, or remove the step");
+        } else if let Some(kindness) = kindness_of_containers(verb).filter(|_| !kernels.is_empty())
+        {
+            let warning = format!(
+                "these machines are containers that Quorate did not build, so `{name}` {kindness}"
+            );
+            problems
+                .warning(&step.place, warning)
+                .fix("use virtual machines, or let Quorate build the cluster");
         }
     }
     for (step, (kind, name)) in workloads {

@@ -9,7 +9,6 @@ use std::time::Duration;
 use futures::FutureExt;
 use quorate_connector::{Connector, RequestError, Stream};
 use tokio::io::{AsyncReadExt, copy, duplex, split};
-use tokio::net::UnixStream;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
 use crate::event::Silence;
@@ -115,14 +114,9 @@ fn silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, Stri
 
 /// Starts `relay.sh`, and returns its connection. The program ends when the connection is dropped.
 async fn relay(command: Command) -> io::Result<Box<dyn Stream>> {
-    let (socket, theirs) = UnixStream::pair()?;
-    let theirs = theirs.into_std()?;
-    theirs.set_nonblocking(false)?;
+    let (command, socket) = command.connected()?;
     let (mut connection, other_end) = duplex(BUFFER);
-    let program = command
-        .talk_over(theirs.into())
-        .deadline(Duration::MAX)
-        .output();
+    let program = command.deadline(Duration::MAX).output();
     tokio::spawn(async move {
         let (mut from_program, mut to_program) = split(socket);
         let (mut from_client, mut to_client) = split(other_end);

@@ -11,7 +11,7 @@ use crate::artifact::NodeImage;
 use crate::balancer::Balancer;
 use crate::engine::failure::{Result, broken, end, stopped};
 use crate::event::Phase;
-use crate::machine::{Built, vagrant};
+use crate::machine::{Built, disk, vagrant};
 use crate::model::Recipe;
 use crate::provision::{Provisioner, Secrets};
 
@@ -81,21 +81,20 @@ async fn start(testbed: &Testbed) -> Result<()> {
     )
 }
 
-/// Writes all files of new virtual machines to their disks. Containers lose no files: the host
-/// keeps them.
+/// Writes all files of machines that Quorate has built to their disks.
 ///
 /// Linux keeps new files in memory for half a minute, so after an early power cut, the
 /// configuration and the state of pods would be empty. A cluster in use is older than that.
 pub(super) async fn flush(testbed: &Testbed) -> Result<()> {
     let Testbed { fleet, cancel, .. } = testbed;
-    if !fleet.is_built() || fleet.in_containers() {
+    if !fleet.is_built() {
         return Ok(());
     }
     let span = testbed
         .recorder
         .span(Phase::BringUp, "write all files to the disks");
     let each = fleet.machines().map(async |machine| {
-        let sync = fleet.ssh(&machine.name).map_err(broken)?.command(["sync"]);
+        let sync = disk::flush(&fleet.ssh(&machine.name).map_err(broken)?);
         sync.run_async(cancel)
             .await
             .map_err(|error| stopped(&error, cancel))

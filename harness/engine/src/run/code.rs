@@ -14,12 +14,13 @@ use tokio_util::sync::CancellationToken;
 use super::testbed::Testbed;
 use crate::engine::failure::{Result, broken, end, stopped, within};
 use crate::engine::{Engine, Server, TestRequest};
-use crate::event::Phase;
+use crate::event::{Phase, What};
 use crate::fault::Fault;
 use crate::model::{Target, Topology};
 use crate::plan;
 use crate::problem::Problem;
-use crate::scenario::{Action, RustTest, Scenario, Step};
+use crate::record::Recorder;
+use crate::scenario::{Action, Problems, RustTest, Scenario, Step};
 
 /// The label of the namespaces of tests, and the beginning of their names.
 const LABEL: &str = "quorate-test";
@@ -158,11 +159,20 @@ async fn supports(testbed: &Testbed, has_dns: bool, step: &Step) -> Result<()> {
     let provider = fleet.as_built().ok().map(|built| built.provider.as_ref());
     let problems = plan::unsupported(&alone, provider, cancel).await;
     let problems = problems.map_err(|error| stopped(&error, cancel))?;
-    if problems.is_empty() {
-        Ok(())
-    } else {
-        Err(broken(problems.brief()))
+    refuse_or_note(&problems, &testbed.recorder)
+}
+
+/// Fails if the machines do not support a step. If they only make it kinder, that becomes a note
+/// under the verdict.
+pub(super) fn refuse_or_note(problems: &Problems, recorder: &Recorder) -> Result<()> {
+    if problems.has_errors() {
+        return Err(broken(problems.brief()));
     }
+    for warning in problems.iter() {
+        let message = warning.message().to_owned();
+        recorder.record(What::Caveat { message });
+    }
+    Ok(())
 }
 
 /// The machines that a target may select. A choice never has a machine with a fault, to which

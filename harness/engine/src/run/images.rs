@@ -30,7 +30,7 @@ pub(super) fn serve(images: &Images, testbed: &Testbed, folder: &Folder) -> Regi
     )
 }
 
-/// The cluster is not at fault if Quorate has not given it an image that it asked for.
+/// The cluster is not at fault if Quorate has not given it an image or a volume that it asked for.
 pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
     match (ended, problem) {
         (

@@ -28,6 +28,7 @@ mod stages;
 pub mod store;
 mod testbed;
 mod trust;
+pub mod volumes;
 mod watchdog;
 mod workload;
 mod world;

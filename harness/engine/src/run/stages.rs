@@ -10,6 +10,7 @@ use super::render::Workloads;
 use super::session::Session;
 use super::store::Folder;
 use super::testbed::Testbed;
+use super::volumes::Volumes;
 use super::workload::{self, Inventory, names, observer_pods, versions};
 use super::world::{RealWorld, wind_down};
 use super::{
@@ -102,6 +103,11 @@ impl Session {
         self.rehearse(&recipe.kubernetes, &image).await?;
         self.render(Some(&image.software.kubernetes.programs))
             .await?;
+        if provider.form(false) == artifact::Form::Image
+            && let Some(warning) = self.workloads.danger_to_host()
+        {
+            self.recorder.notice(warning);
+        }
         let names = self.workloads.images(|name| image.contains(name));
         let names = names.map_err(broken)?.into_iter();
         let names: Vec<_> = names.map(|it| (it.value, Some(it.place))).collect();
@@ -227,11 +233,7 @@ impl Session {
             .await
             .ok_or(Failure::Interrupted)?
             .map_err(broken)?;
-        if problems.is_empty() {
-            Ok(())
-        } else {
-            Err(broken(problems.brief()))
-        }
+        code::refuse_or_note(&problems, &self.recorder)
     }
 
     async fn node_image(
@@ -334,9 +336,15 @@ impl Session {
         };
         let registry = images::serve(&self.images, &testbed, folder);
         let applications = OnceCell::new();
-        let ended = Box::pin(on_cluster(&testbed, &self.link, &applications, get)).await;
+        let masters = topology.masters().map(|it| it.ip).collect();
+        let volumes = Volumes::new(folder, &testbed.access, masters);
+        let needs_volumes = testbed.fleet.is_built() && scenario.may_claim_volumes();
+        let ended = tokio::select! {
+            ended = Box::pin(on_cluster(&testbed, &self.link, &applications, get)) => ended,
+            never = Box::pin(volumes.provide()), if needs_volumes => match never {},
+        };
         let applications = applications.into_inner().unwrap_or_default();
-        let ended = images::blame(ended, registry.problem());
+        let ended = images::blame(ended, registry.problem().or(volumes.problem()));
         // The troubles of a cluster that is replaced now would not explain the verdict of the run.
         let is_rejected = folder.run() != own.run() && !testbed.proven.get();
         let reverted = if is_rejected {
@@ -424,9 +432,9 @@ async fn on_cluster(
         let set_up = Box::pin(set_up(testbed, observers.balancer()));
         let inventory = testbed.monitor.follow(set_up).await?;
         world.inventory.get_or_init(|| inventory);
-        build::flush(testbed).await?;
         let start = clients::start(testbed, observers.balancer(), applications);
         testbed.monitor.follow(start).await?;
+        testbed.monitor.follow(build::flush(testbed)).await?;
         let steps = async {
             match link.take().zip(testbed.scenario.test.clone()) {
                 Some((link, test)) => {

@@ -1,9 +1,10 @@
 //! Detects changes that no step of the scenario caused, for example when another user of the host
 //! stops a container. If a machine changes, the run stops. If an etcd member stops, that is only
-//! reported.
+//! reported. The run also stops if the host has no space left for the disks of the machines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -13,11 +14,16 @@ use crate::engine::failure::{Failure, Result};
 use crate::event::{Etcd, Silence, What};
 use crate::machine::power::State;
 use crate::model::MachineName;
+use crate::problem::Problem;
 
 /// The time between two checks. It only delays the end of a run, not its verdict.
 const INTERVAL: Duration = Duration::from_secs(10);
 /// How long a fault may still affect its machine. kubelet restarts an etcd member within a minute.
 const AFTERMATH: Duration = Duration::from_secs(60);
+/// The time between two looks at the free space of the host.
+const SPACE_INTERVAL: Duration = Duration::from_millis(200);
+/// With fewer free bytes than this, the disk of the host may have been full between two looks.
+const RESERVE: u64 = 256 << 20;
 /// When each machine was last checked, and the proof of its state.
 type LastChecked<'a> = BTreeMap<&'a MachineName, (Instant, String)>;
 
@@ -36,6 +42,7 @@ pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<(
     let ended = tokio::select! {
         ended = work => ended,
         change = watched => return Err(Failure::Broken(change)),
+        full = full_host(testbed) => return Err(Failure::Broken(full)),
         never = report_stopped_members(testbed) => match never {},
         never = faults.renew_leases() => match never {},
     };
@@ -49,6 +56,37 @@ pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<(
         }
         Err(_) => ended,
     }
+}
+
+/// Waits until the host runs out of space. Machines then get I/O errors although their own disks
+/// are not full.
+async fn full_host(testbed: &Testbed) -> String {
+    if let Ok(built) = testbed.fleet.as_built()
+        && let Some(folder) = built.provider.storage().await
+    {
+        loop {
+            if let Some(problem) = lack_of_space(&folder, RESERVE) {
+                return problem.into();
+            }
+            tokio::time::sleep(SPACE_INTERVAL).await;
+        }
+    }
+    std::future::pending().await
+}
+
+fn lack_of_space(folder: &Path, reserve: u64) -> Option<Problem> {
+    let disk = rustix::fs::statvfs(folder).ok()?;
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    (free < reserve).then(|| {
+        Problem::new(
+            format!(
+                "the disk of this host is full: {} has only {} MiB left for the machines",
+                folder.display(),
+                free >> 20
+            ),
+            "free some space, for example with `quorate clean --unused-for 7d`",
+        )
+    })
 }
 
 /// Checks all machines. Returns a change since the last check that no step caused, if there is one.
@@ -151,4 +189,16 @@ async fn report_stopped_members(testbed: &Testbed) -> Infallible {
         }
     }
     std::future::pending().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_host_lacks_space_if_less_than_the_reserve_is_free() {
+        let folder = std::env::temp_dir();
+        assert_eq!(lack_of_space(&folder, 1), None);
+        assert!(lack_of_space(&folder, u64::MAX).is_some());
+    }
 }

@@ -152,8 +152,23 @@ fn add_containers(node: &Node, manifest: &mut Manifest) {
             let image = container.get("image");
             images.extend(image.and_then(|it| Some(it.place.with(it.scalar()?.to_owned()))));
             manifest.requests.extend(requests(container));
+            if is_privileged(container) {
+                let name = text_at(container, &["name"]).unwrap_or_default();
+                manifest
+                    .privileged
+                    .push(container.place.with(name.to_owned()));
+            }
         }
     }
+}
+
+/// Whether a container can change the kernel of its node.
+fn is_privileged(container: &Node) -> bool {
+    let added = node_at(container, &["securityContext", "capabilities", "add"]);
+    let added = added.and_then(Node::items).unwrap_or_default();
+    let mut added = added.iter().filter_map(Node::scalar);
+    text_at(container, &["securityContext", "privileged"]) == Some("true")
+        || added.any(|it| ["ALL", "BPF", "SYS_ADMIN"].contains(&it.trim_start_matches("CAP_")))
 }
 
 /// What a container requests. A limit without a request counts as one.

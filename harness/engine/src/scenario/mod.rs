@@ -255,6 +255,12 @@ impl Scenario {
             |fault: &Fault| fault.verb.spec().requires == Some(Capability::SeparateDisk);
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
+
+    /// Whether anything in a run can claim a volume.
+    pub(crate) fn may_claim_volumes(&self) -> bool {
+        let mut parts = self.workloads().flat_map(|workload| &workload.parts);
+        self.has_procedure() || parts.any(|part| !part.is_shipped())
+    }
 }
 
 /// One step of a scenario.

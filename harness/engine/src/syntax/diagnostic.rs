@@ -188,6 +188,13 @@ impl Problems {
         self.kept.iter()
     }
 
+    /// The message of the first error.
+    pub fn first_error(&self) -> Option<String> {
+        self.iter()
+            .find(|it| it.is_error)
+            .map(|it| it.message().to_owned())
+    }
+
     /// Adds the problems of another file.
     pub fn extend(&mut self, other: Self) {
         self.kept.extend(other.kept);

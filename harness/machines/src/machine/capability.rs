@@ -19,6 +19,10 @@ pub enum Capability {
     NetworkDelay,
     /// A separate file system for etcd's data.
     SeparateDisk,
+    /// Disks for the volumes of pods.
+    Volumes,
+    /// Losing unsynced data in a power cut.
+    PowerLoss,
     /// Limiting the rate of disk writes.
     DiskRate,
 }

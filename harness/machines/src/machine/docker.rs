@@ -3,9 +3,11 @@
 mod cable;
 pub(super) mod findings;
 mod kernel;
+mod power_cut;
 mod sysctl;
 
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -15,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::capability::Capability;
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Link, MachineState, Power, State, Switch};
+use super::power::{Link, MachineState, Power, State, Switch, Together};
 use super::provider::{Objects, Provider};
 use super::site::Site;
 use super::vagrant::Vagrant;
@@ -160,6 +162,37 @@ impl Provider for Docker {
         Ok(format!(
             "Host {name}\n  HostName {address}\n  User vagrant\n  IdentityFile \"{key}\"\n  IdentitiesOnly yes\n"
         ))
+    }
+
+    async fn cut_power(
+        &self,
+        id: &str,
+        network: Ipv4Net,
+        together: Together,
+    ) -> Result<Option<String>, MachineError> {
+        power_cut::cut(id, network, together).await.map(Some)
+    }
+
+    /// The kernel would go on accepting connections and data for a paused container.
+    async fn set_silent(
+        &self,
+        id: &str,
+        network: Ipv4Net,
+        silent: bool,
+    ) -> Result<(), MachineError> {
+        Interface::find(id, network)
+            .await?
+            .set_forwarding(!silent)
+            .await
+    }
+
+    async fn storage(&self) -> Option<PathBuf> {
+        let info = docker(["info", "--format", "{{.DockerRootDir}}"]);
+        let root = PathBuf::from(info.output().await.ok()?.stdout.trim());
+        // Only root may look inside.
+        [root.join("volumes"), root]
+            .into_iter()
+            .find(|it| it.exists())
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {

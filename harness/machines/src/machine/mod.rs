@@ -9,6 +9,7 @@ pub mod attached;
 pub mod capability;
 pub mod clock;
 mod commands;
+pub mod disk;
 mod docker;
 pub mod doctor;
 pub mod finding;
@@ -48,7 +49,7 @@ use attached::Attached;
 use capability::Capability;
 use clock::Clock;
 use finding::Finding;
-use power::{Link, MachineState, Power, State, Switch};
+use power::{Link, MachineState, Power, State, Switch, Together};
 use provider::Provider;
 use site::Site;
 use ssh::{HostKeys, Ssh, UNKNOWN_HOST_KEY};
@@ -470,18 +471,26 @@ impl Fleet {
         })
     }
 
-    /// Cuts the power to a machine.
+    /// Cuts the power to a machine. Returns the proof, if there is more than its new state.
     pub async fn kill(
         &self,
         name: &MachineName,
+        together: Together,
         cancel: &CancellationToken,
-    ) -> Result<(), MachineError> {
+    ) -> Result<Option<String>, MachineError> {
         let (power, id) = self.switch(name)?;
-        interruptible(cancel, power.switch(&id, Switch::Off))
+        let cut = async {
+            if let Control::Built(Built { provider, site, .. }) = &self.control {
+                return provider.cut_power(&id, site.network, together).await;
+            }
+            together.ready().await;
+            power.switch(&id, Switch::Off).await.map(|()| None)
+        };
+        let proof = interruptible(cancel, cut)
             .await
             .map_err(cannot(format!("kill {name}")))?;
         self.disconnect(name).await;
-        Ok(())
+        Ok(proof)
     }
 
     /// Freezes a machine.
@@ -491,9 +500,22 @@ impl Fleet {
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
         let (power, id) = self.switch(name)?;
-        interruptible(cancel, power.switch(&id, Switch::Pause))
-            .await
-            .map_err(cannot(format!("pause {name}")))
+        self.set_silent(&id, true).await?;
+        let paused = interruptible(cancel, power.switch(&id, Switch::Pause)).await;
+        if paused.is_err() {
+            // If this fails too, the machine is paused after all, and `resume` does it.
+            let _ = self.set_silent(&id, false).await;
+        }
+        paused.map_err(cannot(format!("pause {name}")))
+    }
+
+    async fn set_silent(&self, id: &str, silent: bool) -> Result<(), MachineError> {
+        match &self.control {
+            Control::Built(Built { provider, site, .. }) => {
+                provider.set_silent(id, site.network, silent).await
+            }
+            Control::Attached(_) => Ok(()),
+        }
     }
 
     /// Lets a paused machine continue. Corrects the clock of a virtual machine, which may have
@@ -507,6 +529,7 @@ impl Fleet {
         interruptible(cancel, power.switch(&id, Switch::Resume))
             .await
             .map_err(cannot(format!("resume {name}")))?;
+        self.set_silent(&id, false).await?;
         if self.can([name], Capability::OwnClock).await {
             let ssh = self.connect_to(name, LOGIN, cancel).await?;
             // The connection may not have survived the pause.

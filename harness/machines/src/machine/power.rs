@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
+use tokio_util::task::task_tracker::{TaskTracker, TaskTrackerToken};
 
 use super::MachineError;
 use super::capability::Capability;
@@ -31,6 +32,27 @@ pub trait Power: std::fmt::Debug + Send + Sync {
 
     /// Reads whether the cable of a machine's private network is plugged in.
     async fn link(&self, id: &str, network: Ipv4Net) -> Result<Link, MachineError>;
+}
+
+/// Lets machines lose their power at the same moment. Each machine gets a clone.
+#[derive(Debug, Clone)]
+pub struct Together(TaskTrackerToken);
+
+impl Default for Together {
+    fn default() -> Self {
+        let all = TaskTracker::new();
+        all.close();
+        Self(all.token())
+    }
+}
+
+impl Together {
+    /// Waits until all other clones are ready too, or were dropped.
+    pub async fn ready(self) {
+        let all = self.0.task_tracker().clone();
+        drop(self);
+        all.wait().await;
+    }
 }
 
 /// What can be done to the power of a machine.
@@ -78,4 +100,22 @@ pub struct Link {
     pub up: bool,
     /// The provider's own words.
     pub proof: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_machine_waits_until_the_others_are_ready_or_have_given_up() {
+        let first = Together::default();
+        let (second, third) = (first.clone(), first.clone());
+        let mut first = Box::pin(first.ready());
+        drop(second);
+        assert_eq!((&mut first).now_or_never(), None);
+        assert_eq!(third.ready().now_or_never(), Some(()));
+        assert_eq!(first.now_or_never(), Some(()));
+    }
 }

@@ -1,5 +1,7 @@
 //! The interface of providers, which create and remove machines.
 
+use std::path::PathBuf;
+
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use tokio_util::sync::CancellationToken;
@@ -7,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::MachineError;
 use super::finding::Finding;
 use super::host::Host;
-use super::power::Power;
+use super::power::{Power, Switch, Together};
 use super::site::Site;
 use super::vagrant::Vagrant;
 use crate::artifact::Form;
@@ -59,6 +61,36 @@ pub trait Provider: Power {
         site: &Site,
         machine: &Machine,
     ) -> Result<String, MachineError>;
+
+    /// Cuts the power to a machine that it has created: no more packets reach `network`, and unsynced
+    /// data is lost. Returns the proof, if that takes more than switching the machine off.
+    async fn cut_power(
+        &self,
+        id: &str,
+        _network: Ipv4Net,
+        together: Together,
+    ) -> Result<Option<String>, MachineError> {
+        together.ready().await;
+        self.switch(id, Switch::Off).await?;
+        Ok(None)
+    }
+
+    /// Keeps a machine that it has created from answering on `network` while it is paused, or lets
+    /// it answer again. A paused virtual machine is silent anyway.
+    async fn set_silent(
+        &self,
+        _id: &str,
+        _network: Ipv4Net,
+        _silent: bool,
+    ) -> Result<(), MachineError> {
+        Ok(())
+    }
+
+    /// The folder of this host with the disks of its machines, if they get I/O errors when it is
+    /// full. Hypervisors pause their machines instead.
+    async fn storage(&self) -> Option<PathBuf> {
+        None
+    }
 
     /// Lists what exists with this prefix.
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError>;

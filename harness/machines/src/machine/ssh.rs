@@ -47,7 +47,7 @@ pub struct Ssh {
 impl Ssh {
     /// The connection to a machine whose OpenSSH configuration is in `folder`. The path of
     /// `sockets` must be short: the path of a socket has at most 108 bytes.
-    pub(crate) fn new(machine: &str, folder: &Path, sockets: &Path) -> Self {
+    pub fn new(machine: &str, folder: &Path, sockets: &Path) -> Self {
         let config = folder.join(format!("{machine}.conf"));
         Self {
             machine: machine.to_owned(),

@@ -1,16 +1,12 @@
-//! Gives etcd's data its own file system if the scenario fills it. Otherwise the scenario would
-//! fill the host's disk.
-//!
-//! The file system is in a file on the machine's disk, and is mounted again when the machine boots:
-//! see docs/decisions/0011.
+//! Gives etcd's data a disk of its own if the scenario fills it: see docs/decisions/0011.
 
 use std::time::Duration;
 
 use futures::future::try_join_all;
 
 use super::context::{Provisioner, Result};
-use crate::model::ETCD_DISK;
-use crate::model::Machine;
+use crate::machine::disk::Disk;
+use crate::model::{ETCD_DISK, Machine};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -28,23 +24,8 @@ pub(super) async fn create(provisioner: &Provisioner) -> Result {
 
 async fn create_on(provisioner: &Provisioner, machine: &Machine) -> Result {
     let work = |_| async {
-        let unit = include_str!("etcd-disk.service");
-        let script = include_str!("etcd-disk-mount.sh");
-        provisioner
-            .upload(
-                machine,
-                "/etc/systemd/system/quorate-etcd-disk.service",
-                "644",
-                unit,
-            )
-            .await?;
-        provisioner
-            .upload(machine, "/usr/local/sbin/quorate-etcd-disk", "755", script)
-            .await?;
-        let size = ETCD_DISK.to_string();
-        provisioner
-            .script(machine, "etcd-disk", include_str!("etcd-disk.sh"), &[&size])
-            .await
+        let add = Disk::of_etcd().add(&provisioner.fleet.ssh(&machine.name)?, ETCD_DISK);
+        provisioner.logged(machine, "etcd-disk", add).await
     };
     provisioner
         .step("create the etcd disk", Some(machine), DEADLINE, work)

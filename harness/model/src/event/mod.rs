@@ -511,9 +511,6 @@ pub enum What {
         invariant: String,
         /// Its line in the scenario file, from 1.
         line: u32,
-        /// Whether it says that no write is lost.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        durability: bool,
     },
     /// The scenario says that a step or an invariant fails because of an open bug.
     KnownFailure {
@@ -804,6 +801,11 @@ pub enum What {
     },
     /// Something the user should know that does not change the verdict.
     Notice {
+        /// The text for the user.
+        message: String,
+    },
+    /// The run tests something kinder than the scenario asks for. Reports say so under the verdict.
+    Caveat {
         /// The text for the user.
         message: String,
     },

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::named::named;
-use super::{MachineName, Role, Service, Target};
+use super::{MachineName, Role, Selector, Service, Target};
 
 /// What a step does to a machine: it injects a fault or reverts one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,10 +65,18 @@ pub enum Verb {
         /// Percentage of packets to drop.
         loss: Option<u32>,
     },
-    /// Fills the file system that holds etcd's data, and leaves this many bytes free.
-    FillDisk { leave: u64 },
-    /// Limits how many bytes per second etcd can write to its disk.
-    SlowDisk { rate: u64 },
+    /// Fills the volumes of some pods, or else etcd's disk, and leaves this many bytes free.
+    FillDisk {
+        leave: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pods: Option<Selector>,
+    },
+    /// Limits how many bytes per second some pods can write to their volumes, or else etcd to its disk.
+    SlowDisk {
+        rate: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pods: Option<Selector>,
+    },
     /// Uses up the machine's memory until only this many bytes are available.
     EatMemory { leave: u64 },
     /// Uses up the quota of etcd's database, so that etcd raises an alarm and rejects writes.

@@ -107,6 +107,8 @@ pub struct Manifest {
     pub images: Vec<Placed<String>>,
     /// The images of containers with `imagePullPolicy: Never`.
     pub unpulled_images: Vec<Placed<String>>,
+    /// The containers that can change the kernel of their node.
+    pub privileged: Vec<Placed<String>>,
     /// What each of their containers requests.
     pub requests: Vec<Placed<Request>>,
     /// The volumes that they need, and those that they bring.

@@ -118,7 +118,9 @@ fn class(what: &What) -> &'static str {
         What::Fault { verb, .. } if verb.reverts() => "revert",
         What::Fault { .. } => "fault",
         What::Violation { .. } | What::Unexplained { .. } | What::Crash(_) => "failed",
-        What::Choice { .. } | What::Notice { .. } | What::Stall { .. } => "note",
+        What::Choice { .. } | What::Notice { .. } | What::Caveat { .. } | What::Stall { .. } => {
+            "note"
+        }
         _ => "",
     }
 }
@@ -250,7 +252,7 @@ impl Describer {
                 time(to - from)
             ),
             What::Violation { invariant, .. } => format!("violated: {invariant}"),
-            What::Notice { message } => format!("note: {message}"),
+            What::Notice { message } | What::Caveat { message } => format!("note: {message}"),
             What::Unexplained { message, .. } => format!("unexplained: {message}"),
             What::Crash(crash) => crash.to_string(),
             What::Warning {

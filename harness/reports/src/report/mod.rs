@@ -7,7 +7,6 @@ mod applications;
 mod cause;
 mod clients;
 mod describe;
-mod durability;
 mod failure;
 pub mod html;
 mod invariants;

@@ -8,7 +8,7 @@ use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
 use super::words::time;
-use super::{durability, known_failure, pressure};
+use super::{known_failure, pressure};
 use crate::event::{
     CHECK_INVARIANTS, Event, InvariantOutcome, InvariantResult, Phase, Verdict, What, rounded,
 };
@@ -36,7 +36,7 @@ impl Summary {
         summary.numbers = numbers(end, &summary.spans, &summary.faults, &history);
         summary.caveats.extend(caveats(&summary));
         summary.caveats.extend(unchecked_health(&summary, &history));
-        summary.caveats.extend(durability::note(events, &summary));
+        summary.caveats.extend(recorded_caveats(events));
         summary.failure = Failure::of(events, &summary);
         summary.caveats.extend(pressure::note(events, &summary));
         summary.known_failure = known_failure::of(events, &summary);
@@ -304,6 +304,15 @@ fn caveats(summary: &Summary) -> Vec<String> {
         .collect()
 }
 
+/// The caveats that the run has recorded, each once.
+fn recorded_caveats(events: &[Event]) -> std::collections::BTreeSet<String> {
+    let messages = events.iter().filter_map(|event| match &event.what {
+        What::Caveat { message } => Some(message.clone()),
+        _ => None,
+    });
+    messages.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -412,7 +421,6 @@ mod tests {
                 What::InvariantPlanned {
                     invariant: invariant.to_owned(),
                     line,
-                    durability: false,
                 },
             );
         }

@@ -52,19 +52,6 @@ fn a_wait_for_more_requests_is_reported_once_after_a_second() {
 }
 
 #[test]
-fn only_none_lost_claims_that_writes_are_durable() {
-    let log = log(
-        "always: [{ writes: { none-lost: true } }, { nodes: ready }]\nsteps: [{ hold: 1s }]",
-        &[],
-    );
-    let claims = log.iter().filter_map(|event| match event.what {
-        What::InvariantPlanned { durability, .. } => Some(durability),
-        _ => None,
-    });
-    assert_eq!(claims.collect::<Vec<_>>(), [true, false]);
-}
-
-#[test]
 fn a_stall_is_recorded_if_it_lasts_more_than_a_second() {
     for (end, expected) in [(2.6, 0), (3.6, 1)] {
         let log = log("steps: [{ hold: 5s }]", &[(2.0..end, Stall)]);

@@ -100,6 +100,11 @@ impl Workloads {
         preflight::images(&parts, is_on_machines)
     }
 
+    /// A warning for machines that share the kernel of the host, if pods can change it.
+    pub(super) fn danger_to_host(&self) -> Option<String> {
+        preflight::danger_to_host(self.parts())
+    }
+
     /// What the workloads add to the settings of a run.
     pub(super) fn settings(&self) -> impl Iterator<Item = (String, String)> {
         let describe = |parts: &[Rendered]| match parts {

@@ -186,6 +186,18 @@ pub(super) fn refuse_undefined_kinds(parts: &[&Rendered]) -> Result<(), Problem>
     Ok(())
 }
 
+/// A warning about the first container that can change the kernel.
+pub(super) fn danger_to_host<'a>(parts: impl IntoIterator<Item = &'a Rendered>) -> Option<String> {
+    parts.into_iter().find_map(|Rendered { part, manifest, .. }| {
+        let Placed { value, place } = manifest.privileged.first()?;
+        Some(format!(
+            "{}: the container `{value}` is privileged, and these machines share the kernel of this host. \
+             Quorate restores sysctls afterwards, but nothing else, such as BPF programs. Virtual machines are safer",
+            part.locate(place)
+        ))
+    })
+}
+
 /// The images to download, each with the first place that names it. Fails if a pod could not get
 /// its image.
 pub(super) fn images(
@@ -244,6 +256,24 @@ mod tests {
             },
             manifest,
             identity: String::new(),
+        }
+    }
+
+    #[test]
+    fn only_containers_that_can_change_the_kernel_get_a_warning() {
+        for (context, is_dangerous) in [
+            ("privileged: true", true),
+            ("capabilities: { add: [CHOWN, SYS_ADMIN] }", true),
+            (
+                "privileged: false, capabilities: { add: [NET_ADMIN], drop: [ALL] }",
+                false,
+            ),
+        ] {
+            let pod = part(&format!(
+                "{{ apiVersion: v1, kind: Pod, metadata: {{ name: a }}, \
+                    spec: {{ initContainers: [{{ name: b, securityContext: {{ {context} }} }}] }} }}"
+            ));
+            assert_eq!(danger_to_host([&pod]).is_some(), is_dangerous, "{context}");
         }
     }
 

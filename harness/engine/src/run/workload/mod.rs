@@ -32,15 +32,13 @@ use ready::Pods;
 const PAUSE: Duration = Duration::from_millis(500);
 /// How long a part waits for all nodes. Afterwards, the gate names a node that is not ready.
 const NODES: Duration = Duration::from_secs(40);
-/// The time limit for a small change, such as adding volumes.
+/// The time limit for a small change, such as adding the storage class.
 const SHORT: Duration = Duration::from_secs(90);
 
 /// Installs the workload of the topology on a new cluster.
 pub(super) async fn install_shared(testbed: &Testbed, recipe: &Recipe) -> Result<()> {
     let installer = Installer::new(testbed).await?;
-    if storage::is_needed(&testbed.scenario) {
-        storage::provide(&installer).await?;
-    }
+    storage::provide(&installer).await?;
     let has_own_plugin = recipe.kubernetes.network_plugin.is_workload();
     for (index, rendered) in testbed.workloads.shared.iter().enumerate() {
         // No node is ready without a network plugin, and the default workload runs on all anyway.
@@ -58,14 +56,11 @@ pub(super) async fn install_shared(testbed: &Testbed, recipe: &Recipe) -> Result
     observer_pods::create(testbed, &installer.client).await
 }
 
-/// Fails if an earlier run has changed the workload. Replaces the volumes that it has used.
+/// Fails if an earlier run has changed the workload. That run may have needed no storage class.
 pub(super) async fn prepare_reuse(testbed: &Testbed) -> Result<()> {
     let installer = Installer::new(testbed).await?;
     versions::compare(testbed, &installer.client).await?;
-    if storage::is_needed(&testbed.scenario) {
-        storage::provide(&installer).await?;
-    }
-    Ok(())
+    storage::provide(&installer).await
 }
 
 /// Installs the workload of the scenario on a healthy cluster, and returns what the gate must find

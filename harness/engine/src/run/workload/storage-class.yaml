@@ -4,5 +4,5 @@ metadata:
   name: standard
   annotations:
     storageclass.kubernetes.io/is-default-class: "true"
-provisioner: kubernetes.io/no-provisioner
+provisioner: quorate/disk
 volumeBindingMode: WaitForFirstConsumer

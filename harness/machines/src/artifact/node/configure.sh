@@ -33,7 +33,7 @@ mask() {
 
 services() {
   systemctl disable --quiet haproxy keepalived nginx etcd containerd kubelet nftables rsync 2> /dev/null || true
-  systemctl enable --quiet ssh
+  systemctl enable --quiet ssh quorate-disks
   systemctl set-default --quiet multi-user.target
   # logind is disabled, so logins must not wait for it.
   sed -i 's/^[^#].*pam_systemd\.so/#&/' /etc/pam.d/common-session

@@ -56,6 +56,7 @@ mapfile -t wanted < packages.txt
 packages "${wanted[@]}"
 systemctl disable --quiet haproxy keepalived nginx etcd containerd nftables rsync 2> /dev/null || true
 cp -a --no-preserve=ownership files/. /
+systemctl enable --quiet quorate-disks
 systemctl daemon-reload
 systemctl restart systemd-modules-load systemd-sysctl
 images

@@ -53,6 +53,11 @@ const TREE_FILES: &[(&str, &str)] = &[
     ),
     ("kubelet.service", include_str!("files/kubelet.service")),
     ("node-init", include_str!("files/node-init")),
+    ("quorate-disk", include_str!("files/quorate-disk")),
+    (
+        "quorate-disks.service",
+        include_str!("files/quorate-disks.service"),
+    ),
     ("ssh-hostkey.conf", include_str!("files/ssh-hostkey.conf")),
     ("sshd.conf", include_str!("files/sshd.conf")),
     ("system.conf", include_str!("files/system.conf")),

@@ -11,6 +11,10 @@ use super::docker;
 use crate::machine::{MachineError, power::Link};
 use crate::process::Command;
 
+// The states of a bridge's port, see ip-link(8).
+const PORT_DISABLED: &str = "0";
+const PORT_FORWARDING: &str = "3";
+
 /// An interface as `ip -json` prints it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -49,6 +53,26 @@ impl Interface {
         let state = if up { "up" } else { "down" };
         Command::as_root("ip")
             .args(["link", "set", "dev", &self.ifname, state])
+            .output()
+            .await?;
+        Ok(())
+    }
+
+    /// Lets the host's bridge forward or drop the machine's packets. Unlike a pulled cable, this is
+    /// not visible on the machine.
+    pub(super) async fn set_forwarding(&self, forwards: bool) -> Result<(), MachineError> {
+        // The bridge forwards again by itself when a link comes up.
+        if self.operstate != "UP" {
+            return Ok(());
+        }
+        let state = if forwards {
+            PORT_FORWARDING
+        } else {
+            PORT_DISABLED
+        };
+        Command::as_root("ip")
+            .args(["link", "set", "dev", &self.ifname])
+            .args(["type", "bridge_slave", "state", state])
             .output()
             .await?;
         Ok(())

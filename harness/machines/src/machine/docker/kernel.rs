@@ -30,10 +30,14 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem
                 "load the kernel module sch_tbf, or use virtual machines",
             )
         }
-        Capability::SeparateDisk if !host.has_file("/dev/loop-control") => (
-            "this kernel has no loop devices, which etcd's separate disk needs".to_owned(),
-            "load the kernel module loop, or use virtual machines",
-        ),
+        Capability::SeparateDisk | Capability::Volumes | Capability::PowerLoss
+            if !host.has_file("/dev/loop-control") =>
+        {
+            (
+                "this kernel has no loop devices, which the disks of containers need".to_owned(),
+                "load the kernel module loop, or use virtual machines",
+            )
+        }
         Capability::DiskRate if !throttles(&host.file("/sys/fs/cgroup")) => (
             "the control groups of this host cannot limit disk writes".to_owned(),
             "boot the host with the cgroup controller `io` (or `blkio`), or use virtual machines",

@@ -1,11 +1,12 @@
-//! Kernel settings of the host that kubelet and Quorate change. They are not namespaced, so a
+//! Kernel settings of the host that kubelet, pods, commands and Quorate change. They are not namespaced, so a
 //! container changes them for the whole host.
 //!
 //! The first run on a host saves them to a file. When the last machine is gone, they are restored.
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::path::PathBuf;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
 
 use tokio_util::sync::CancellationToken;
 
@@ -22,14 +23,22 @@ const INOTIFY: &str = "fs.inotify.max_user_instances";
 /// Enough for 80 machines.
 const ENOUGH: u64 = 1024;
 
-const CHANGED: &[&str] = &[
-    "vm.overcommit_memory",
-    "vm.panic_on_oom",
-    "kernel.panic",
-    "kernel.panic_on_oops",
-    "kernel.keys.root_maxkeys",
-    "kernel.keys.root_maxbytes",
-    INOTIFY,
+/// The groups of settings that containers share with their host. Each has its own `net`.
+const SHARED: [&str; 3] = ["fs", "kernel", "vm"];
+/// The beginnings of names in these groups that the kernel changes by itself, that each container
+/// has for itself, or that are no settings.
+const IGNORED: &[&str] = &[
+    "fs.binfmt_misc",
+    "fs.mqueue",
+    "kernel.domainname",
+    "kernel.hostname",
+    "kernel.hung_task_",
+    "kernel.msg",
+    "kernel.perf_event_max_sample_rate",
+    "kernel.sched_domain",
+    "kernel.sem",
+    "kernel.shm",
+    "kernel.tainted",
 ];
 
 type Settings = BTreeMap<String, String>;
@@ -72,18 +81,39 @@ pub(super) fn save() -> Result<(), MachineError> {
 }
 
 fn try_save() -> std::io::Result<()> {
-    let mut values = saved()?;
-    for name in CHANGED
-        .iter()
-        .filter(|name| !values.contains_key(**name))
-        .collect::<Vec<_>>()
-    {
-        values.extend(value(name).map(|value| ((*name).to_owned(), value)));
-    }
+    let mut values = current(Path::new("/proc/sys"));
+    values.extend(saved()?);
     // The file stays intact if this process is killed.
     let new = path().with_extension("new");
     std::fs::write(&new, serde_json::to_vec(&values)?)?;
     std::fs::rename(new, path())
+}
+
+/// All settings below `root` that a container can change for the whole host.
+fn current(root: &Path) -> Settings {
+    let mut settings = Settings::new();
+    let mut names = SHARED.map(str::to_owned).to_vec();
+    while let Some(name) = names.pop() {
+        if IGNORED.iter().any(|it| name.starts_with(it)) {
+            continue;
+        }
+        let path = root.join(name.replace('.', "/"));
+        if let Ok(entries) = path.read_dir() {
+            names.extend(
+                entries
+                    .flatten()
+                    .map(|it| format!("{name}.{}", it.file_name().display())),
+            );
+        // Files with other modes are counters, triggers or secrets.
+        } else if path
+            .metadata()
+            .is_ok_and(|it| it.permissions().mode() & 0o777 == 0o644)
+            && let Ok(value) = std::fs::read_to_string(path)
+        {
+            settings.insert(name, value.trim().to_owned());
+        }
+    }
+    settings
 }
 
 /// The settings that still have to be restored. None while any run has machines or creates some.
@@ -125,10 +155,10 @@ pub(super) async fn advice() -> Option<String> {
         .filter(|settings| !settings.is_empty())?;
     let arguments: String = settings
         .iter()
-        .map(|(name, value)| format!(" {name}={value}"))
+        .map(|(name, value)| format!(" {name}={}", shlex::try_quote(value).unwrap_or_default()))
         .collect();
     Some(format!(
-        "kubelet changed kernel settings of this host. Restore them: sudo sysctl -w{arguments}"
+        "machines changed kernel settings of this host. Restore them: sudo sysctl -w{arguments}"
     ))
 }
 
@@ -170,4 +200,30 @@ fn value(name: &str) -> Option<String> {
     let text =
         std::fs::read_to_string(PathBuf::from("/proc/sys").join(name.replace('.', "/"))).ok()?;
     Some(text.trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::Permissions;
+
+    use super::*;
+
+    #[test]
+    fn every_shared_setting_is_saved_and_nothing_else() {
+        let root = tempfile::tempdir().unwrap();
+        for (file, mode) in [
+            ("vm/max_map_count", 0o644),
+            ("kernel/keys/root_maxkeys", 0o644),
+            ("fs/file-nr", 0o444),
+            ("kernel/hostname", 0o644),
+            ("net/ipv4/ip_forward", 0o644),
+        ] {
+            let path = root.path().join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(&path, "1\n").unwrap();
+            std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+        }
+        let names: Vec<String> = current(root.path()).into_keys().collect();
+        assert_eq!(names, ["kernel.keys.root_maxkeys", "vm.max_map_count"]);
+    }
 }

@@ -228,7 +228,6 @@ fn a_fault_is_not_the_cause_of_an_outage_that_began_before_it_or_long_after_it()
             What::InvariantPlanned {
                 invariant: invariant.clone(),
                 line: 1,
-                durability: false,
             },
         );
         log.add(

@@ -89,7 +89,8 @@ impl Progress {
             What::Fault { .. }
             | What::Violation { .. }
             | What::Unexplained { .. }
-            | What::Notice { .. } => text.map(|text| bold(&format!("! {text}"))),
+            | What::Notice { .. }
+            | What::Caveat { .. } => text.map(|text| bold(&format!("! {text}"))),
             _ => text
                 .filter(|_| self.verbose)
                 .map(|text| dim(&format!("  {text}"))),

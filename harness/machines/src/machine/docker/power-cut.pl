@@ -1,0 +1,63 @@
+# Does to a container of Quorate's what a power cut does to a computer, so that killing it afterwards saves and sends nothing.
+# Prints `ready`, waits for a line of input, and then prints the proof: power-cut.pl NETWORK
+#
+# This is Perl because a shell cannot call ioctl, and because no program can be started once the disks have stopped.
+use strict;
+use warnings;
+use Fcntl qw(O_RDONLY O_DIRECTORY);
+use List::Util qw(uniq);
+use Socket qw(AF_INET SOCK_DGRAM);
+
+use constant {
+    LOOP_MAJOR                  => 7,
+    LOOP_GET_STATUS64           => 0x4c05,
+    EXT4_IOC_SHUTDOWN           => 0x8004587d,
+    EXT4_GOING_FLAGS_NOLOGFLUSH => 2,
+    SIOCGIFFLAGS                => 0x8913,
+    SIOCSIFFLAGS                => 0x8914,
+    IFF_UP                      => 1,
+};
+
+# Opens the folder of a disk. The shutdown stops whatever file system is behind the descriptor, even the host's. So this proves on the
+# descriptor itself that it belongs to a loop device, and that the device reads this machine's image.
+sub open_disk {
+    my ($link) = @_;
+    my $refusal = 'refusing to stop ' . readlink($link) . ": it is not on this machine's disk $link.img\n";
+    sysopen(my $folder, $link, O_RDONLY | O_DIRECTORY) or die $refusal;
+    my $number = (stat $folder)[0];
+    die $refusal if ($number >> 8 & 0xfff) != LOOP_MAJOR;
+    my ($path) = grep { -b $_ && (stat _)[6] == $number } glob '/dev/loop*';
+    open(my $device, '<', $path // die $refusal) or die $refusal;
+    ioctl($device, LOOP_GET_STATUS64, my $status = "\0" x 232) or die $refusal;
+    die $refusal if join(' ', unpack 'QQ', $status) ne join(' ', (stat "$link.img")[0, 1]);
+    return $folder;
+}
+
+sub stop_disk {
+    my ($link, $folder) = @_;
+    ioctl($folder, EXT4_IOC_SHUTDOWN, my $how = pack 'L', EXT4_GOING_FLAGS_NOLOGFLUSH) or die "cannot stop $link: $!\n";
+    die "$link still accepts writes\n" if utime undef, undef, $folder;
+}
+
+sub take_down {
+    my ($interface) = @_;
+    socket(my $socket, AF_INET, SOCK_DGRAM, 0) or die "cannot open a socket: $!\n";
+    my $request = pack 'a16 S x22', $interface, 0;
+    ioctl($socket, $_, $request) or die "cannot take $interface down: $!\n" for SIOCSIFFLAGS, SIOCGIFFLAGS;
+    die "$interface is still up\n" if unpack('x16 S', $request) & IFF_UP;
+}
+
+-e '/run/boot-id' or die "this is not a machine of Quorate's\n";
+my %disks = map { $_ => open_disk($_) } grep { -l } glob '/disks/*';
+my @folders = sort map { readlink } keys %disks;
+# The other interface only carries Quorate's own logins.
+my @interfaces = uniq map { (split)[1] } `ip -oneline -4 address show to $ARGV[0]`;
+@interfaces or die "this machine has no address in $ARGV[0]\n";
+
+$| = 1;
+print "ready\n";
+defined <STDIN> or exit;
+kill STOP => -1;
+take_down($_) for @interfaces;
+stop_disk($_, $disks{$_}) for keys %disks;
+print join('; ', "network down: @interfaces", @folders ? "disks stopped without a flush: @folders" : ()), "\n";

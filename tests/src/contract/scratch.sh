@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# Covers a disk of the machine with a scratch file system, which stands for one of the host: scratch.sh cover ext4|tmpfs | uncover
+set -euo pipefail
+if [ "$1" = cover ]; then
+  quorate-disk add covered 16M /var/covered 700
+  quorate-disk add scratch 16M /var/scratch 700
+  # Without its link, it is not one of the machine's disks.
+  rm /disks/scratch
+  if [ "$2" = ext4 ]; then mount --bind /var/scratch /var/covered; else mount -t tmpfs tmpfs /var/covered; fi
+else
+  touch /var/covered/still-works
+  umount /var/covered
+  quorate-disk remove scratch /var/scratch
+  quorate-disk remove covered /var/covered
+fi
