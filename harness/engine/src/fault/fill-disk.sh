@@ -22,7 +22,7 @@ fill() {
   fallocate --length "$((before - leave))" "$fill" 2> /dev/null || true
   # Fill what is left block by block.
   if [ "$leave" = 0 ]; then dd if=/dev/zero of="$fill" bs=4k oflag=append conv=notrunc status=none 2> /dev/null || true; fi
-  sync --file-system "$data"
+  sync "$fill"
   now=$(free "$data")
   if [ "$now" -gt "$((leave + 1048576))" ]; then fail "$now bytes are still free instead of $leave"; fi
   told="free space on the $size MiB file system went from $before to $now bytes"

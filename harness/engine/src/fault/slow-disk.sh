@@ -60,8 +60,10 @@ add)
   while read -r device path data; do
     [ -e "$path" ] || refuse "the control groups of this machine cannot limit disk writes"
     [ -z "$(limit "$path")" ] || refuse "the disk of $data already has a limit: $(limit "$path")"
-    before=$(measure "$rate")
   done <<< "$targets"
+  # Measuring takes long at a low rate, so the first target stands for all.
+  read -r device path data <<< "$targets"
+  before=$(measure "$rate")
   changing
   mkdir -p "$(dirname "$state")"
   echo "$targets" > "$state"
@@ -70,10 +72,12 @@ add)
     */io.max) echo "$device wbps=$rate" > "$path" ;;
     *) echo "$device $rate" > "$path" ;;
     esac
-    now=$(measure "$rate")
-    [ "$now" -le "$((rate * 3 / 2))" ] || fail "$data still takes $now bytes per second"
-    echo "writes to $data on disk $device slowed down from $before to $now bytes per second"
+    [ -n "$(limit "$path")" ] || fail "the disk of $data has not taken the limit"
   done <<< "$targets"
+  read -r device path data <<< "$targets"
+  now=$(measure "$rate")
+  [ "$now" -le "$((rate * 3 / 2))" ] || fail "$data still takes $now bytes per second"
+  echo "writes to $data on disk $device slowed down from $before to $now bytes per second"
   ;;
 remove)
   [ -e "$state" ] || gone "the machine was rebooted, or the disk never had a limit"

@@ -122,19 +122,31 @@ pub async fn unsupported(
     if attached.is_some() {
         return missing(scenario, &uses, cancel).await;
     }
-    if let Some(provider) = provider
-        && let Some(cut) = uses
-            .iter()
-            .find(|it| matches!(it.verb, Verb::Kill | Verb::Crash))
-        && let Some(Problem { what, fix }) = provider.lacks(Capability::PowerLoss).await
-    {
-        let warning = format!(
-            "`{}` keeps data that was never synced: {what}",
-            cut.verb.as_str()
-        );
-        problems.warning(&cut.step.place, warning).fix(fix);
+    for Use { step, verb, .. } in uses {
+        if let Some(provider) = provider
+            && let Some((capability, kindness)) = kindness_without(verb)
+            && let Some(Problem { what, fix }) = provider.lacks(capability).await
+        {
+            let warning = format!("`{}` {kindness}: {what}", verb.as_str());
+            problems.warning(&step.place, warning).fix(fix);
+        }
     }
     Ok(problems)
+}
+
+/// The capability without which a fault is kinder than in reality, and in what way.
+fn kindness_without(verb: &Verb) -> Option<(Capability, &'static str)> {
+    match verb {
+        Verb::Kill | Verb::Crash => {
+            Some((Capability::PowerLoss, "keeps data that was never synced"))
+        }
+        // etcd syncs all that it writes.
+        Verb::SlowDisk { pods: Some(_), .. } => Some((
+            Capability::WritebackRate,
+            "slows down only the writes that pods sync",
+        )),
+        _ => None,
+    }
 }
 
 /// How a fault is kinder than in reality if somebody else built the machine as a container.

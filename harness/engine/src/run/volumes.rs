@@ -114,6 +114,14 @@ impl Volumes {
     async fn create_missing(&self, client: &Client) -> Result<(), Error> {
         let claims: Api<PersistentVolumeClaim> = Api::all(client.clone());
         let claims = ask(claims.list(&ListParams::default())).await?;
+        let waiting: Vec<String> = claims
+            .iter()
+            .filter(|it| waiting_on(it).is_some())
+            .map(title)
+            .collect();
+        self.problems
+            .borrow_mut()
+            .retain(|claim, _| waiting.contains(claim));
         let each = claims
             .iter()
             .filter_map(|claim| Some(self.create(client, claim, waiting_on(claim)?)));
@@ -126,11 +134,7 @@ impl Volumes {
         claim: &PersistentVolumeClaim,
         node: &str,
     ) -> Result<(), Error> {
-        let title = format!(
-            "{}/{}",
-            claim.namespace().unwrap_or_default(),
-            claim.name_any()
-        );
+        let title = title(claim);
         match self.add_disk(claim, node).await {
             Ok(Some(volume)) => {
                 self.problems.borrow_mut().remove(&title);
@@ -178,6 +182,14 @@ impl Volumes {
         let logins = self.folder.path().join("ssh");
         Ssh::new(&probe::machine(node), &logins, &self.folder.sockets())
     }
+}
+
+fn title(claim: &PersistentVolumeClaim) -> String {
+    format!(
+        "{}/{}",
+        claim.namespace().unwrap_or_default(),
+        claim.name_any()
+    )
 }
 
 async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {

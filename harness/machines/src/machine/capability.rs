@@ -25,4 +25,6 @@ pub enum Capability {
     PowerLoss,
     /// Limiting the rate of disk writes.
     DiskRate,
+    /// Also limiting what the kernel writes in the background.
+    WritebackRate,
 }

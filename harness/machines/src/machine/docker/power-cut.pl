@@ -11,6 +11,7 @@ use Socket qw(AF_INET SOCK_DGRAM);
 use constant {
     LOOP_MAJOR                  => 7,
     LOOP_GET_STATUS64           => 0x4c05,
+    FITHAW                      => 0xc0045878,
     EXT4_IOC_SHUTDOWN           => 0x8004587d,
     EXT4_GOING_FLAGS_NOLOGFLUSH => 2,
     SIOCGIFFLAGS                => 0x8913,
@@ -35,6 +36,8 @@ sub open_disk {
 
 sub stop_disk {
     my ($link, $folder) = @_;
+    # After `fsfreeze`, the kernel would keep the disk forever. This fails if it is not frozen.
+    ioctl($folder, FITHAW, 0);
     ioctl($folder, EXT4_IOC_SHUTDOWN, my $how = pack 'L', EXT4_GOING_FLAGS_NOLOGFLUSH) or die "cannot stop $link: $!\n";
     die "$link still accepts writes\n" if utime undef, undef, $folder;
 }
@@ -52,7 +55,8 @@ my %disks = map { $_ => open_disk($_) } grep { -l } glob '/disks/*';
 my @folders = sort map { readlink } keys %disks;
 # The other interface only carries Quorate's own logins.
 my @interfaces = uniq map { (split)[1] } `ip -oneline -4 address show to $ARGV[0]`;
-@interfaces or die "this machine has no address in $ARGV[0]\n";
+# A fault of the user's may have taken the address away.
+@interfaces = map { s|.*/||r } glob '/sys/class/net/eth*' unless @interfaces;
 
 $| = 1;
 print "ready\n";

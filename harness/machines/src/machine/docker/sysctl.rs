@@ -32,7 +32,8 @@ const IGNORED: &[&str] = &[
     "fs.mqueue",
     "kernel.domainname",
     "kernel.hostname",
-    "kernel.hung_task_",
+    "kernel.hung_task_detect_count",
+    "kernel.hung_task_warnings",
     "kernel.msg",
     "kernel.perf_event_max_sample_rate",
     "kernel.sched_domain",
@@ -83,9 +84,13 @@ pub(super) fn save() -> Result<(), MachineError> {
 fn try_save() -> std::io::Result<()> {
     let mut values = current(Path::new("/proc/sys"));
     values.extend(saved()?);
+    store(&values)
+}
+
+fn store(values: &Settings) -> std::io::Result<()> {
     // The file stays intact if this process is killed.
     let new = path().with_extension("new");
-    std::fs::write(&new, serde_json::to_vec(&values)?)?;
+    std::fs::write(&new, serde_json::to_vec(values)?)?;
     std::fs::rename(new, path())
 }
 
@@ -136,8 +141,12 @@ pub(super) async fn restore_if_unused(_lock: File) -> Result<(), Error> {
             tracing::debug!(name, "this kernel setting cannot be written");
         }
     }
-    if changed()?.is_empty() {
+    // The next run must save the others anew: by then, somebody may have changed them on purpose.
+    let left = changed()?;
+    if left.is_empty() {
         std::fs::remove_file(path())?;
+    } else {
+        store(&left)?;
     }
     Ok(())
 }
