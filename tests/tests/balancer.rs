@@ -29,16 +29,15 @@ fn a_configuration_for_another_cluster_works_unchanged() {
 fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends() {
     let bench = Bench::new(QUORATE);
     let program = std::env::var("QUORATE_TEST_KUBE_VIP").unwrap();
+    std::fs::copy(program, bench.folder().join("kube-vip")).unwrap();
     let shipped =
         std::fs::read_to_string(workspace().join("scenarios/balancers-on-masters.yaml")).unwrap();
     let [scenario, cluster] =
         ["scenario.yaml", "cluster.yaml"].map(|name| bench.folder().join(name));
-    let topology = format!(
-        "{{ extends: stacked-3-vip-on-masters, load-balancer: {{ kube-vip: {program} }} }}"
-    );
+    let topology = "{ extends: stacked-3-vip-on-masters, load-balancer: { kube-vip: kube-vip } }";
     std::fs::write(
         &scenario,
-        shipped.replace("stacked-3-vip-on-masters", &topology),
+        shipped.replace("stacked-3-vip-on-masters", topology),
     )
     .unwrap();
     let built = bench.run(&scenario, &["--provider", "docker", "--keep"]);
@@ -132,6 +131,28 @@ mod full {
     fn a_keepalived_that_watches_haproxy_passes() {
         let bench = Bench::new(QUORATE);
         two_balancers(&bench, "watching.conf")
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server() {
+        let bench = Bench::new(QUORATE);
+        let run = run(&bench, "keepalived-alone.yaml");
+        run.assert(Verdict::Failed).assert_clean(&bench);
+        let reason = "kept the virtual address, because keepalived does not watch the API server";
+        assert!(run.output.contains(reason), "{}", run.details());
+    }
+
+    #[test]
+    fn keepalived_alone_passes_if_it_watches_the_api_server() {
+        let bench = Bench::new(QUORATE);
+        let [scenario, file] = ["scenario.yaml", "watching.conf"].map(|it| bench.folder().join(it));
+        std::fs::copy(fixture("balancers/watching-api.conf"), file).unwrap();
+        let text = std::fs::read_to_string(fixture("balancers/keepalived-alone.yaml")).unwrap();
+        std::fs::write(&scenario, text.replace("unwatched", "watching")).unwrap();
+        bench
+            .run(&scenario, &["--provider", "docker"])
             .assert(Verdict::Passed)
             .assert_clean(&bench);
     }

@@ -54,7 +54,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     let request = SoftwareRequest {
         version: kubernetes
             .as_ref()
-            .and_then(|kubernetes| kubernetes.version.clone()),
+            .and_then(|kubernetes| kubernetes.first_choice(false)),
         calico: kubernetes.and_then(|kubernetes| kubernetes.network_plugin.into_calico()),
         sources: args.software.sources(),
         ..SoftwareRequest::default()

@@ -147,7 +147,11 @@ impl Outline {
             changes: changes(step),
         });
         let recipe = topology.recipe().map(|recipe| RecipeOutline {
-            kubernetes: recipe.kubernetes.version.as_ref().map(ToString::to_string),
+            kubernetes: recipe
+                .kubernetes
+                .first_choice(scenario.upgrades())
+                .as_ref()
+                .map(ToString::to_string),
             upgrades: scenario.upgrades(),
             upgraded_from: recipe
                 .kubernetes
@@ -178,9 +182,6 @@ impl Outline {
 }
 
 fn load_balancer(topology: &Topology, settings: &LoadBalancer) -> String {
-    if settings.kube_vip.is_some() {
-        return "kube-vip: all requests go to the master that has the virtual address".to_owned();
-    }
     let place = if settings.on_workers {
         "on each worker, "
     } else {

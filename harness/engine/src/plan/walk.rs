@@ -232,7 +232,9 @@ impl<'a> Walk<'a> {
             return Ok(());
         };
         let service = match topology.recipe() {
-            Some(recipe) if service.is_balancer() => recipe.load_balancer.program,
+            Some(recipe) if service.is_balancer() => {
+                recipe.load_balancer.program.unwrap_or(service)
+            }
             _ => service,
         };
         let roles = if roles.is_empty() {
@@ -304,7 +306,7 @@ impl<'a> Walk<'a> {
         }) = check.downcast()
             && on.len() > 1
             && let Some(balance) = self.balance()
-            && (["source", "stick on src", "kube-vip"].contains(&balance)
+            && (["source", "stick on src", "kube-vip", "keepalived"].contains(&balance)
                 || balance.starts_with("hash $remote_addr"))
         {
             let problem = format!(
@@ -386,9 +388,6 @@ impl<'a> Walk<'a> {
 
     /// How the balancer chooses a master, if Quorate builds it.
     fn balance(&self) -> Option<&str> {
-        if self.has_kube_vip() {
-            return Some("kube-vip");
-        }
         let read = || {
             let balancer = Balancer::of(self.topology, &self.topology.recipe()?.load_balancer);
             Some(balancer.ok()?.balance)
@@ -396,10 +395,19 @@ impl<'a> Walk<'a> {
         self.balance.get_or_init(read).as_deref()
     }
 
-    fn has_kube_vip(&self) -> bool {
-        self.topology
-            .recipe()
-            .is_some_and(|recipe| recipe.load_balancer.kube_vip.is_some())
+    /// Fails if Quorate builds the cluster without HAProxy or nginx.
+    fn has_proxy(&self) -> Result<(), Problem> {
+        match self.topology.recipe().map(|recipe| &recipe.load_balancer) {
+            Some(balancer) if balancer.kube_vip.is_some() => invalid(
+                "this cluster has kube-vip instead of HAProxy",
+                "use `kill-process` with `name: kube-vip`",
+            ),
+            Some(balancer) if balancer.program.is_none() => invalid(
+                "this cluster has keepalived without a proxy",
+                "write `service: kube-apiserver`, or name the file of your proxy with `haproxy` or `nginx` under `load-balancer`",
+            ),
+            _ => Ok(()),
+        }
     }
 
     fn has_virtual_address(&self) -> Result<(), Problem> {
@@ -451,11 +459,8 @@ impl<'a> Walk<'a> {
     /// Injects a fault or reverts one, and returns what it acts on.
     fn act(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
         let subjects = self.subjects(verb, on, line)?;
-        if self.has_kube_vip() && verb.spec().acts_on == Some(Service::Haproxy) {
-            return invalid(
-                "this cluster has kube-vip instead of HAProxy",
-                "use `kill-process` with `name: kube-vip`",
-            );
+        if verb.spec().acts_on.is_some_and(Service::is_balancer) {
+            self.has_proxy()?;
         }
         if *verb == Verb::Restore {
             self.restore(&subjects)?;

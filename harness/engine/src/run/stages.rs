@@ -243,6 +243,7 @@ impl Session {
     ) -> Result<NodeImage> {
         let request = artifact::SoftwareRequest {
             version: kubernetes.version.clone(),
+            written: kubernetes.kubeadm.versions.clone(),
             upgrade: self.scenario.upgrades().then(|| artifact::Upgrade {
                 from: kubernetes.upgraded_from.clone(),
                 external_etcd: self.scenario.topology.external_etcd(),

@@ -5,13 +5,14 @@ use std::path::Path;
 use indexmap::IndexMap;
 use serde_json::json;
 
+use super::foreign;
 use super::{machine, network};
 use crate::model::{
     API_PORT, Attachment, Handle, Layout, Login, MachineName, Origin, PowerCommands, Role, Topology,
 };
 use crate::syntax::{
     Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, listed, name,
-    number, number_schema, text, text_schema, yaml,
+    number, number_schema, text, text_schema,
 };
 
 /// The value of `api` for clusters without a balancer.
@@ -91,7 +92,7 @@ pub(super) fn decode_file(
             .fix("check the path, or create the file with `quorate attach`");
         return None;
     }
-    let node = yaml::parse(&crate::syntax::file::read(path, problems)?, problems)?;
+    let node = foreign::parse(&crate::syntax::file::read(path, problems)?, problems)?;
     if !is_cluster(&node) {
         problems
             .file_error(path, "this is not a cluster file")

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::{
-    Action, LoadOptions, Procedure, RustTest, Scenario, background, clients, cluster, library,
-    overrides, shipped, step, topology, upgrade, workload,
+    Action, LoadOptions, Procedure, RustTest, Scenario, background, clients, cluster, foreign,
+    library, overrides, shipped, step, topology, upgrade, workload,
 };
 use crate::check::invariant;
 use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, relocate};
@@ -145,7 +145,7 @@ fn decode(
     options: &LoadOptions,
     problems: &mut Problems,
 ) -> Option<(Option<Scenario>, Topology)> {
-    let node = yaml::parse(source, problems)?;
+    let node = foreign::parse(source, problems)?;
     if node.get("apiVersion").is_some() && node.get("kind").is_some() {
         problems
             .error(&node.place, "this is a Kubernetes manifest, not a scenario")
@@ -288,7 +288,7 @@ fn replacement(
     let path = options.topology.as_ref()?;
     let written = path.display().to_string();
     let node = if written.contains(['/', '.']) {
-        yaml::parse(&file::read(path, problems)?, problems)?
+        foreign::parse(&file::read(path, problems)?, problems)?
     } else {
         Node {
             place: overrides::command_line(&written).line(0),
@@ -334,7 +334,7 @@ fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
         }
     }
     if let Some(file) = &recipe.load_balancer.file
-        && recipe.load_balancer.program == Service::Haproxy
+        && recipe.load_balancer.program == Some(Service::Haproxy)
     {
         addresses.extend(addresses_in(&file.text));
     }

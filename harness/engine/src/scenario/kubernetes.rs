@@ -16,8 +16,8 @@ pub(super) static KUBERNETES: Table = Table {
     fields: &[
         Field::optional(
             "version: 1.34.3",
-            "Kubernetes version: `1.34.3`, or `1.34` for any patch release. Default: 1.37, or 1.34 or 1.20.2 if it cannot \
-             be downloaded",
+            "Kubernetes version: `1.34.3`, or `1.34` for any patch release. Default: `kubernetesVersion` of `kubeadm`. \
+             Otherwise 1.37, or 1.34 or 1.20.2 if it cannot be downloaded",
             version_schema,
         ),
         Field::optional(
@@ -79,6 +79,7 @@ pub(super) fn decode(
     let surroundings = Surroundings {
         network,
         nodes: nodes.map(|node| (node.memory, node.cpus)).collect(),
+        version: version.clone(),
         has_pod_subnet: pod_subnet.is_some(),
         needs_proxy: !network_plugin.is_workload(),
     };

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 
+use super::foreign;
 use super::shipped::TOPOLOGIES;
 use crate::model::relocate;
-use crate::syntax::{MapEntry, Node, Problems, Source, Value, yaml};
+use crate::syntax::{MapEntry, Node, Problems, Source, Value};
 
 const DEFAULT: &str = "stacked-3";
 
@@ -59,7 +60,7 @@ pub(super) fn find(
         return None;
     }
     trail.push(file);
-    let node = yaml::parse(&source, problems)?;
+    let node = foreign::parse(&source, problems)?;
     Some(expand(&node, trail, problems))
 }
 

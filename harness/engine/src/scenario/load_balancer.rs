@@ -1,12 +1,11 @@
 //! The balancer of a topology: the settings of HAProxy, the user's own files, or kube-vip.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use minijinja::context;
 use serde_json::{Value as Json, json};
 
-use super::overrides;
+use super::{kube_vip, overrides};
 use crate::balancer::{Balancer, Refusal, script_names};
 use crate::model::{KeepalivedFile, LoadBalancer, Origin, Role, Service, Topology};
 use crate::syntax::{
@@ -96,7 +95,7 @@ pub(super) static LOAD_BALANCER: Table = Table {
         Field::optional(
             "keepalived: keepalived.conf",
             "Your configuration of keepalived, with its scripts beside it: one file, or one for each balancer. Needs a \
-             `virtual-address`. Default: built in",
+             `virtual-address`. On the masters, it runs without a proxy unless you also name `haproxy` or `nginx`. Default: built in",
             || json!({ "oneOf": [text_schema(), { "type": "array", "items": text_schema(), "minItems": 1 }] }),
         ),
         Field::optional(
@@ -143,32 +142,37 @@ pub(super) fn decode(
     let on_workers = fields
         .read("on", problems, |n, p| ON.decode(n, p))
         .is_some();
-    let is_nginx = fields.get("nginx").is_some() || on_workers && fields.get("haproxy").is_none();
-    let program = if is_nginx {
-        Service::Nginx
-    } else {
-        Service::Haproxy
-    };
-    scope.balancer = Some(program);
+    let program = proxy(node, on_workers, scope);
+    scope.balancer = program;
     let balancer = LoadBalancer {
         settings,
         program,
-        file: fields.read(program.as_str(), problems, decode_file),
+        file: program.and_then(|it| fields.read(it.as_str(), problems, decode_file)),
         keepalived: fields
             .read("keepalived", problems, decode_keepalived)
             .unwrap_or_default(),
         on_workers,
-        kube_vip: fields.read("kube-vip", problems, |n, p| decode_kube_vip(n, scope, p)),
+        kube_vip: fields.read("kube-vip", problems, |n, p| kube_vip::decode(n, scope, p)),
     };
-    check_overrides(node, &balancer, problems);
+    check_unused(node, &balancer, problems);
     Some(balancer)
 }
 
-/// Reports settings of the command line that this balancer ignores: they would compare a cluster
-/// with itself.
-fn check_overrides(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
-    let entries = node.entries().unwrap_or_default().iter();
-    for entry in entries.filter(|entry| overrides::is_overridden(&entry.value)) {
+/// The proxy in front of the API servers. Quorate adds none to the user's keepalived on the masters:
+/// it would hide a stopped API server.
+fn proxy(node: &Node, on_workers: bool, scope: &Scope) -> Option<Service> {
+    let has = |key| node.get(key).is_some();
+    if has("nginx") || on_workers && !has("haproxy") {
+        return Some(Service::Nginx);
+    }
+    let is_direct = has("kube-vip") || has("keepalived") && scope.roles().balancer == Role::Master;
+    (has("haproxy") || !is_direct).then_some(Service::Haproxy)
+}
+
+/// Reports settings for an HAProxy that keepalived runs without. Also reports settings of the
+/// command line that this balancer ignores: they would compare a cluster with itself.
+fn check_unused(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
+    for entry in node.entries().unwrap_or_default() {
         let variable = entry.key.replace("-timeout", "_timeout_ms");
         if !balancer
             .settings
@@ -181,8 +185,17 @@ fn check_overrides(node: &Node, balancer: &LoadBalancer, problems: &mut Problems
             let mut tags = file.text.split('{').skip(1);
             tags.any(|tag| tag.split('}').next().unwrap_or(tag).contains(&variable))
         };
-        let is_haproxy = balancer.program == Service::Haproxy && balancer.kube_vip.is_none();
-        if !is_haproxy || !balancer.file.as_ref().is_none_or(has_tag) {
+        let is_used = balancer.program == Some(Service::Haproxy)
+            && balancer.file.as_ref().is_none_or(has_tag);
+        if balancer.is_keepalived_alone() {
+            let problem = format!(
+                "{} is a setting of HAProxy, but this cluster has only keepalived",
+                quoted(&entry.key)
+            );
+            problems
+                .error(&entry.value.place, problem)
+                .fix("remove it, or name your file with `haproxy: haproxy.cfg`");
+        } else if !is_used && overrides::is_overridden(&entry.value) {
             let problem = format!("this balancer does not use {}", quoted(&entry.key));
             problems.error(&entry.value.place, problem).fix(
                 "change a copy of the balancer's own file, and name its topology with `--topology`",
@@ -215,23 +228,6 @@ fn check_keys(node: &Node, problems: &mut Problems) -> Option<()> {
         }
     }
     Some(())
-}
-
-fn decode_kube_vip(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<PathBuf> {
-    let written = text(node, problems)?;
-    let path = node.place.source.folder().join(written);
-    if scope.roles().balancer != Role::Master {
-        let problem = "kube-vip runs on the masters, but this topology has a balancer";
-        problems
-            .error(&node.place, problem)
-            .fix("extend `stacked-3-vip-on-masters`");
-    } else if !path.is_file() {
-        let fix = "write the path of a statically linked kube-vip, relative to this file";
-        problems
-            .error(&node.place, format!("there is no file {}", quoted(written)))
-            .fix(fix);
-    }
-    Some(path)
 }
 
 fn decode_file(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> {

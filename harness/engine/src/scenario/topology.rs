@@ -44,7 +44,7 @@ static TOPOLOGY: Table = Table {
         ),
         Field::optional(
             "virtual-address: 172.27.11.200",
-            "Address of the API that keepalived moves between several balancers. Without balancers, HAProxy and keepalived run on the masters",
+            "Address of the API that keepalived moves between several balancers. Without balancers, the masters share it",
             network::address_schema,
         ),
         Field::optional(

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
+use super::folder::{self, FolderKind};
 use super::manifest;
 use super::shipped::WORKLOADS;
 use crate::model::{Chart, DEFAULT_WORKLOAD, Manifest, Workload, WorkloadPart, WorkloadSource};
 use crate::syntax::command::{self, Runs};
-use crate::syntax::source::{self, MAX_MANIFEST_BYTES};
+use crate::syntax::file::existing;
+use crate::syntax::source::MAX_MANIFEST_BYTES;
 use crate::syntax::table::Fields;
 use crate::syntax::{
     Choice, Field, Node, Place, Problems, Scope, Source, Table, at_most, duration, name, text,
@@ -39,7 +41,7 @@ pub(super) static APPLY: Table = Table {
     fields: &[
         Field::required(
             "apply: deploy/shop.yaml",
-            "A manifest, a folder of manifests, a Kustomize folder, or the `https` address of a manifest",
+            "A manifest, a folder of manifests with its subfolders, a Kustomize folder, or the `https` address of a manifest",
             text_schema,
         ),
         NAMESPACE,
@@ -159,6 +161,7 @@ fn decode_after(
     }
     let mut reader = Reader {
         scope,
+        items,
         definitions: earlier,
         text: 0,
     };
@@ -186,6 +189,8 @@ fn definitions(parts: &[WorkloadPart]) -> Option<Vec<(String, String)>> {
 /// Reads the parts of a workload in their order.
 struct Reader<'a> {
     scope: &'a Scope,
+    /// All parts, as they are written.
+    items: &'a [Node],
     /// The custom kinds of the parts so far, while they are known.
     definitions: Option<Vec<(String, String)>>,
     /// The size of their manifests in bytes.
@@ -257,26 +262,40 @@ impl Reader<'_> {
             });
         }
         let folder = existing(node, problems)?;
-        let has = |file: &str| folder.join(file).is_file();
-        if ["kustomization.yaml", "kustomization.yml", "Kustomization"]
-            .into_iter()
-            .any(has)
-        {
-            return Some(WorkloadSource::Kustomization(folder));
-        }
-        if has("Chart.yaml") {
-            return Some(WorkloadSource::Chart(Chart {
+        Some(match FolderKind::of(&folder) {
+            FolderKind::Kustomization => {
+                folder::warn_of_unlisted(&folder, node, self.items, problems);
+                WorkloadSource::Kustomization(folder)
+            }
+            FolderKind::Chart => WorkloadSource::Chart(Chart {
                 reference: folder.display().to_string(),
                 release: release_of(&folder.display().to_string()),
                 repo: None,
                 version: None,
                 values: Vec::new(),
                 set: Vec::new(),
-            }));
+            }),
+            FolderKind::Plain => {
+                let paths = folder::manifests(&folder, node, problems)?;
+                let files = read_manifests(paths, place, problems)?;
+                self.add_later_definitions(&files);
+                let manifest = self.manifest(&files, namespace, place, problems)?;
+                folder::refuse_alternatives(&manifest, problems);
+                WorkloadSource::Manifest(manifest)
+            }
+        })
+    }
+
+    /// The files of a folder are applied together, so each may use the kinds that a later one defines.
+    fn add_later_definitions(&mut self, files: &[Arc<Source>]) {
+        if let Some(definitions) = &mut self.definitions {
+            let later = files
+                .iter()
+                .skip(1)
+                .filter(|it| it.text.contains("CustomResourceDefinition"));
+            let manifests = later.filter_map(|it| manifest::rendered(&it.text, None).ok());
+            definitions.extend(manifests.flat_map(|it| it.defines));
         }
-        let files = manifests_in(&folder, place, problems)?;
-        let manifest = self.manifest(&files, namespace, place, problems)?;
-        Some(WorkloadSource::Manifest(manifest))
     }
 
     /// Reads files as one manifest. `by` is the place that names them.
@@ -305,21 +324,18 @@ impl Reader<'_> {
         if all.objects.is_empty() && all.companions.is_empty() && !problems.has_errors() {
             problems
                 .error(by, "this has no objects of Kubernetes")
-                .fix("name a manifest, or a folder with manifests, a `kustomization.yaml` or a `Chart.yaml`; list subfolders one by one");
+                .fix("name a manifest, or a folder with manifests, a `kustomization.yaml` or a `Chart.yaml`");
         }
         Some(all)
     }
 }
 
-/// The files that `kubectl apply` would read in a folder, in the same order.
-fn manifests_in(folder: &Path, by: &Place, problems: &mut Problems) -> Option<Vec<Arc<Source>>> {
-    let entries = folder.read_dir().into_iter().flatten().flatten();
-    let is_manifest = |path: &PathBuf| {
-        path.extension()
-            .is_some_and(|end| end == "yaml" || end == "yml" || end == "json")
-    };
-    let mut paths: Vec<PathBuf> = entries.map(|it| it.path()).filter(is_manifest).collect();
-    paths.sort();
+/// Reads files, and stops when they are too large for a workload.
+fn read_manifests(
+    paths: Vec<PathBuf>,
+    by: &Place,
+    problems: &mut Problems,
+) -> Option<Vec<Arc<Source>>> {
     let mut size = 0;
     let mut files = Vec::new();
     for path in paths {
@@ -342,25 +358,6 @@ fn check_url(url: &str, place: &Place, problems: &mut Problems) -> bool {
             .fix("write an `https://` address; for a Helm chart, write `{ chart: ADDRESS }`");
     }
     is_safe
-}
-
-/// The absolute path of a file or folder that a node names, if it exists and may be read.
-fn existing(node: &Node, problems: &mut Problems) -> Option<PathBuf> {
-    let from = node.place.source.folder();
-    let path = Path::new(".").join(from).join(text(node, problems)?);
-    let Ok(found) = path.canonicalize() else {
-        problems
-            .error(&node.place, "there is no file or folder with this path")
-            .fix("check the path, which is relative to this file");
-        return None;
-    };
-    if !source::may_read(&found, from) {
-        problems
-            .error(&node.place, "this is outside the repository or folder")
-            .fix("copy it into the folder of this file");
-        return None;
-    }
-    Some(found)
 }
 
 fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {

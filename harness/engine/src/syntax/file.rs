@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::source::MAX_BYTES;
-use super::{Place, Problems, Source};
+use super::source::{MAX_BYTES, may_read};
+use super::{Node, Place, Problems, Source, text};
 
 /// Reads a file from the command line.
 pub(crate) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
@@ -47,4 +47,23 @@ pub(crate) fn read_up_to(
     Source::open_up_to(path, by.source.folder(), most)
         .map_err(report)
         .ok()
+}
+
+/// The absolute path of a file or folder that a node names, if it exists and may be read.
+pub(crate) fn existing(node: &Node, problems: &mut Problems) -> Option<PathBuf> {
+    let from = node.place.source.folder();
+    let path = Path::new(".").join(from).join(text(node, problems)?);
+    let Ok(found) = path.canonicalize() else {
+        problems
+            .error(&node.place, "there is no file or folder with this path")
+            .fix("check the path, which is relative to this file");
+        return None;
+    };
+    if !may_read(&found, from) {
+        problems
+            .error(&node.place, "this is outside the repository or folder")
+            .fix("copy it into the folder of this file");
+        return None;
+    }
+    Some(found)
 }

@@ -16,6 +16,8 @@ mod programs;
 mod release;
 mod script;
 mod source;
+#[cfg(test)]
+mod tests;
 pub(crate) mod tools;
 mod upgrade;
 pub(crate) mod vagrant;
@@ -30,9 +32,9 @@ use self::cache::Cache;
 use self::context::Context;
 use self::error::Result;
 use self::programs::Needed;
-use self::source::obtain;
+use self::source::{Miss, obtain, obtain_if_available};
 use crate::event::{Artifact, What};
-use crate::model::{CalicoRelease, ImageName, KubernetesVersion};
+use crate::model::{CalicoRelease, ImageName, KubernetesVersion, WrittenVersions};
 use crate::record::Recorder;
 
 pub use self::calico::Calico;
@@ -46,6 +48,14 @@ pub use self::node::Form;
 pub use self::release::Programs;
 pub use self::source::SoftwareSource;
 pub use self::upgrade::Upgrade;
+
+/// The default sources for a certain version of Kubernetes.
+const KUBERNETES_SOURCES: &[SoftwareSource] = &[
+    SoftwareSource::Cache,
+    SoftwareSource::Debian,
+    SoftwareSource::Upstream,
+    SoftwareSource::CondaForge,
+];
 
 /// The sources of each component. They are tried in this order. An empty list means the default
 /// order.
@@ -71,6 +81,8 @@ pub struct SoftwareRequest {
     /// The version of Kubernetes. None for the newest version of the first source, or for
     /// [`DefaultKubernetes`] if no source is named.
     pub version: Option<KubernetesVersion>,
+    /// The versions in the user's kubeadm configuration. `version` wins over them.
+    pub written: WrittenVersions,
     /// Present if the cluster starts with an older version, and is upgraded to this one later.
     pub upgrade: Option<Upgrade>,
     /// The Calico that connects pods, if any.
@@ -93,7 +105,55 @@ impl SoftwareRequest {
         DefaultKubernetes::get(cancel).await.map(Some)
     }
 
+    /// The Kubernetes of the user's kubeadm configuration, or another patch release of it.
+    async fn written_kubernetes(&self, context: &Context) -> Result<Option<Kubernetes>> {
+        let sources = &self.sources.kubernetes_from;
+        for version in self
+            .written
+            .candidates(self.version.as_ref(), self.upgrade.is_some())
+        {
+            let wanted = Some(version.clone());
+            let miss = Miss::of(&wanted, &version, context);
+            let found =
+                obtain_if_available(&wanted, &miss, sources, KUBERNETES_SOURCES, context).await?;
+            if found.is_some() {
+                return Ok(found);
+            }
+            context.recorder.notice(format!(
+                "Kubernetes {version} is not available. To see why, run `quorate fetch --kubernetes-version {version}`"
+            ));
+        }
+        Ok(None)
+    }
+
+    /// The version of a program that was asked for, if the cluster starts with another one. Whoever
+    /// names a version of Kubernetes also expects the etcd of its kubeadm.
+    fn unmet(&self, name: &str, software: &Software) -> Option<String> {
+        let Software {
+            kubernetes, etcd, ..
+        } = software;
+        let written = &self.written;
+        match name {
+            "kubernetes" => {
+                let is_met = written
+                    .supported()
+                    .is_some_and(|it| it.accepts(&kubernetes.programs.version));
+                written.kubernetes.clone().filter(|_| !is_met)
+            }
+            "etcd" => {
+                let is_named = self.version.is_some() || written.kubernetes.is_some();
+                let usual = kubernetes.image_version("etcd").filter(|_| is_named);
+                let wanted = written.etcd.clone().or(usual)?;
+                (wanted != etcd.version).then(|| wanted.to_string())
+            }
+            _ => None,
+        }
+    }
+
     async fn kubernetes(&self, context: &Context) -> Result<Kubernetes> {
+        if let Some(written) = self.written_kubernetes(context).await? {
+            return Ok(written);
+        }
         let mut version = self.version.clone();
         let mut sources = self.sources.kubernetes_from.clone();
         if let Some(default) = self.default_kubernetes(&context.cancel).await? {
@@ -106,12 +166,7 @@ impl SoftwareRequest {
             upgrade.first_version(version.release)?;
         }
         let default: &[SoftwareSource] = match version {
-            Some(_) => &[
-                SoftwareSource::Cache,
-                SoftwareSource::Debian,
-                SoftwareSource::Upstream,
-                SoftwareSource::CondaForge,
-            ],
+            Some(_) => KUBERNETES_SOURCES,
             None => &[SoftwareSource::Upstream, SoftwareSource::Cache],
         };
         obtain(&version, or_default(&sources, default), context).await
@@ -128,12 +183,8 @@ impl SoftwareRequest {
             SoftwareSource::Cache,
             SoftwareSource::Upstream,
         ];
-        let etcd = obtain(
-            &Needed::etcd(&kubernetes),
-            or_default(&self.sources.etcd_from, packaged),
-            context,
-        )
-        .await?;
+        let written = self.written.etcd.as_ref();
+        let etcd = programs::etcd(&kubernetes, written, &self.sources.etcd_from, context).await?;
         let containerd = Needed::containerd(&kubernetes);
         let containerd = obtain(
             &containerd,
@@ -261,7 +312,7 @@ pub async fn node_image(
     cancel: &CancellationToken,
 ) -> Result<NodeImage> {
     let context = &Context::new(Cache::of_user()?.create()?, recorder, cancel);
-    let record = |name: &str, programs: &Programs| {
+    let record = |name: &str, programs: &Programs, wanted| {
         let Programs {
             version,
             source,
@@ -271,6 +322,7 @@ pub async fn node_image(
         recorder.record(What::Artifact(Artifact {
             name: name.into(),
             version: version.to_string(),
+            wanted,
             source,
             sha256,
         }));
@@ -282,17 +334,17 @@ pub async fn node_image(
         let [old, new] = upgrade.software(request, software, context).await?;
         let (reference, _) = get_or_build(Form::Bundle, &new, context).await?;
         next = Some(Form::Bundle.file(&reference, &context.cache));
-        record("kubernetes-upgrade", &new.kubernetes.programs);
+        record("kubernetes-upgrade", &new.kubernetes.programs, None);
         if new.etcd != old.etcd {
-            record("etcd-upgrade", &new.etcd);
+            record("etcd-upgrade", &new.etcd, None);
         }
         software = old;
         upgraded_to = Some(new.kubernetes.programs);
     }
     let (reference, checksum) = get_or_build(form, &software, context).await?;
-    software
-        .programs()
-        .for_each(|(name, programs)| record(name, programs));
+    for (name, programs) in software.programs() {
+        record(name, programs, request.unmet(name, &software));
+    }
     recorder.record(What::Artifact(Artifact {
         name: form.title().replace(' ', "-"),
         version: reference
@@ -300,6 +352,7 @@ pub async fn node_image(
             .next()
             .unwrap_or_default()
             .to_owned(),
+        wanted: None,
         source: format!(
             "Debian {} and Kubernetes {}",
             apt::MACHINES,

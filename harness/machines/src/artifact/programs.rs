@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use semver::Version;
 use tokio_util::sync::CancellationToken;
@@ -15,7 +14,8 @@ use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
 use super::release::{Programs, Remote};
 use super::source::{
-    Component, SoftwareSource, obtain, require_files, try_all, upstream_url, user_folder,
+    Component, Miss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
+    upstream_url, user_folder,
 };
 use super::{conda, or_default, parse_version};
 use crate::process::Command;
@@ -377,20 +377,9 @@ impl Project {
     }
 }
 
-/// How long the default sources are not asked again for an optional program that none of them had.
-/// Without a network, this would delay every run.
-const RETRY: Duration = Duration::from_secs(60 * 60);
-
 impl Needed {
-    /// The file whose age shows when no source had it.
-    fn unavailable(&self, context: &Context) -> PathBuf {
-        context.cache.folder(self.name()).join("unavailable")
-    }
-
-    fn was_unavailable_recently(&self, context: &Context) -> bool {
-        std::fs::metadata(self.unavailable(context))
-            .and_then(|file| file.modified())
-            .is_ok_and(|at| at.elapsed().is_ok_and(|age| age < RETRY))
+    fn miss(&self, context: &Context) -> Miss {
+        Miss::of(self, &self.preferred, context)
     }
 
     /// Gets a program that Debian lacks. The source `debian` stands for machines without it.
@@ -403,8 +392,7 @@ impl Needed {
         let found = match try_all(self, sources, &context).await {
             Err(ArtifactError::Unavailable(_)) if sources.contains(&SoftwareSource::Debian) => {
                 if sources.contains(&SoftwareSource::Upstream) {
-                    let file = self.unavailable(&context);
-                    std::fs::write(&file, "").map_err(ArtifactError::file("write", &file))?;
+                    self.miss(&context).record()?;
                 }
                 Ok(None)
             }
@@ -412,6 +400,40 @@ impl Needed {
         };
         context.end(found)
     }
+}
+
+/// Gets the etcd that kubeadm would install: the `written` version of the user's configuration, or
+/// else its default. If neither can be downloaded, any etcd that works will do.
+pub(super) async fn etcd(
+    kubernetes: &Kubernetes,
+    written: Option<&Version>,
+    sources: &[SoftwareSource],
+    context: &Context,
+) -> Result<Programs> {
+    use SoftwareSource::{Cache, Debian, Upstream};
+
+    let usual = Needed::etcd(kubernetes);
+    let written = written.filter(|it| **it >= usual.oldest);
+    for version in [written, Some(&usual.preferred)].into_iter().flatten() {
+        let needed = Needed {
+            preferred: version.clone(),
+            ..Needed::etcd(kubernetes)
+        };
+        let default: &[SoftwareSource] = match &ETCD.debian {
+            Some((_, packaged)) if packaged == version => &[Debian],
+            _ => &[Cache, Upstream],
+        };
+        let miss = needed.miss(context);
+        if let Some(found) = obtain_if_available(&needed, &miss, sources, default, context).await? {
+            return Ok(found);
+        }
+    }
+    obtain(
+        &usual,
+        or_default(sources, &[Debian, Cache, Upstream]),
+        context,
+    )
+    .await
 }
 
 /// Gets the CoreDNS for a version of Kubernetes. Unless it is required, a cluster can do without:
@@ -425,7 +447,7 @@ pub(super) async fn coredns(
     use SoftwareSource::{Cache, CondaForge, Debian, Upstream};
 
     let needed = Needed::coredns(kubernetes);
-    let default: &[SoftwareSource] = if !is_required && needed.was_unavailable_recently(context) {
+    let default: &[SoftwareSource] = if !is_required && needed.miss(context).is_recent() {
         &[Cache, Debian]
     } else {
         &[Cache, Upstream, CondaForge, Debian]
@@ -454,7 +476,7 @@ pub(super) async fn crictl(
     use SoftwareSource::{Cache, Debian, Upstream};
 
     let needed = Needed::crictl(kubernetes);
-    let downloads = kubernetes.is_from_upstream() && !needed.was_unavailable_recently(context);
+    let downloads = kubernetes.is_from_upstream() && !needed.miss(context).is_recent();
     let default: &[SoftwareSource] = if downloads {
         &[Cache, Upstream, Debian]
     } else {

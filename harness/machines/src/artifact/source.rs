@@ -20,6 +20,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use super::context::Context;
 use super::download;
@@ -143,6 +144,62 @@ pub(super) async fn try_all<C: Component>(
     Err(ArtifactError::Unavailable(
         Problem::new(problem, fix).into(),
     ))
+}
+
+/// Remembers that the default sources did not have something that a cluster can do without. Without
+/// a network, asking them again would delay every run.
+pub(super) struct Miss {
+    /// Its age shows when that was.
+    file: PathBuf,
+}
+
+impl Miss {
+    const RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
+
+    pub(super) fn of(
+        component: &impl Component,
+        version: &impl std::fmt::Display,
+        context: &Context,
+    ) -> Self {
+        let folder = context.cache.folder(component.name());
+        Self {
+            file: folder.join(format!("unavailable-{version}")),
+        }
+    }
+
+    pub(super) fn is_recent(&self) -> bool {
+        std::fs::metadata(&self.file)
+            .and_then(|file| file.modified())
+            .is_ok_and(|at| at.elapsed().is_ok_and(|age| age < Self::RETRY_AFTER))
+    }
+
+    pub(super) fn record(&self) -> Result<()> {
+        std::fs::write(&self.file, "").map_err(ArtifactError::file("write", &self.file))
+    }
+}
+
+/// Gets a version for which there is a substitute, from the `chosen` sources or else the `default`
+/// ones.
+pub(super) async fn obtain_if_available<C: Component>(
+    component: &C,
+    miss: &Miss,
+    chosen: &[SoftwareSource],
+    default: &[SoftwareSource],
+    context: &Context,
+) -> Result<Option<C::Found>> {
+    let asks_default = chosen.is_empty() && !miss.is_recent();
+    let sources: &[SoftwareSource] = match chosen {
+        [] if asks_default => default,
+        [] => &[SoftwareSource::Cache],
+        chosen => chosen,
+    };
+    let context = context.step(component.name());
+    let found = match try_all(component, sources, &context).await {
+        Err(ArtifactError::Unavailable(_)) if asks_default => miss.record().map(|()| None),
+        Err(ArtifactError::Unavailable(_)) => Ok(None),
+        found => found.map(Some),
+    };
+    context.end(found)
 }
 
 /// Fails unless a user's folder has these files.

@@ -1,4 +1,5 @@
 //! The configuration of the balancers: HAProxy or nginx, and keepalived if they share an address.
+//! On the masters, keepalived can also run alone.
 //!
 //! Each file is Quorate's own, or one that the user wrote for another cluster. Both go through a
 //! [`draft`]: the file keeps its behavior, but names only machines of this cluster.
@@ -21,6 +22,7 @@ pub use draft::{ConfigFile, Refusal};
 pub(crate) use keepalived::INTERFACE;
 pub use keepalived::script_names;
 
+use crate::event::names;
 use crate::model::{
     API_PORT, Adaptation, KeepalivedFile, LoadBalancer, Machine, MachineName, Role, Service,
     Topology,
@@ -30,8 +32,8 @@ use crate::source::Source;
 /// What runs on the balancers of a cluster.
 #[derive(Debug, Clone)]
 pub struct Balancer {
-    /// HAProxy or nginx.
-    pub program: Service,
+    /// HAProxy or nginx, if there is a proxy.
+    pub program: Option<Service>,
     /// The port on which clients reach the API.
     pub port: u16,
     /// The algorithm that chooses an API server, such as `roundrobin`.
@@ -62,8 +64,9 @@ impl Balancer {
     /// The configuration for the balancers of a cluster.
     pub fn of(topology: &Topology, settings: &LoadBalancer) -> Result<Self, Refusal> {
         let proxy = match (settings.program, &settings.file) {
-            (Service::Nginx, Some(file)) => nginx::adapt(file, topology)?,
-            (Service::Nginx, None) => nginx::adapt(&built_in(nginx::DEFAULT), topology)?,
+            (None, _) => return Self::without_proxy(topology, settings),
+            (Some(Service::Nginx), Some(file)) => nginx::adapt(file, topology)?,
+            (Some(Service::Nginx), None) => nginx::adapt(&built_in(nginx::DEFAULT), topology)?,
             (_, Some(file)) => haproxy::adapt(file, topology, settings)?,
             (_, None) => haproxy::adapt(&built_in(haproxy::DEFAULT), topology, settings)?,
         };
@@ -83,21 +86,56 @@ impl Balancer {
             Some(_) => balancer.report(&proxy.behavior, std::slice::from_ref(&proxy.file)),
             None => balancer.behavior.push(proxy.behavior.clone()),
         }
-        if let Some(address) = topology.virtual_address() {
-            balancer.add_keepalived(&keepalived::Cluster {
-                topology,
-                settings,
-                proxy: &proxy,
-                address,
-            })?;
+        balancer.add_keepalived(topology, settings, &proxy.ports)?;
+        Ok(balancer)
+    }
+
+    /// kube-vip or keepalived on the masters, whose API servers answer at the virtual address.
+    fn without_proxy(topology: &Topology, settings: &LoadBalancer) -> Result<Self, Refusal> {
+        let (balance, title) = match settings.kube_vip {
+            Some(_) => ("kube-vip", "kube-vip"),
+            None => ("keepalived", "keepalived without a proxy"),
+        };
+        let mut balancer = Self {
+            program: None,
+            port: API_PORT,
+            balance: balance.to_owned(),
+            behavior: vec![format!(
+                "{title}: all requests go to the master that has the virtual address"
+            )],
+            settings: BTreeMap::new(),
+            adaptations: Vec::new(),
+            files: BTreeMap::new(),
+        };
+        if settings.kube_vip.is_none() {
+            balancer
+                .settings
+                .insert(names::KEEPALIVED_ALONE.to_owned(), true.to_string());
+            balancer.add_keepalived(topology, settings, &BTreeSet::new())?;
         }
         Ok(balancer)
     }
 
-    fn add_keepalived(&mut self, cluster: &keepalived::Cluster<'_>) -> Result<(), Refusal> {
-        let own = &cluster.settings.keepalived;
+    /// Adds keepalived if there is a virtual address.
+    fn add_keepalived(
+        &mut self,
+        topology: &Topology,
+        settings: &LoadBalancer,
+        proxy_ports: &BTreeSet<u16>,
+    ) -> Result<(), Refusal> {
+        let Some(address) = topology.virtual_address() else {
+            return Ok(());
+        };
+        let cluster = &keepalived::Cluster {
+            topology,
+            settings,
+            port: self.port,
+            proxy_ports,
+            address,
+        };
+        let own = &settings.keepalived;
         let default = KeepalivedFile {
-            file: built_in(&keepalived::DEFAULT.replace("PROGRAM", self.program.as_str())),
+            file: built_in(&keepalived::DEFAULT.replace("PROGRAM", cluster.server().as_str())),
             scripts: Vec::new(),
         };
         for (index, machine) in cluster.topology.balancers().enumerate() {

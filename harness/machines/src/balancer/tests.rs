@@ -19,7 +19,7 @@ fn with_files(topology: &str, files: &[(&str, &str)]) -> Result<Balancer, Refusa
         found.map(|(name, text)| Source::new(Path::new(name), text))
     };
     if let Some(file) = named("nginx.conf").next() {
-        settings.program = Service::Nginx;
+        settings.program = Some(Service::Nginx);
         settings.file = Some(file);
     }
     if let Some(file) = named("haproxy.cfg").next() {

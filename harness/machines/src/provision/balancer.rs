@@ -1,5 +1,5 @@
 //! Starts HAProxy or nginx in front of the API servers, and keepalived if they share an address. Or
-//! kube-vip instead of both.
+//! only kube-vip or keepalived, on the masters.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use minijinja::context;
 
 use super::context::{Provisioner, Result};
 use crate::balancer::{ConfigFile, INTERFACE};
-use crate::model::Machine;
+use crate::model::{Machine, Service};
 use crate::template::render;
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -35,7 +35,6 @@ pub(super) async fn start(provisioner: &Provisioner) -> Result {
 }
 
 async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigFile]) -> Result {
-    let program = provisioner.balancer.program.as_str();
     for ConfigFile { path, text, .. } in files {
         let text = match text.contains(INTERFACE) {
             true => text.replace(INTERFACE, &interface(provisioner, machine).await?),
@@ -44,16 +43,64 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
         let mode = if text.starts_with("#!") { "755" } else { "644" };
         provisioner.upload(machine, path, mode, &text).await?;
     }
-    confine(provisioner, machine, program).await?;
-    let args = [program, &provisioner.balancer.port.to_string()];
-    provisioner
-        .script(machine, "balancer", include_str!("balancer.sh"), &args)
-        .await?;
-    if provisioner.topology.virtual_address().is_some() {
-        confine(provisioner, machine, "keepalived").await?;
+    let proxy = provisioner.balancer.program.map(Service::as_str);
+    if let Some(program) = proxy {
+        confine(provisioner, machine, program).await?;
+        let args = [program, &provisioner.balancer.port.to_string()];
         provisioner
-            .script(machine, "keepalived", include_str!("keepalived.sh"), &[])
+            .script(machine, "balancer", include_str!("balancer.sh"), &args)
             .await?;
+    }
+    if provisioner.topology.virtual_address().is_none() {
+        return Ok(());
+    }
+    confine(provisioner, machine, "keepalived").await?;
+    let verb = if proxy.is_some() { "start" } else { "check" };
+    keepalived(provisioner, machine, verb).await
+}
+
+async fn keepalived(provisioner: &Provisioner, machine: &Machine, verb: &str) -> Result {
+    let prefix = provisioner.topology.network.prefix_len();
+    let address = format!("{}/{prefix}", provisioner.api_address().ip());
+    let args = [verb, &address, &machine.ip.to_string()];
+    let script = include_str!("keepalived.sh");
+    provisioner
+        .script(machine, "keepalived", script, &args)
+        .await
+        .map(drop)
+}
+
+/// Gives the virtual address to the first master until the cluster is formed, if there is no proxy.
+/// keepalived could give it to a master without an API server, or to none.
+pub(super) async fn hold_address(provisioner: &Provisioner) -> Result {
+    if !provisioner.recipe.load_balancer.is_keepalived_alone() {
+        return Ok(());
+    }
+    let master = provisioner.first_master();
+    let work = |_| keepalived(provisioner, master, "hold");
+    provisioner
+        .step("take the virtual address", Some(master), DEADLINE, work)
+        .await
+}
+
+/// Leaves that address to keepalived.
+pub(super) async fn hand_over(provisioner: &Provisioner) -> Result {
+    if !provisioner.recipe.load_balancer.is_keepalived_alone() {
+        return Ok(());
+    }
+    for (verb, title) in [
+        ("await-server", "wait for the API server"),
+        ("take-over", "start keepalived"),
+        (
+            "await-address",
+            "wait until keepalived gives the virtual address to a master",
+        ),
+    ] {
+        let each = provisioner.topology.masters().map(|master| {
+            let work = move |_| keepalived(provisioner, master, verb);
+            provisioner.step(title, Some(master), DEADLINE, work)
+        });
+        try_join_all(each).await?;
     }
     Ok(())
 }
@@ -74,7 +121,7 @@ async fn interface(provisioner: &Provisioner, machine: &Machine) -> Result<Strin
 async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Result {
     let values = context! {
         unit,
-        program => provisioner.balancer.program.as_str(),
+        program => provisioner.balancer.program.map(Service::as_str),
         network => provisioner.topology.network.to_string(),
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
     };

@@ -93,11 +93,7 @@ impl Provisioner {
             .balancers()
             .next()
             .expect("a valid topology has a balancer");
-        let port = if self.recipe.load_balancer.kube_vip.is_some() {
-            API_PORT
-        } else {
-            self.balancer.port
-        };
+        let port = self.balancer.port;
         SocketAddrV4::new(self.topology.virtual_address().unwrap_or(balancer.ip), port)
     }
 

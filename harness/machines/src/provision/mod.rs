@@ -38,6 +38,7 @@ impl Provisioner {
         )
         .await?;
         etcd::start(self, &driver).await?;
+        balancer::hold_address(self).await?;
         let ca_hash = init::init(self, &driver).await?;
         shortcuts::take(self).await;
         let join = async {
@@ -51,6 +52,7 @@ impl Provisioner {
         };
         try_join(network::connect(self), join).await?;
         labels::apply(self).await?;
+        balancer::hand_over(self).await?;
         software::stage(self).await
     }
 }

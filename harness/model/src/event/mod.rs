@@ -204,6 +204,9 @@ pub struct Artifact {
     pub name: String,
     /// Its version.
     pub version: String,
+    /// The version that was asked for, if that is another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wanted: Option<String>,
     /// Where it came from.
     pub source: String,
     /// Lower-case hexadecimal SHA-256 sums by file name.

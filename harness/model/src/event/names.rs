@@ -22,3 +22,5 @@ pub const WRITES: &str = "writes to the API";
 pub const KEEPALIVED_TRACKS: &str = "keepalived.tracks";
 /// Its value if there are none.
 pub const NOTHING: &str = "nothing";
+/// The setting of the load balancer that exists only if keepalived runs without HAProxy or nginx.
+pub const KEEPALIVED_ALONE: &str = "keepalived.alone";

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use jiff::SignedDuration;
+use semver::Version;
 use serde_json::Value as Json;
 
-use super::Role;
 use super::named::named;
+use super::{KubernetesVersion, Role};
 use crate::source::Place;
 
 /// What is left of the user's kubeadm configuration without its addresses, names and tokens. The
@@ -29,6 +30,47 @@ pub struct Kubeadm {
     pub patches: Vec<BroughtFile>,
     /// Where the settings are written, for the errors of the programs that read them.
     pub settings: Vec<WrittenSetting>,
+    /// The versions that the user's own cluster has.
+    pub versions: WrittenVersions,
+}
+
+/// The versions in a kubeadm configuration. A run that cannot get them uses others, and says so.
+#[derive(Debug, Clone, Default)]
+pub struct WrittenVersions {
+    /// Such as `1.33.4` or `1.33`. Quorate may not support it.
+    pub kubernetes: Option<String>,
+    /// The version in the tag of etcd's image.
+    pub etcd: Option<Version>,
+}
+
+impl WrittenVersions {
+    /// The version of Kubernetes, if Quorate supports it.
+    pub fn supported(&self) -> Option<KubernetesVersion> {
+        self.kubernetes.as_ref()?.parse().ok()
+    }
+
+    /// The versions of Kubernetes to try before the `chosen` one or the default, best first. A
+    /// cluster that `upgrades` starts with the written version, so it needs the release after that.
+    pub fn candidates(
+        &self,
+        chosen: Option<&KubernetesVersion>,
+        upgrades: bool,
+    ) -> Vec<KubernetesVersion> {
+        let Some(written) = self.supported() else {
+            return Vec::new();
+        };
+        let any_patch = KubernetesVersion {
+            release: written.release,
+            exact: None,
+        };
+        match chosen {
+            None if upgrades => written.upgrade(None).into_iter().collect(),
+            None if written == any_patch => vec![written],
+            None => vec![written, any_patch],
+            Some(chosen) if !upgrades && chosen.includes(&written) => vec![written],
+            Some(_) => Vec::new(),
+        }
+    }
 }
 
 /// A file of the user's that is copied to machines. It may contain keys.

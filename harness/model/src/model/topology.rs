@@ -246,6 +246,16 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
+    /// The version that a run tries first, unless that is the default. If the run `upgrades`, this
+    /// is the new version.
+    pub fn first_choice(&self, upgrades: bool) -> Option<KubernetesVersion> {
+        let candidates = self
+            .kubeadm
+            .versions
+            .candidates(self.version.as_ref(), upgrades);
+        candidates.first().or(self.version.as_ref()).cloned()
+    }
+
     /// Whether the cluster has kube-proxy. Some network plugins do its job.
     pub fn kube_proxy(&self) -> bool {
         self.kubeadm.cluster["proxy"]["disabled"] != true
@@ -257,8 +267,8 @@ impl Kubernetes {
 pub struct LoadBalancer {
     /// HAProxy's settings, by the names of the template's variables.
     pub settings: minijinja::Value,
-    /// HAProxy or nginx.
-    pub program: Service,
+    /// HAProxy or nginx. Without one, the virtual address leads straight to an API server.
+    pub program: Option<Service>,
     /// The user's configuration of that program.
     pub file: Option<Arc<Source>>,
     /// The user's configuration of keepalived: one file for all balancers, or one for each.
@@ -270,6 +280,11 @@ pub struct LoadBalancer {
 }
 
 impl LoadBalancer {
+    /// Whether the masters run keepalived without a proxy.
+    pub fn is_keepalived_alone(&self) -> bool {
+        self.program.is_none() && !self.keepalived.is_empty()
+    }
+
     /// All files of the user.
     pub fn files(&self) -> impl Iterator<Item = &Arc<Source>> {
         let keepalived = self.keepalived.iter();

@@ -221,26 +221,34 @@ impl<'a> Symptom<'a> {
         (!steps.is_empty()).then(|| steps.join("; ") + &self.quorum() + &self.kept_address())
     }
 
-    /// Says if the virtual address stayed on a machine whose balancer was stopped.
+    fn balancer_setting(&self, name: &str) -> Option<&str> {
+        self.events.iter().find_map(|event| match &event.what {
+            What::Settings { settings } => {
+                Some(settings.get(&format!("load-balancer.{name}"))?.as_str())
+            }
+            _ => None,
+        })
+    }
+
+    /// Says if the virtual address stayed on a machine where the service behind it was stopped.
     fn kept_address(&self) -> String {
+        let (server, services) = match self.balancer_setting(names::KEEPALIVED_ALONE) {
+            Some(_) => ("API server", &[Service::KubeApiserver][..]),
+            None => ("balancer", &[Service::Haproxy, Service::Nginx][..]),
+        };
         let history = History::of(self.events.iter().filter(|event| event.at <= self.at));
         let kept = history.addressed.iter().find(|(machine, held)| {
             let mut faults = history.active_faults(machine);
-            ***held && faults.any(|it| it.verb.service().is_some_and(Service::is_balancer))
+            ***held && faults.any(|it| it.verb.service().is_some_and(|it| services.contains(&it)))
         });
         let Some((machine, _)) = kept else {
             return String::new();
         };
-        let tracks = self.events.iter().find_map(|event| match &event.what {
-            What::Settings { settings } => {
-                settings.get(&format!("load-balancer.{}", names::KEEPALIVED_TRACKS))
-            }
-            _ => None,
-        });
-        let why = match tracks.map(String::as_str) {
+        let why = match self.balancer_setting(names::KEEPALIVED_TRACKS) {
             Some(names::NOTHING) => {
-                ", because keepalived does not watch the balancer: it has no `track_script`"
-                    .to_owned()
+                format!(
+                    ", because keepalived does not watch the {server}: it has no `track_script`"
+                )
             }
             Some(scripts) => format!(", although keepalived tracks {scripts}"),
             None => String::new(),

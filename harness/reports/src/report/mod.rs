@@ -29,6 +29,7 @@ pub mod summary;
 pub mod table;
 pub mod terminal;
 pub mod text;
+pub(crate) mod versions;
 mod words;
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
 use super::words::time;
-use super::{known_failure, pressure};
+use super::{known_failure, pressure, versions};
 use crate::event::{
     CHECK_INVARIANTS, Event, InvariantOutcome, InvariantResult, Phase, Verdict, What, rounded,
 };
@@ -34,6 +34,7 @@ impl Summary {
         summary.faults = faults(events, &history);
         let end = summary.run.ended.then_some(summary.run.seconds);
         summary.numbers = numbers(end, &summary.spans, &summary.faults, &history);
+        summary.caveats.extend(versions::note(&summary));
         summary.caveats.extend(caveats(&summary));
         summary.caveats.extend(unchecked_health(&summary, &history));
         summary.caveats.extend(recorded_caveats(events));

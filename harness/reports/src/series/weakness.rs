@@ -318,7 +318,14 @@ impl<'a> Incident<'a> {
         let elsewhere = failed().filter(|it| it.server.as_ref().is_some_and(|it| it != master));
         let has_lasted = failed().any(|it| it.done >= self.until - 5.0);
         // With `api: masters`, or balancers on the workers, Quorate itself chooses a master.
-        let mut settings = ["api", "load-balancer.on"].into_iter();
+        // Without a proxy, there is no health check to improve.
+        let mut settings = [
+            "api",
+            "load-balancer.on",
+            "load-balancer.kube-vip",
+            "load-balancer.keepalived.alone",
+        ]
+        .into_iter();
         let has_balancer = !settings.any(|it| self.summary.settings.contains_key(it));
         let is_shown = has_balancer
             && self.machines(Role::Master).contains(&master)

@@ -78,7 +78,11 @@ fn cluster_section(path: &str) -> Option<Section> {
     if program(path).is_some() || matches!(path, "etcd" | "networking" | "dns" | "proxy") {
         return Some(Section::Fields);
     }
+    if path == "kubernetesVersion" {
+        return Some(Section::KubernetesVersion);
+    }
     match path.rsplit_once('.')? {
+        ("etcd.local", "imageTag") => Some(Section::EtcdVersion),
         ("networking", "podSubnet") => Some(Section::PodSubnet),
         ("networking", "serviceSubnet") => Some(Section::ServiceSubnet),
         (component, "extraArgs") => program(component).map(Section::Flags),
@@ -90,9 +94,6 @@ fn cluster_section(path: &str) -> Option<Section> {
 
 fn cluster(path: &str, value: &str, surroundings: &Surroundings) -> Rule {
     match path {
-        "kubernetesVersion" => {
-            Rule::Replace("`kubernetes.version` of the topology, or its default")
-        }
         "controlPlaneEndpoint" => Rule::Replace("the address of the balancer"),
         "apiServer.certSANs" | "etcd.local.serverCertSANs" | "etcd.local.peerCertSANs" => {
             Rule::Replace("the names and addresses of the machines")
@@ -103,8 +104,7 @@ fn cluster(path: &str, value: &str, surroundings: &Surroundings) -> Rule {
         | "dns.type"
         | "dns.imageRepository"
         | "dns.imageTag"
-        | "etcd.local.imageRepository"
-        | "etcd.local.imageTag" => OWN_IMAGES,
+        | "etcd.local.imageRepository" => OWN_IMAGES,
         "apiServer.timeoutForControlPlane" => OWN_TIMEOUTS,
         "certificatesDir" => DEFAULT.unless(value == "/etc/kubernetes/pki"),
         "etcd.local.dataDir" => DEFAULT.unless(value == "/var/lib/etcd"),

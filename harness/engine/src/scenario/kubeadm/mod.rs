@@ -12,14 +12,17 @@ mod rule;
 #[cfg(test)]
 mod tests;
 mod timing;
+mod versions;
 mod walk;
 
 use ipnet::Ipv4Net;
 use serde_json::{Value as Json, json};
 
+use super::foreign;
 use crate::model::{Adaptation, Kubeadm, Program, Treatment, WrittenSetting, merge_documents};
 use crate::syntax::{Node, Place, Problems, Value, file, quoted, text_schema, yaml};
 use fields::Kind;
+use rule::Rule;
 pub(super) use rule::Surroundings;
 
 /// The versions of kubeadm's own documents that have the same fields, apart from additions.
@@ -58,6 +61,7 @@ pub(super) fn decode(
         if let Value::Scalar(path) = &node.value {
             let path = node.place.source.folder().join(path);
             let source = file::read_named(&path, &node.place, "kubeadm file", problems)?;
+            foreign::refuse(&source, problems)?;
             documents.extend(yaml::documents(&source, problems)?);
         } else {
             documents.push(node.clone());
@@ -112,7 +116,7 @@ impl Reader<'_> {
             return None;
         }
         let Some(named) = document.get("kind") else {
-            return Some(Kind::Unnamed);
+            return self.unnamed(document);
         };
         let kind = match named.scalar().unwrap_or_default() {
             "ClusterConfiguration" => Kind::Cluster,
@@ -153,6 +157,28 @@ impl Reader<'_> {
         let problem = format!("Quorate cannot read the version {}", api.describe());
         let fix = "convert the file to `kubeadm.k8s.io/v1beta4` with `kubeadm config migrate`";
         self.refuse(&api.place, problem, fix);
+        None
+    }
+
+    /// The kind of a document that names none. Several unknown fields get one error: the document
+    /// is probably for another program.
+    fn unnamed(&mut self, document: &Node) -> Option<Kind> {
+        let kind = Kind::Unnamed;
+        let unknown = document.entries()?.iter().filter(|it| {
+            it.key != "apiVersion"
+                && kind.section(&it.key).is_none()
+                && kind.rule(&it.key, "", self.surroundings) == Rule::Unknown
+        });
+        let [first, second] = unknown.take(2).collect::<Vec<_>>()[..] else {
+            return Some(kind);
+        };
+        let problem = format!(
+            "this is not a ClusterConfiguration of kubeadm: it has fields such as {} and {}",
+            quoted(&first.key),
+            quoted(&second.key)
+        );
+        let fix = "name the file that you give to `kubeadm init --config`, or add the `kind` of this document";
+        self.refuse(&first.place, problem, fix);
         None
     }
 

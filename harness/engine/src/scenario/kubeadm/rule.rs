@@ -3,7 +3,7 @@
 use ipnet::Ipv4Net;
 
 use super::address;
-use crate::model::{Program, exceeds, quantity};
+use crate::model::{KubernetesVersion, Program, exceeds, quantity};
 
 /// What the topology says that decides about a setting.
 #[derive(Debug)]
@@ -12,6 +12,8 @@ pub(in crate::scenario) struct Surroundings {
     pub(in crate::scenario) network: Ipv4Net,
     /// The memory in bytes and the CPUs of each node.
     pub(in crate::scenario) nodes: Vec<(u64, u32)>,
+    /// The version that the topology or the command line chooses.
+    pub(in crate::scenario) version: Option<KubernetesVersion>,
     /// Whether the topology has a `pod-subnet` of its own.
     pub(in crate::scenario) has_pod_subnet: bool,
     /// Whether Services need kube-proxy with the topology's network plugin.
@@ -49,6 +51,8 @@ pub(super) enum Section {
     SkippedPhases,
     PodSubnet,
     ServiceSubnet,
+    KubernetesVersion,
+    EtcdVersion,
 }
 
 pub(super) const OWN_ADDRESS: Rule = Rule::Replace("the address of each machine");

@@ -86,6 +86,16 @@ impl Reader<'_> {
             Some(Section::SkippedPhases) => return self.skipped_phases(node).and(None),
             Some(Section::PodSubnet) => return self.pod_subnet(setting, node).and(None),
             Some(Section::ServiceSubnet) => self.subnet(node)?.1,
+            Some(Section::KubernetesVersion) => {
+                let treatment = self.kubernetes_version(node);
+                self.note(setting.place, &setting.shown(), treatment);
+                return None;
+            }
+            Some(Section::EtcdVersion) => {
+                let treatment = self.etcd_version(node);
+                self.note(setting.place, &setting.shown(), treatment);
+                return None;
+            }
             None => kind.rule(path, node.scalar().unwrap_or_default(), self.surroundings),
         };
         match rule {

@@ -272,6 +272,7 @@ impl Images {
         self.recorder.record(What::Artifact(Artifact {
             name: format!("image {name}"),
             version: format!("{digits:.12}"),
+            wanted: None,
             source: source.to_owned(),
             sha256: [("manifest".to_owned(), digits.to_owned())].into(),
         }));

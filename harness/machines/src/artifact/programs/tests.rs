@@ -265,7 +265,10 @@ async fn a_cluster_can_do_without_dns_unless_the_scenario_needs_it() {
     );
     let context = context(&cache);
     // No source had it a moment ago, so this does not wait for the network.
-    std::fs::write(context.cache.folder("coredns").join("unavailable"), "").unwrap();
+    Needed::coredns(&kubernetes)
+        .miss(&context)
+        .record()
+        .unwrap();
     assert_eq!(
         coredns(&kubernetes, &[], false, &context).await.unwrap(),
         None
@@ -332,4 +335,17 @@ async fn a_crictl_with_the_wrong_checksum_is_an_error() {
     let found = crictl(&kubernetes("1.36.2", &[]), &sources, &context(&cache)).await;
     let error = found.unwrap_err().to_string();
     assert!(error.contains("has the wrong checksum"), "{error}");
+}
+
+#[tokio::test]
+async fn debians_etcd_is_only_a_substitute_for_that_of_kubeadm() {
+    let (_temp, cache) = cache();
+    let context = context(&cache);
+    let kubernetes = kubernetes("1.33.4", &["r.k8s.io/etcd:3.5.21-0"]);
+    Needed::etcd(&kubernetes).miss(&context).record().unwrap();
+    let found = etcd(&kubernetes, None, &[], &context).await.unwrap();
+    assert_eq!(found.version, Version::new(3, 5, 16));
+    fake_etcd(&cache.folder("etcd").join("test-v3.5.21"), "3.5.21");
+    let found = etcd(&kubernetes, None, &[], &context).await.unwrap();
+    assert_eq!(found.version, Version::new(3, 5, 21));
 }

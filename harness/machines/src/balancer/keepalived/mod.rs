@@ -7,11 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use super::Proxy;
 use super::blocks::{self, Dialect, Directive, is_among, look_up};
 use super::draft::{ConfigFile, Draft, Refusal};
 use crate::event::names;
-use crate::model::{API_PORT, KeepalivedFile, LoadBalancer, Machine, Topology, Treatment};
+use crate::model::{API_PORT, KeepalivedFile, LoadBalancer, Machine, Service, Topology, Treatment};
 use crate::source::Source;
 use script::Scripts;
 
@@ -67,9 +66,19 @@ const LEFT_OUT: [(&str, &str); 7] = [
 pub(super) struct Cluster<'a> {
     pub(super) topology: &'a Topology,
     pub(super) settings: &'a LoadBalancer,
-    pub(super) proxy: &'a Proxy,
+    /// The port on which clients reach the API.
+    pub(super) port: u16,
+    /// All ports on which HAProxy or nginx listens.
+    pub(super) proxy_ports: &'a BTreeSet<u16>,
     /// The virtual address.
     pub(super) address: Ipv4Addr,
+}
+
+impl Cluster<'_> {
+    /// The program that answers at the virtual address.
+    pub(super) fn server(&self) -> Service {
+        self.settings.program.unwrap_or(Service::KubeApiserver)
+    }
 }
 
 /// The configuration of keepalived on one machine.
@@ -124,7 +133,7 @@ pub(super) fn adapt(
     adapt_rank(instance, is_shared.then_some(is_first), &mut draft)?;
     let mut files = vec![draft.finish("/etc/keepalived/keepalived.conf")];
     files.extend(scripts.files);
-    Ok(Keepalived::new(files, instance, &tracked))
+    Ok(Keepalived::new(files, instance, &tracked, cluster))
 }
 
 /// Fails at a block without which the test would say nothing about the user's cluster.
@@ -134,7 +143,7 @@ fn check_block(block: &Directive<'_>, draft: &Draft) -> Result<(), Refusal> {
     let (problem, fix) = match block.name() {
         "virtual_server" if block.all("real_server").any(is_api) => (
             "keepalived balances the API with IPVS here, which Quorate cannot build",
-            "remove this block to test only how the address moves, with HAProxy as the balancer",
+            "remove this block to test only how the address moves",
         ),
         "vrrp_sync_group" if block.block.iter().any(|it| it.name().starts_with("track_")) => (
             "Quorate keeps only one instance, so it cannot keep what this group tracks",
@@ -273,7 +282,10 @@ fn adapt_instance(
             "track_script" => directive.take(draft)?,
             name @ ("track_process" | "track_file") => {
                 let problem = format!("`{name}` does not work on the machines of a test cluster");
-                let fix = "use `track_script`, with a `vrrp_script` that runs `pgrep -x haproxy`";
+                let fix = format!(
+                    "use `track_script`, with a `vrrp_script` that runs `pgrep -x {}`",
+                    cluster.server()
+                );
                 return Err(draft.refuse(&directive.range, problem, fix));
             }
             _ => adapt_one(directive, draft)?,
@@ -343,6 +355,7 @@ impl Keepalived {
         files: Vec<ConfigFile>,
         instance: &Directive<'_>,
         tracked: &BTreeMap<usize, &Directive<'_>>,
+        cluster: &Cluster<'_>,
     ) -> Self {
         let describe = |script: &&Directive<'_>| {
             let [interval, fall] = ["interval", "fall"].map(|it| script.get(it).unwrap_or("1"));
@@ -353,6 +366,10 @@ impl Keepalived {
         let scripts: Vec<String> = tracked.values().map(describe).collect();
         let advert = instance.get("advert_int").unwrap_or("1");
         let (tracks, consequence) = match scripts.is_empty() {
+            true if cluster.settings.program.is_none() => (
+                names::NOTHING.to_owned(),
+                ", so the address stays on a master whose API server has stopped",
+            ),
             true => (
                 names::NOTHING.to_owned(),
                 ", so the address stays on a machine whose balancer has stopped",

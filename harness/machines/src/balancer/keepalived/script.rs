@@ -174,6 +174,8 @@ impl<'a> Scripts<'a> {
             let problem = format!("there is no script `{name}` beside this file");
             let fix = if name.contains('\\') {
                 "remove the backslashes before the quotes"
+            } else if self.cluster.settings.program.is_none() {
+                "copy it into this folder, or write a command such as `script \"pgrep -x kube-apiserver\"`"
             } else {
                 "copy it into this folder, or write a command such as `script \"pgrep -x haproxy\"`"
             };
@@ -211,8 +213,8 @@ impl<'a> Scripts<'a> {
         range: Range<usize>,
         draft: &mut Draft,
     ) -> Result<(), Refusal> {
-        let names_own_program =
-            text[range.clone()].contains(self.cluster.settings.program.as_str());
+        let program = self.cluster.settings.program;
+        let names_own_program = program.is_some_and(|it| text[range.clone()].contains(it.as_str()));
         let hosts = host_variables(text, range.clone());
         for word in words(text, range) {
             let setting = Setting {
@@ -256,7 +258,7 @@ impl<'a> Scripts<'a> {
             Some((INTERFACE.to_owned(), "the interface of the test network"))
         } else if self.is_replaced_port(word) {
             Some((
-                self.cluster.proxy.port.to_string(),
+                self.cluster.port.to_string(),
                 "the port of Quorate's balancer",
             ))
         } else {
@@ -265,14 +267,17 @@ impl<'a> Scripts<'a> {
     }
 
     fn listens(&self, port: u16) -> bool {
-        self.cluster.proxy.ports.contains(&port)
+        self.cluster.proxy_ports.contains(&port)
             || self.machine.role == Role::Master && port == API_PORT
     }
 
     /// Whether this is the port of the user's balancer, while the cluster has Quorate's own.
     fn is_replaced_port(&self, word: &Word<'_>) -> bool {
         let port = word.port().filter(|_| word.is_like_api_port());
-        self.cluster.settings.file.is_none() && port.is_some_and(|port| !self.listens(port))
+        let settings = self.cluster.settings;
+        settings.program.is_some()
+            && settings.file.is_none()
+            && port.is_some_and(|port| !self.listens(port))
     }
 
     /// Why a check of this port would always fail, and the fix.
@@ -287,7 +292,7 @@ impl<'a> Scripts<'a> {
             API_PORT => "extend `stacked-3-vip-on-masters` if your balancers run on the masters",
             _ => "name the file of the balancer that listens there under `haproxy` or `nginx`",
         };
-        let fix = format!("check port {}, or {instead}", self.cluster.proxy.port);
+        let fix = format!("check port {}, or {instead}", self.cluster.port);
         Some((problem, fix))
     }
 

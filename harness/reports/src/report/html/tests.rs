@@ -137,6 +137,7 @@ fn text_from_events_cannot_become_markup() {
         What::Artifact(Artifact {
             name: evil(),
             version: evil(),
+            wanted: None,
             source: evil(),
             sha256,
         }),

@@ -258,6 +258,15 @@ fn notes(plan: &Plan, done: &[Done]) -> Vec<String> {
                 .to_owned(),
         );
     }
+    let summaries = done.iter().map(|it| &it.run.summary);
+    let substitutes: BTreeSet<String> = summaries
+        .filter_map(crate::report::versions::note)
+        .collect();
+    notes.extend(
+        substitutes
+            .iter()
+            .map(|it| format!("Other versions than you asked for: {it}.")),
+    );
     notes.extend(plan.skipped.iter().map(|it| format!("Skipped {it}.")));
     notes
 }

@@ -1,0 +1,61 @@
+//! A verdict holds for the versions that ran. If the user asked for others, the report says so.
+
+use super::Summary;
+
+/// The note for a run whose Kubernetes or etcd is not the one that was asked for.
+pub(crate) fn note(summary: &Summary) -> Option<String> {
+    let [kubernetes, etcd] =
+        ["kubernetes", "etcd"].map(|name| summary.artifacts.iter().find(|it| it.name == name));
+    let both = [kubernetes?, etcd?];
+    let [kubernetes, etcd] = both.map(|it| match &it.wanted {
+        Some(wanted) => format!("{} (instead of {wanted})", it.version),
+        None => it.version.clone(),
+    });
+    let differs = both.iter().any(|it| it.wanted.is_some());
+    differs.then(|| format!("the cluster was built with Kubernetes {kubernetes} and etcd {etcd}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::{Artifact, Verdict, What};
+    use crate::report::testing::LogBuilder;
+
+    #[test]
+    fn both_versions_are_named_if_one_is_not_what_was_asked_for() {
+        for (kubernetes, etcd, expected) in [
+            (None, None, None),
+            (
+                Some("1.28.2"),
+                None,
+                Some("1.34.3 (instead of 1.28.2) and etcd 3.5.16"),
+            ),
+            (
+                None,
+                Some("3.6.5"),
+                Some("1.34.3 and etcd 3.5.16 (instead of 3.6.5)"),
+            ),
+        ] {
+            let mut log = LogBuilder::new("versions");
+            for (name, version, wanted) in [
+                ("kubernetes", "1.34.3", kubernetes),
+                ("etcd", "3.5.16", etcd),
+            ] {
+                let artifact = Artifact {
+                    name: name.to_owned(),
+                    version: version.to_owned(),
+                    wanted: wanted.map(str::to_owned),
+                    source: String::new(),
+                    sha256: [].into(),
+                };
+                log.add(1.0, What::Artifact(artifact));
+            }
+            log.end(2.0, Verdict::Passed, "");
+            let notes = Summary::of(&log.finish()).caveats;
+            let versions = notes
+                .iter()
+                .find_map(|it| it.split_once("with Kubernetes "));
+            assert_eq!(versions.map(|it| it.1), expected);
+        }
+    }
+}
