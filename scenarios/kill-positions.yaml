@@ -18,11 +18,14 @@ steps:
   - start: master1
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, members: 3, within: 1m }
+  # The same master may be next. A pod that started just before a power cut stays down: containerd#8197.
+  - hold: 1m
   - kill: etcd-leader
   - expect: { node: chosen, is: not-ready, within: 90s }
   - start: chosen
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, members: 3, within: 1m }
+  - hold: 1m
   - kill: not-etcd-leader
   - expect: { node: chosen, is: not-ready, within: 90s }
   - start: chosen

@@ -34,7 +34,7 @@ async fn main() {
 }
 
 async fn keeps_the_contract(provider: &str) -> Result<(), Failed> {
-    let findings = contract::check(provider, &cancelled_by_signals()).await;
+    let findings = Box::pin(contract::check(provider, &cancelled_by_signals())).await;
     if !findings.kept() {
         return Err(format!("{provider} breaks the contract\n{findings}").into());
     }
@@ -43,7 +43,7 @@ async fn keeps_the_contract(provider: &str) -> Result<(), Failed> {
 }
 
 async fn lies_are_noticed() -> Result<(), Failed> {
-    let report = contract::check_lies(&cancelled_by_signals()).await?;
+    let report = Box::pin(contract::check_lies(&cancelled_by_signals())).await?;
     println!("all lies were noticed:\n{report}");
     Ok(())
 }

@@ -102,6 +102,8 @@ impl<'a> Faults<'a> {
         edges.sort_by(f64::total_cmp);
         let periods = edges.windows(2).map(|it| Period::new(it[0], it[1]));
         periods
+            // Faults that follow each other may overlap by a rounding error.
+            .filter(|period| period.seconds() > 1e-6)
             .filter(|period| {
                 let middle = period.start.midpoint(period.end);
                 2 * apart.iter().filter(|it| it.contain(middle)).count() >= members.len()

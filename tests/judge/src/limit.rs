@@ -105,11 +105,11 @@ impl Limit<'_> {
                 "latency-p99-below" => Some(p99(&harming, helping.len())),
                 "outage-below" | "pause-below" => {
                     let outages = self.outages(&traffic.requests, &self.bridges(client)?);
-                    let longest = self.longest(&outages, &traffic);
+                    let longest = self.longest(&outages, &self.subtracted(&traffic, &clients));
                     let is_too_short = self.is_lenient && longest < MIN_OUTAGE + self.favor();
                     Some(if is_too_short { 0.0 } else { longest })
                 }
-                "gap-below" => Some(self.longest(&self.gaps(&traffic)?, &traffic)),
+                "gap-below" => Some(self.longest(&self.gaps(&traffic)?, &traffic.left_out)),
                 _ => self.wrong_writes(),
             };
             match own {
@@ -172,11 +172,26 @@ impl Limit<'_> {
         requests
     }
 
-    fn longest(&self, periods: &[Period], traffic: &Traffic) -> f64 {
+    /// When all of these clients were off.
+    fn all_off(&self, all: &[Client]) -> Periods {
+        let any_on = all.iter().flat_map(|it| self.faults.off(it).gaps().0);
+        Periods::from_iter(any_on).gaps()
+    }
+
+    /// The time that is subtracted from an outage. A pause goes on while all clients are off.
+    fn subtracted(&self, traffic: &Traffic, all: &[Client]) -> Periods {
+        let mut counted = traffic.left_out.gaps();
+        if self.key == "pause-below" && !self.is_lenient {
+            counted = counted.and(&self.all_off(all));
+        }
+        counted.gaps().and(&traffic.excepted)
+    }
+
+    fn longest(&self, periods: &[Period], left_out: &Periods) -> f64 {
         let window = self.window();
         periods
             .iter()
-            .map(|it| traffic.left_out.subtract_from(it.within(window)))
+            .map(|it| left_out.subtract_from(it.within(window)))
             .fold(0.0, f64::max)
     }
 
@@ -408,9 +423,7 @@ impl Limit<'_> {
             (true, true) => again.any(|it| it.ok) || self.key == "gap-below",
             (true, false) => again.next_back().is_some_and(|it| it.ok),
         };
-        let are_all_off = all
-            .iter()
-            .all(|it| self.faults.off(it).contain(FOREVER / 2.0));
+        let are_all_off = self.all_off(all).contain(FOREVER / 2.0);
         let is_left_out = match self.key {
             _ if self.is_lenient => traffic.left_out.contain(window.end),
             "pause-below" if are_all_off => traffic.excepted.contain(FOREVER / 2.0),
@@ -426,11 +439,7 @@ impl Limit<'_> {
     fn was_silent(&self, client: &Client, traffic: &Traffic, all: &[Client]) -> bool {
         let window = self.window();
         if self.key == "pause-below" {
-            let any_on: Periods = all
-                .iter()
-                .flat_map(|it| self.faults.off(it).gaps().0)
-                .collect();
-            for all_off in any_on.gaps().0.iter().filter(|it| it.touches(window)) {
+            for all_off in self.all_off(all).0.iter().filter(|it| it.touches(window)) {
                 let unseen = if self.is_lenient {
                     // A client may still succeed while its machine is going down.
                     let requests = all.iter().flat_map(|it| self.log.requests(&it.name));
@@ -481,9 +490,13 @@ impl Limit<'_> {
             if is_late || idle <= tolerated + self.favor() {
                 return false;
             }
-            let unseen = traffic
-                .left_out
-                .subtract_from(between_successes(traffic, gap).within(window));
+            let mut hidden = vec![between_successes(traffic, gap)];
+            if self.key == "gap-below" && !self.is_lenient {
+                hidden.extend(self.gaps(traffic).unwrap_or_default());
+            }
+            let mut hidden = Periods::from_iter(hidden).0;
+            hidden.retain(|it| it.touches(gap));
+            let unseen = self.longest(&hidden, &traffic.left_out);
             seconds >= MAX_SILENCE + self.favor()
                 || self.is_about_outages() && unseen >= self.threshold() + self.favor()
         })

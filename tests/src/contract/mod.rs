@@ -33,7 +33,7 @@ pub async fn check(provider: &str, cancel: &CancellationToken) -> Findings {
             return findings;
         }
     };
-    let checked = AssertUnwindSafe(check_machines(&rig, &mut findings))
+    let checked = AssertUnwindSafe(Box::pin(check_machines(&rig, &mut findings)))
         .catch_unwind()
         .await;
     rig.remove().await;
@@ -47,13 +47,14 @@ async fn check_machines(rig: &Rig, findings: &mut Findings) {
     if !start::check(rig, findings).await {
         return;
     }
-    pause::check(rig, findings).await;
-    clock::check(rig, findings).await;
-    cable::check(rig, findings).await;
-    power::check_halt(rig, findings).await;
-    power::check_foreign_disks(rig, findings).await;
-    power::check_kill(rig, findings).await;
-    removal::check_destroy(rig, findings).await;
+    // Without optimization, these futures would overflow the stack.
+    Box::pin(pause::check(rig, findings)).await;
+    Box::pin(clock::check(rig, findings)).await;
+    Box::pin(cable::check(rig, findings)).await;
+    Box::pin(power::check_halt(rig, findings)).await;
+    Box::pin(power::check_foreign_disks(rig, findings)).await;
+    Box::pin(power::check_kill(rig, findings)).await;
+    Box::pin(removal::check_destroy(rig, findings)).await;
 }
 
 async fn check_half_created(provider: &str, findings: &mut Findings, cancel: &CancellationToken) {

@@ -73,22 +73,30 @@ fn has_ended_with_machine(container: &ContainerExit, history: &History) -> bool 
         fault.machine == container.exit.node
             && fault.verb.powers_off()
             && started <= fault.confirmed
-            && fault.begun < container.ended + ROUNDING
+            && fault.begun < latest_end(container)
     })
+}
+
+/// Kubernetes rounds the end of a container down, but cannot report it before it has happened.
+fn latest_end(container: &ContainerExit) -> f64 {
+    container
+        .reported
+        .clamp(container.ended, container.ended + ROUNDING)
 }
 
 fn leaves_out(
     exception: &Exception,
-    ContainerExit { exit, ended, .. }: &ContainerExit,
+    container: &ContainerExit,
     topology: &Topology,
     history: &History,
 ) -> bool {
+    let exit = &container.exit;
     let is_named =
         exception.containers.is_empty() || exception.containers.contains(&exit.container);
     is_named
         && exception
             .periods(Some(&exit.node), None, topology, history)
-            .overlaps(*ended, ended + ROUNDING)
+            .overlaps(container.ended, latest_end(container))
 }
 
 #[cfg(test)]

@@ -61,6 +61,14 @@ if [ -e "$root/var/lib/kubelet/config.yaml" ] && [ "$(systemctl show --property 
   exit
 fi
 
+# See docs/explanation/findings.md.
+if [ -n "$(find "$root/var/lib/cni/results" -type f -empty 2> /dev/null)" ]; then
+  echo "containerd - $now - -"
+  echo "containerd cannot restart the pods that started just before a power cut:"
+  echo "their files in /var/lib/cni/results are empty (containerd#8197). Delete these, or wait 40 s before the power cut"
+  echo
+fi
+
 # Other distributions may lack the tools, and a fault may have stopped the container runtime.
 type crictl jq > /dev/null 2>&1 || exit 0
 ids=$(crictl ps --all --quiet 2> /dev/null) || exit 0

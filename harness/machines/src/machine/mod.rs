@@ -486,7 +486,7 @@ impl Fleet {
             together.ready().await;
             power.switch(&id, Switch::Off).await.map(|()| None)
         };
-        let proof = interruptible(cancel, cut)
+        let proof = interruptible(cancel, Box::pin(cut))
             .await
             .map_err(cannot(format!("kill {name}")))?;
         self.disconnect(name).await;

@@ -159,6 +159,8 @@ pub struct ContainerExit {
     pub started: Option<f64>,
     /// When it ended.
     pub ended: f64,
+    /// When Kubernetes reported that.
+    pub reported: f64,
     /// What Kubernetes has reported.
     pub exit: Exit,
 }
@@ -532,6 +534,7 @@ impl History {
         self.exits.push(ContainerExit {
             started: exit.started.map(in_run),
             ended: in_run(exit.ended),
+            reported: event.at,
             exit: exit.clone(),
         });
     }

@@ -7,7 +7,7 @@ use super::{Client, ENOUGH_REQUESTS, Limit};
 use crate::check::containers;
 use crate::check::evidence::TOLERANCE;
 use crate::check::invariant::{Invariant, Traffic};
-use crate::event::{Window, rounded};
+use crate::event::Window;
 use crate::history::{Outage, Periods, SHORTEST_OUTAGE, between, idle, longest_break};
 use crate::model::{Doubt, Judgement, Obstacle};
 use crate::process::slowness;
@@ -148,7 +148,8 @@ impl Limit<'_> {
     /// Fails if a client was silent for too long.
     fn was_looking(&self, client: &Client<'_>) -> Result<(), Doubt> {
         for silence in self.silences(client) {
-            let is_too_long = silence.end - silence.start >= (TOLERANCE * slowness()).as_secs_f64();
+            let is_too_long =
+                client.seconds(silence.clone()) >= (TOLERANCE * slowness()).as_secs_f64();
             if is_too_long
                 || self
                     .longest_outage()
@@ -190,13 +191,16 @@ impl Limit<'_> {
     /// The longest time in which a client was silent, in seconds.
     pub(crate) fn longest_silence(&self) -> f64 {
         let clients = self.clients();
-        let silences = clients.iter().flat_map(|it| self.silences(it));
-        silences
-            .map(|it| rounded(it.end - it.start))
-            .fold(0.0, f64::max)
+        let seconds = clients.iter().flat_map(|client| {
+            self.silences(client)
+                .into_iter()
+                .map(|it| client.seconds(it))
+        });
+        seconds.fold(0.0, f64::max)
     }
 
-    /// The times in which a client should have had a request under way, but had none.
+    /// The times in which a client should have had a request under way, but had none. Time that
+    /// is left out makes a silence shorter, but does not end it.
     fn silences(&self, client: &Client<'_>) -> Vec<Range<f64>> {
         let mut silences = Vec::new();
         for time in idle(client.requests, self.window.from, self.window.to) {
@@ -207,7 +211,8 @@ impl Limit<'_> {
                 longest_break()
             };
             let parts = Periods::from(time).without(&client.left_out);
-            silences.extend(parts.iter().filter(|it| it.end - it.start > usual));
+            let whole = parts.iter().reduce(|first, last| first.start..last.end);
+            silences.extend(whole.filter(|it| client.seconds(it.clone()) > usual));
         }
         silences
     }

@@ -55,13 +55,15 @@ impl Player {
     fn cases(&self, one_in: usize) -> impl Iterator<Item = (u64, Case, Scenario)> {
         let first = variable("QUORATE_TEST_SEED").unwrap_or(0);
         let seeds = first..first + variable("QUORATE_TEST_CASES").unwrap_or(400);
-        seeds.step_by(one_in).map(|seed| {
-            let mut generator = Generator::new(seed);
-            let mut cases = (0..1000).map(|_| generator.case());
-            cases
-                .find_map(|case| self.load(&case).map(|scenario| (seed, case, scenario)))
-                .unwrap()
-        })
+        seeds.step_by(one_in).map(|seed| self.case(seed))
+    }
+
+    fn case(&self, seed: u64) -> (u64, Case, Scenario) {
+        let mut generator = Generator::new(seed);
+        let mut cases = (0..1000).map(|_| generator.case());
+        cases
+            .find_map(|case| self.load(&case).map(|scenario| (seed, case, scenario)))
+            .unwrap()
     }
 }
 
@@ -132,6 +134,16 @@ fn both_judges_agree() {
     eprintln!("{decided} results decided, {undecided} undecided; exit codes: {exit_codes:?}");
     assert!(disputed.is_empty(), "the judges disagree on {disputed:?}");
     assert!(undecided <= 10 + decided * 2 / 5, "too much is undecided");
+}
+
+/// Each of these seeds has shown a bug of the engine, or a rule that the reference lacked.
+#[test]
+fn both_judges_agree_on_what_they_once_disputed() {
+    let player = Player::new();
+    for seed in [736, 14862, 19557, 21497, 50159, 52057, 73405] {
+        let (_, case, scenario) = player.case(seed);
+        assert_eq!(review(&case, &scenario).disagreements, [""; 0], "{case}");
+    }
 }
 
 /// Prepares each case, changes it, and compares the reports from before and after the change.
