@@ -156,7 +156,7 @@ fn advice(kind: Kind, run: &Summary) -> Weakness {
             option: (setting("load-balancer.check").is_some()
                 && setting("load-balancer.files").is_none())
             .then_some("--set load-balancer.check=readyz"),
-            bought: Some("A frozen master caused errors for 10 s, instead of for as long as it stayed frozen."),
+            bought: Some("A master without etcd caused errors for 10 s, instead of until it was repaired."),
             ..weakness(
                 BLIND,
                 "Let the balancer ask each master whether it works: an HTTPS check of /readyz. The usual TCP check only sees that the port is open.",

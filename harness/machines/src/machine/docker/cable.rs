@@ -11,7 +11,7 @@ use super::docker;
 use crate::machine::{MachineError, power::Link};
 use crate::process::Command;
 
-// The states of a bridge's port, see ip-link(8).
+// The states of a bridge's port, see bridge(8).
 const PORT_DISABLED: &str = "0";
 const PORT_FORWARDING: &str = "3";
 
@@ -70,9 +70,9 @@ impl Interface {
         } else {
             PORT_DISABLED
         };
-        Command::as_root("ip")
-            .args(["link", "set", "dev", &self.ifname])
-            .args(["type", "bridge_slave", "state", state])
+        // After `ip link set`, the kernel would enable the port again at once.
+        Command::as_root("bridge")
+            .args(["link", "set", "dev", &self.ifname, "state", state])
             .output()
             .await?;
         Ok(())
