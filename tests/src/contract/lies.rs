@@ -92,7 +92,7 @@ impl Lie {
     async fn check(self, rig: &Rig, findings: &mut Findings) {
         match self {
             Self::IgnoresPause | Self::IgnoresResume | Self::AnswersWhilePaused => {
-                pause::check(rig, findings).await
+                pause::check(rig, findings).await;
             }
             Self::IgnoresCable | Self::ReportsCableUp | Self::LogsInByCable => {
                 cable::check(rig, findings).await;

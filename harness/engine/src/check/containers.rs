@@ -78,10 +78,12 @@ fn has_ended_with_machine(container: &ContainerExit, history: &History) -> bool 
 }
 
 /// Kubernetes rounds the end of a container down, but cannot report it before it has happened.
+/// So it ended just before the earlier of these two times.
 fn latest_end(container: &ContainerExit) -> f64 {
     container
         .reported
         .clamp(container.ended, container.ended + ROUNDING)
+        - 1e-6
 }
 
 fn leaves_out(

@@ -189,7 +189,7 @@ async fn tell_provider(
     let mut proof = None;
     match verb {
         Verb::Kill | Verb::Crash => {
-            proof = fleet.kill(machine, tools.together.take(), cancel).await?
+            proof = fleet.kill(machine, tools.together.take(), cancel).await?;
         }
         Verb::Stop | Verb::Reboot => fleet.halt(machine, cancel).await?,
         Verb::Pause => fleet.pause(machine, cancel).await?,

@@ -138,9 +138,9 @@ fn both_judges_agree() {
 
 /// Each of these seeds has shown a bug of the engine, or a rule that the reference lacked.
 #[test]
-fn both_judges_agree_on_what_they_once_disputed() {
+fn old_disputes_stay_settled() {
     let player = Player::new();
-    for seed in [736, 14862, 19557, 21497, 50159, 52057, 73405] {
+    for seed in [736, 14862, 19557, 21497, 50159, 52057, 73405, 88197] {
         let (_, case, scenario) = player.case(seed);
         assert_eq!(review(&case, &scenario).disagreements, [""; 0], "{case}");
     }
