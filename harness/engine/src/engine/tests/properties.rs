@@ -269,11 +269,12 @@ proptest! {
             let scenario = scenario(&text(PLACES[2].1, &limit, "20s")).unwrap();
             let summary = play(&scenario, &timeline);
             let expected = if is_exceeded(&scenario.always[0].invariant, &summary) { Failed } else { Passed };
-            // A run that fails for lack of evidence has no number to compare.
-            if !(summary.verdict == Failed && summary.reason.starts_with("cannot judge")) {
+            // A run that fails for lack of evidence has no number to compare, and no violation.
+            let is_judged = !(summary.verdict == Failed && summary.reason.starts_with("cannot judge"));
+            if is_judged {
                 prop_assert_eq!(summary.verdict, expected, "{}: {}", limit, summary.reason);
             }
-            prop_assert_eq!(summary.always[0].violation.is_some(), summary.verdict == Failed);
+            prop_assert_eq!(summary.always[0].violation.is_some(), is_judged && summary.verdict == Failed);
         }
     }
 }
