@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
+use futures::FutureExt;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use tokio_util::sync::CancellationToken;
@@ -107,7 +108,7 @@ impl FaultContext<'_> {
             together: Cell::new(together),
             ..self.tools()
         };
-        let result = self.act(tools, machine, verb, false).await;
+        let result = self.act(tools, machine, verb, false).boxed_local().await;
         if let Err(FaultError::Refused(_)) = result {
             // Otherwise the revert would change a machine that was not changed.
             self.active.give_up(machine, verb);
@@ -183,6 +184,7 @@ impl FaultContext<'_> {
         let mut script = prepare(&tools, machine);
         if !restores && spec.pods.is_some() {
             let pods = pod::find(&tools, machine, spec.pods)
+                .boxed_local()
                 .await
                 .map_err(FaultError::refused)?;
             script

@@ -3,6 +3,8 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::Arc;
 
+use futures::FutureExt;
+
 use super::balancer;
 use super::cluster::{Cluster, fingerprint};
 use super::lock::Lock;
@@ -42,9 +44,10 @@ const VAGRANT_LOG: &str = "logs/vagrant.log";
 impl Session {
     /// Gets a cluster and runs the scenario on it.
     pub(super) async fn stages(&mut self) -> Result<()> {
+        // Without `dyn`, the futures of callers are nested more deeply than the compiler allows.
         match self.scenario.topology.origin.clone() {
-            Origin::Built(recipe) => self.build_or_reuse(recipe).await,
-            Origin::Attached(attachment) => self.attach(attachment).await,
+            Origin::Built(recipe) => self.build_or_reuse(recipe).boxed_local().await,
+            Origin::Attached(attachment) => self.attach(attachment).boxed_local().await,
         }
     }
 
@@ -341,7 +344,7 @@ impl Session {
         let volumes = Volumes::new(folder, &testbed.access, masters);
         let needs_volumes = testbed.fleet.is_built() && scenario.may_claim_volumes();
         let ended = tokio::select! {
-            ended = Box::pin(on_cluster(&testbed, &self.link, &applications, get)) => ended,
+            ended = on_cluster(&testbed, &self.link, &applications, get).boxed_local() => ended,
             never = Box::pin(volumes.provide()), if needs_volumes => match never {},
         };
         let applications = applications.into_inner().unwrap_or_default();
