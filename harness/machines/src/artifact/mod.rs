@@ -126,8 +126,8 @@ impl SoftwareRequest {
         Ok(None)
     }
 
-    /// The version of a program that was asked for, if the cluster starts with another one. Whoever
-    /// names a version of Kubernetes also expects the etcd of its kubeadm.
+    /// The requested version of a program, if the cluster gets a different one. A request for a
+    /// version of Kubernetes includes the etcd that its kubeadm would install.
     fn unmet(&self, name: &str, software: &Software) -> Option<String> {
         let Software {
             kubernetes, etcd, ..

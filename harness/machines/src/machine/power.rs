@@ -111,7 +111,8 @@ mod tests {
     #[test]
     fn a_machine_waits_until_the_others_are_ready_or_have_given_up() {
         let first = Together::default();
-        let (second, third) = (first.clone(), first.clone());
+        let second = first.clone();
+        let third = first.clone();
         let mut first = Box::pin(first.ready());
         drop(second);
         assert_eq!((&mut first).now_or_never(), None);
