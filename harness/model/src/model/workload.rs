@@ -177,18 +177,31 @@ impl Manifest {
 
     /// Adds the documents of another manifest.
     pub fn append(&mut self, other: Self) {
+        let Self {
+            text,
+            objects,
+            places,
+            companions,
+            images,
+            unpulled_images,
+            privileged,
+            requests,
+            storage,
+            defines,
+        } = other;
         if !self.text.is_empty() {
             self.text.push_str("\n---\n");
         }
-        self.text.push_str(&other.text);
-        self.objects.extend(other.objects);
-        self.places.extend(other.places);
-        self.companions.extend(other.companions);
-        self.images.extend(other.images);
-        self.unpulled_images.extend(other.unpulled_images);
-        self.requests.extend(other.requests);
-        self.storage.append(other.storage);
-        self.defines.extend(other.defines);
+        self.text.push_str(&text);
+        self.objects.extend(objects);
+        self.places.extend(places);
+        self.companions.extend(companions);
+        self.images.extend(images);
+        self.unpulled_images.extend(unpulled_images);
+        self.privileged.extend(privileged);
+        self.requests.extend(requests);
+        self.storage.append(storage);
+        self.defines.extend(defines);
     }
 }
 
