@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use quorate_engine::fault::FaultContext;
 use quorate_engine::fault::active::Active;
 use quorate_machines::access::Access;
 use quorate_machines::machine::capability::Capability;
+use quorate_machines::machine::clock::Clock;
 use quorate_model::model::{Layout, Verb};
 use quorate_model::record::Recorder;
 
@@ -57,8 +58,8 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     findings.add(Point::ClockRestored, near(ahead(rig).await? - before, 0.0));
 
     faults.inject(&SKEW, &on).await.map_err(message)?;
-    let now = format!("@{}", Timestamp::now().as_second());
-    rig.run(rig.subject(), &["date", "--set", &now]).await?;
+    let ssh = rig.fleet.ssh(rig.subject()).map_err(message)?;
+    Clock::set(&ssh, &rig.cancel).await.map_err(message)?;
     findings.add(
         Point::ClockChangeReported,
         match faults.inject(&Verb::Restore, &on).await {

@@ -8,7 +8,7 @@ exec 9< /run && flock 9
 # changed are synced, but never the data of an application.
 started=$(($(date +%s) - 1))
 sync_changes() {
-  find /etc /usr/{,local/}{bin,sbin} /var/lib/quorate-fault-* -xdev -type f,d -newerct "@$started" -exec sync {} +
+  find /etc /usr/{,local/}{bin,sbin} /var/lib/{kubelet/*.{yaml,env},quorate-fault-*} -xdev -type f,d -newerct "@$started" -exec sync {} +
   find /var/lib -maxdepth 0 -newerct "@$started" -exec sync {} +
 }
 trap 'sync_changes 2> /dev/null' EXIT

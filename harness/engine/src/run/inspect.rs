@@ -15,8 +15,11 @@ use super::testbed::Testbed;
 use crate::check::{Check, DnsResolves, Judgement};
 use crate::engine::World;
 use crate::engine::failure::{Failure, Result, broken, unseen};
+use crate::event::What;
 use crate::machine::Fleet;
-use crate::model::{Keeper, Machine, Service, Topology};
+use crate::machine::clock::Clock;
+use crate::model::{Keeper, Machine, MachineName, Service, Topology};
+use crate::problem::Error;
 use crate::process::ProcessError;
 
 /// The time limit for one script on a machine. The scripts themselves give up after 100 s.
@@ -26,22 +29,33 @@ const SCRIPT: Duration = Duration::from_secs(120);
 const SKEW: Duration = Duration::from_secs(5);
 
 /// Compares the clocks of the machines with the host's.
-pub(super) async fn clocks(Testbed { fleet, cancel, .. }: &Testbed) -> Result<()> {
-    let each =
-        fleet.machines().map(
-            async |machine| match fleet.clock(&machine.name, cancel).await {
-                Ok(clock) => clock
-                    .is_wrong(SKEW)
-                    .then(|| format!("the clock of {} is {clock}", machine.name)),
-                Err(error) => Some(error.to_string()),
-            },
-        );
-    let wrong: Vec<String> = join_all(each).await.into_iter().flatten().collect();
+pub(super) async fn clocks(testbed: &Testbed) -> Result<()> {
+    let Testbed { fleet, cancel, .. } = testbed;
+    let each = join_all(fleet.machines().map(|it| clock(testbed, &it.name))).await;
+    let errors = each.into_iter().filter_map(Result::err);
+    let wrong: Vec<String> = errors.map(|it| it.to_string()).collect();
     match wrong.as_slice() {
         _ if cancel.is_cancelled() => Err(Failure::Interrupted),
         [] => Ok(()),
         wrong => Err(broken(wrong.join("; "))),
     }
+}
+
+/// Fails if a clock is wrong. Quorate's own machines have no time server, and those of VirtualBox fall
+/// behind on a busy host, so it sets their clocks first.
+async fn clock(testbed: &Testbed, machine: &MachineName) -> Result<(), Error> {
+    let Testbed { fleet, cancel, .. } = testbed;
+    let mut clock = fleet.clock(machine, cancel).await?;
+    if clock.is_wrong(SKEW) && fleet.is_built() {
+        let message = format!("the clock of {machine} was {clock}, so Quorate has set it");
+        testbed.recorder.record(What::Caveat { message });
+        Clock::set(&fleet.ssh(machine)?, cancel).await?;
+        clock = fleet.clock(machine, cancel).await?;
+    }
+    if clock.is_wrong(SKEW) {
+        return Err(format!("the clock of {machine} is {clock}").into());
+    }
+    Ok(())
 }
 
 /// Waits until all static pods have been running for a moment.

@@ -48,10 +48,15 @@ impl Clock {
     ) -> Result<(), MachineError> {
         let clock = Self::read(ssh, cancel).await?;
         if clock.ahead < 0.0 && clock.is_wrong(Duration::from_secs(1)) {
-            ssh.command(["date", "--set", &format!("@{:.3}", now())])
-                .run_async(cancel)
-                .await?;
+            Self::set(ssh, cancel).await?;
         }
+        Ok(())
+    }
+
+    /// Sets the clock of a machine to the host's time.
+    pub async fn set(ssh: &Ssh, cancel: &CancellationToken) -> Result<(), MachineError> {
+        let date = ssh.command(["date", "--set", &format!("@{:.3}", now())]);
+        date.run_async(cancel).await?;
         Ok(())
     }
 

@@ -50,7 +50,8 @@ type Settings = BTreeMap<String, String>;
 fn path() -> PathBuf {
     let own = || {
         std::env::var_os("XDG_RUNTIME_DIR")
-            .filter(|path| !path.is_empty())
+            // After `su`, it is still that of the other user.
+            .filter(|path| rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_ok())
             .map_or_else(paths::state, PathBuf::from)
     };
     let folder = if rustix::process::geteuid().is_root() {
