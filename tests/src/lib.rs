@@ -9,6 +9,7 @@ pub mod browser;
 pub mod contract;
 pub mod fake_run;
 pub mod host;
+pub mod planted;
 pub mod registry;
 pub mod trials;
 

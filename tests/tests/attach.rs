@@ -373,6 +373,7 @@ mod full {
     use std::time::Duration;
 
     use quorate_engine::fault::LEASE;
+    use quorate_scenarios::planted;
 
     use super::*;
 
@@ -824,7 +825,7 @@ mod full {
             killed.signal(Signal::KILL);
             killed.finish();
             let master = &tutorial.ids()[1 + run % 3];
-            let repair = "systemctl start containerd kubelet; iptables-legacy -t mangle -F";
+            let repair = "systemctl start containerd kubelet; iptables -t mangle -F";
             let meddling: &[&str] = match run % 4 {
                 1 => &["restart", "--time", "0", master],
                 3 => &["exec", master, "sh", "-c", repair],
@@ -910,6 +911,80 @@ mod full {
             .assert(Verdict::Broken)
             .assert_reason(&["would take over the Deployment `staging/shop`"]);
         assert_eq!(objects(), before);
+    }
+
+    #[test]
+    fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine() {
+        let tutorial = Tutorial::up();
+        let agent = Agent::of(&tutorial);
+        let bench = Bench::new(QUORATE)
+            .env("SSH_AUTH_SOCK", &agent.socket)
+            .env("PATH", path_with_own_known_hosts(&tutorial));
+        let file = attach_by_ssh(&tutorial, &bench);
+        let described = std::fs::read_to_string(&file).unwrap();
+        let scenario = fixture("company/scenario.yaml");
+        let ids = tutorial.ids();
+
+        let failing = described.replace("docker inspect", "./bmc Planted-power");
+        std::fs::write(&file, failing).unwrap();
+        let run = bench.run_on(&scenario, &file).finish();
+        run.assert(Verdict::Broken).assert_reason(&["power.state"]);
+        std::fs::write(&file, &described).unwrap();
+
+        let plan = text(&bench.quorate(&[
+            "plan",
+            scenario.to_str().unwrap(),
+            "--cluster",
+            file.to_str().unwrap(),
+        ]));
+        assert!(plan.contains("the Gadget `trial/ours`"), "{plan}");
+
+        // A hook that only renders against a cluster takes nothing over.
+        tutorial.on("master1", "echo Planted-cni > /etc/cni/net.d/calico-kubeconfig && kubectl create configmap settings");
+        let run = bench.run_on(&scenario, &file).finish();
+        run.assert(Verdict::Broken)
+            .assert_reason(&["would take over the ConfigMap `settings`"]);
+        tutorial.on("master1", "kubectl delete configmap settings");
+
+        let mut killed = bench.run_on(&scenario, &file);
+        killed.wait_for_start("hold for");
+        killed.signal(Signal::KILL);
+        killed.finish();
+        let apply = cmd!("docker", "exec", "-i", &ids[1], "kubectl", "apply", "-f-")
+            .stdin_path(fixture("company/colleague.yaml"));
+        assert!((0..5).any(|_| apply.run().is_ok()));
+        host::output(
+            "docker",
+            &[
+                "exec",
+                &ids[2],
+                "sh",
+                "-c",
+                "systemctl stop ssh; pkill sshd; true",
+            ],
+        );
+        std::fs::write(&file, described.replace("docker start", "false")).unwrap();
+
+        let cleaned = text(&bench.quorate(&["clean"]));
+        for line in [
+            "reverted `kill master3`",
+            "`trial` stays, because the PersistentVolumeClaim `trial/theirs`",
+            "stays, because the Gadget `theirs`",
+            "master2 does not answer",
+        ] {
+            assert!(cleaned.contains(line), "{line} is missing in\n{cleaned}");
+        }
+        on_masters(&tutorial, "wait-for-health.sh");
+        let left = tutorial.on("master1", "kubectl get -A -o name pvc,gadget,configmap");
+        assert_eq!(left.matches("/theirs").count(), 2, "{left}");
+        assert!(
+            !left.contains("/ours") && !left.contains("/settings"),
+            "{left}"
+        );
+        bench
+            .runs()
+            .iter()
+            .for_each(|run| planted::assert_not_below(run));
     }
 
     #[test]

@@ -85,7 +85,7 @@ mod full {
             &mut run,
             "master1",
             &[
-                "iptables-legacy",
+                "iptables",
                 "--table",
                 "mangle",
                 "--flush",
@@ -95,7 +95,7 @@ mod full {
         exec(
             &mut run,
             "master2",
-            &["cp", "/bin/false", "/usr/local/sbin/iptables-legacy"],
+            &["cp", "/bin/false", "/usr/local/sbin/iptables"],
         );
         let run = run.finish();
         run.assert(Verdict::Broken)

@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use duct::{Expression, cmd};
 
-const SCRIPT: &str = include_str!("../../harness/machines/src/process/as-root.sh");
+const SCRIPT: &str = concat!(
+    include_str!("../../harness/machines/src/process/root-image.sh"),
+    include_str!("../../harness/machines/src/process/as-root.sh")
+);
 
 /// Runs Bash commands as root, for a user who has no other privilege than that group.
 fn as_root(commands: &str) -> Expression {
@@ -20,7 +23,14 @@ fn through_docker(command: &[&str]) -> Expression {
         words.extend(["--reuid=nobody", "--regid=docker", "--clear-groups"]);
     }
     // sudo does not work with this option.
-    words.extend(["--no-new-privs", "bash", "-c", SCRIPT, "as-root"]);
+    words.extend([
+        "--no-new-privs",
+        "bash",
+        "-c",
+        SCRIPT,
+        "as-root",
+        "https_proxy",
+    ]);
     words.extend(command);
     cmd(words[0], &words[1..])
         .dir("/")
@@ -65,4 +75,12 @@ fn the_program_ends_when_quorate_is_killed() {
         file.try_lock().is_ok()
     });
     assert!(has_ended);
+}
+
+#[test]
+fn the_program_gets_the_proxy_and_no_other_variable() {
+    let echo = as_root("echo $https_proxy $OTHER")
+        .env("https_proxy", "http://127.0.0.1:1")
+        .env("OTHER", "1");
+    assert_eq!(echo.read().unwrap(), "http://127.0.0.1:1");
 }

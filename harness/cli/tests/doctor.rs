@@ -107,6 +107,8 @@ impl Fake {
     fn docker() -> Self {
         let fake = Self::new("2.3.4");
         fake.tool("docker", "echo 27.5.1");
+        fake.tool("bash", "exit 0");
+        fake.file("proc/sys/net/bridge", "");
         fake.file(
             "proc/cgroups",
             "#subsys_name\thierarchy\tnum_cgroups\tenabled\ncpu\t0\t90\t1\nmemory\t0\t90\t1\n",
@@ -403,7 +405,28 @@ async fn doctor_finds_what_docker_needs() {
     let missing = Status::Missing;
     let unusable = Status::Unusable;
     let limited = Status::Limited;
-    let cases: [Case<'_>; 9] = [
+    let cases: [Case<'_>; 16] = [
+        ("docker", unusable, "Docker Engine", &|fake| {
+            fake.tool("docker", "echo Operating System: Docker Desktop");
+        }),
+        ("docker", unusable, "Docker Engine", &|fake| {
+            fake.tool("docker", "echo '  rootless'");
+        }),
+        ("docker", unusable, "run Quorate there", &|fake| {
+            fake.tool("docker", "echo ssh://builder");
+        }),
+        ("docker", unusable, "docker.io", &|fake| {
+            fake.tool("docker", "echo Docker Root Dir: /var/snap/docker");
+        }),
+        ("test container", unusable, "libvirt", &|fake| {
+            fake.tool("bash", "echo a container cannot mount >&2; exit 1");
+        }),
+        ("br_netfilter", limited, "modules", &|fake| {
+            fake.remove("proc/sys/net/bridge");
+        }),
+        ("skopeo", limited, "1.6", &|fake| {
+            fake.tool("skopeo", "echo --all");
+        }),
         ("docker", missing, "apt-get install", &|fake| {
             fake.remove("bin/docker");
         }),

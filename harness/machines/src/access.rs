@@ -141,7 +141,7 @@ impl Access {
 
     /// The address of the API in a kubeconfig.
     pub fn server(path: &Path) -> Result<String, AccessError> {
-        let kubeconfig = Kubeconfig::read_from(path)?;
+        let kubeconfig = current_context(path)?;
         let server = kubeconfig
             .clusters
             .into_iter()
@@ -154,7 +154,7 @@ impl Access {
     /// Uses a kubeconfig with another address of the API. It must be the user's own, or come from
     /// [`only_certificates`].
     pub fn use_kubeconfig(&self, path: &Path, server: &str) -> Result<(), AccessError> {
-        let mut kubeconfig = Kubeconfig::read_from(path)?;
+        let mut kubeconfig = current_context(path)?;
         let users = kubeconfig
             .auth_infos
             .iter()
@@ -172,6 +172,17 @@ impl Access {
         set_server(&mut kubeconfig, server);
         let text = serde_json::to_string(&kubeconfig).map_err(std::io::Error::from)?;
         Ok(std::fs::write(self.kubeconfig(), text)?)
+    }
+
+    /// Whether another kubeconfig is for the same cluster, judging by its certificate authority.
+    pub fn has_same_authority(&self, other: &Path) -> bool {
+        let [ours, theirs] = [&self.kubeconfig(), other].map(|path| {
+            let cluster = current_context(path).ok()?.clusters.pop()?.cluster?;
+            cluster
+                .certificate_authority_data
+                .or(cluster.certificate_authority)
+        });
+        ours.is_some() && ours == theirs
     }
 
     /// Gives the kubeconfig of a cluster that Quorate built another address of the API.
@@ -250,6 +261,25 @@ impl Access {
         });
         connector(Kubeconfig::from_yaml(&kubeconfig.to_string())?).await
     }
+}
+
+/// Reads a kubeconfig, without the clusters and users of its other contexts.
+fn current_context(path: &Path) -> Result<Kubeconfig, AccessError> {
+    let mut all = Kubeconfig::read_from(path)?;
+    all.contexts
+        .retain(|it| Some(&it.name) == all.current_context.as_ref());
+    let context = all.contexts.first().and_then(|it| it.context.as_ref());
+    let context = context.ok_or_else(|| {
+        let path = path.display();
+        Problem::new(
+            format!("{path} has no current context"),
+            format!("choose one with `kubectl --kubeconfig {path} config use-context NAME`"),
+        )
+    })?;
+    all.clusters.retain(|it| it.name == context.cluster);
+    all.auth_infos
+        .retain(|it| Some(&it.name) == context.user.as_ref());
+    Ok(all)
 }
 
 fn set_server(kubeconfig: &mut Kubeconfig, server: &str) {
@@ -379,5 +409,28 @@ users:
                 .to_string();
             assert!(error.contains(problem), "{error}");
         }
+    }
+
+    #[test]
+    fn a_kubeconfig_with_several_clusters_means_its_current_context() {
+        let folder = tempfile::tempdir().unwrap();
+        let names = ["production", "staging"];
+        let [production, staging] = names.map(|current| {
+            let kubeconfig = json!({
+                "clusters": names.map(|it| json!({ "name": it, "cluster": { "server": it, "certificate-authority-data": it } })),
+                "users": names.map(|it| json!({ "name": it, "user": { "client-certificate-data": it } })),
+                "contexts": names.map(|it| json!({ "name": it, "context": { "cluster": it, "user": it } })),
+                "current-context": current,
+            });
+            let path = folder.path().join(current);
+            std::fs::write(&path, kubeconfig.to_string()).unwrap();
+            path
+        });
+        assert_eq!(Access::server(&staging).unwrap(), "staging");
+        let access = Access::new(folder.path().to_owned(), 6443);
+        access.use_kubeconfig(&staging, "https://a").unwrap();
+        let copy = std::fs::read_to_string(access.kubeconfig()).unwrap();
+        assert!(!copy.contains("production"), "{copy}");
+        assert!(access.has_same_authority(&staging) && !access.has_same_authority(&production));
     }
 }

@@ -18,6 +18,7 @@ pub mod machine;
 pub mod paths;
 pub mod process;
 pub mod provision;
+pub mod proxy;
 pub mod registry;
 pub mod template;
 pub mod unused;

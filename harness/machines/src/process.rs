@@ -38,6 +38,9 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// How many lines of output an error shows.
 const TAIL: usize = 12;
 
+/// Bash that defines `create_root_image`.
+pub(crate) const ROOT_IMAGE: &str = include_str!("process/root-image.sh");
+
 type OnLine = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// A program to run.
@@ -92,10 +95,10 @@ impl Command {
         if rustix::process::geteuid().is_root() {
             Self::new(program)
         } else {
-            let script = include_str!("process/as-root.sh");
+            let script = [ROOT_IMAGE, include_str!("process/as-root.sh")].concat();
             Self::new("bash")
                 .label(format!("{} as root", program.as_ref().display()))
-                .args(["-c", script, "as-root"])
+                .args(["-c", &script, "as-root", &crate::proxy::variables()])
                 .arg(program)
         }
     }
@@ -118,6 +121,13 @@ impl Command {
         self.env
             .push((name.as_ref().to_owned(), value.as_ref().to_owned()));
         self
+    }
+
+    /// Sets several environment variables.
+    pub fn envs<S: AsRef<OsStr>>(self, variables: impl IntoIterator<Item = (S, S)>) -> Self {
+        variables
+            .into_iter()
+            .fold(self, |command, (name, value)| command.env(name, value))
     }
 
     /// Sets the working directory.

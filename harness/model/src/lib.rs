@@ -17,6 +17,7 @@ pub mod model;
 pub mod output;
 pub mod problem;
 pub mod record;
+pub mod secret;
 pub mod slowness;
 pub mod source;
 pub mod text;

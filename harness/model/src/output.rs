@@ -1,4 +1,4 @@
-//! Standard output and standard error, without escape sequences other than colors.
+//! Standard output and standard error, without secrets and without escape sequences other than colors.
 //!
 //! Reports quote machines, programs and files that nobody checked. Escape sequences in them could
 //! clear the screen or write to the clipboard. All output goes through this module, so the code
@@ -7,7 +7,9 @@
 use std::fmt;
 use std::io::{Result, Write};
 
-/// Removes control characters and escape sequences from everything that is written, except colors.
+use crate::secret;
+
+/// Removes secrets, control characters and escape sequences from everything that is written, except colors.
 pub struct Safe<W>(pub W);
 
 /// Standard output, with colors if the terminal supports them.
@@ -33,12 +35,12 @@ pub fn without_number(error: &str) -> String {
 
 impl<W: Write> Write for Safe<W> {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
-        self.0
-            .write_all(safe(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        let text = secret::mask_output(&String::from_utf8_lossy(bytes));
+        self.0.write_all(safe(&text).as_bytes())?;
         Ok(bytes.len())
     }
 
-    /// Writes the text in one piece, because a color that is split would not be recognized.
+    /// Writes the text in one piece, because a color or a secret that is split would not be recognized.
     fn write_fmt(&mut self, text: fmt::Arguments<'_>) -> Result<()> {
         self.write_all(text.to_string().as_bytes())
     }

@@ -1,4 +1,5 @@
-//! Records events: writes them to the log at once, and sends them to all followers.
+//! Records events: writes them to the log at once, and sends them to all followers. Only the log is masked:
+//! a secret must not change a verdict.
 
 use std::fs::File;
 use std::io::Write;
@@ -12,6 +13,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::event::{Event, FileRole, Phase, SpanId, Verdict, What, rounded};
+use crate::secret;
 use crate::text::format_duration;
 
 /// Records events. Clones write to the same log.
@@ -178,7 +180,7 @@ impl Recorder {
 }
 
 fn write(file: &mut File, event: &Event) -> std::io::Result<()> {
-    let mut line = serde_json::to_vec(event)?;
+    let mut line = serde_json::to_vec(&secret::masked(event))?;
     line.push(b'\n');
     // A partial line would corrupt the next one.
     let whole = file.metadata()?.len();

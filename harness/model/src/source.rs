@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use miette::{MietteError, MietteSpanContents, SourceCode, SourceSpan, SpanContents};
 
+use crate::secret;
 use crate::text::format_size;
 
 /// The largest file that is read.
@@ -33,17 +34,18 @@ pub struct Source {
 }
 
 impl Source {
-    /// A file with this text. Does not read the path.
+    /// A file with this text. Does not read the path. Its secrets are masked from now on.
     pub fn new(path: &Path, text: &str) -> Arc<Self> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_owned();
+        secret::learn(&text);
         let line_starts = iter::once(0)
             .chain(text.match_indices('\n').map(|(at, _)| at + 1))
             .collect();
         Arc::new(Self {
             path: path.to_owned(),
             folder: path.parent().unwrap_or(Path::new("")).to_owned(),
+            is_secret: has_secret_object(&text),
             text,
-            is_secret: false,
             line_starts,
         })
     }
@@ -132,6 +134,15 @@ impl Source {
     fn line_at(&self, offset: usize) -> usize {
         self.line_starts.partition_point(|start| *start <= offset) - 1
     }
+}
+
+/// Whether a text has a Secret of Kubernetes, even if it is not valid YAML.
+fn has_secret_object(text: &str) -> bool {
+    let mut kinds = text.split("kind").skip(1);
+    kinds.any(|rest| {
+        rest.trim_start_matches([':', ' ', '"', '\''])
+            .starts_with("Secret")
+    })
 }
 
 /// Counts columns in characters; miette's own sources count them in bytes.

@@ -53,7 +53,7 @@ impl Error {
     pub(crate) fn new(verdict: Verdict, reason: impl fmt::Display) -> Self {
         Self(Box::new(Details {
             verdict,
-            reason: reason.to_string(),
+            reason: quorate_model::secret::mask(&reason.to_string()),
             at: None,
             report: None,
         }))

@@ -59,9 +59,13 @@ pub(crate) async fn run(args: Args) -> Exit {
         sources: args.software.sources(),
         ..SoftwareRequest::default()
     };
-    examination.kubernetes = request
-        .default_kubernetes(&CancellationToken::new())
-        .await?;
+    match request.default_kubernetes(&CancellationToken::new()).await {
+        Ok(kubernetes) => examination.kubernetes = kubernetes,
+        Err(error) => {
+            examination.host.push(Finding::downloads(&error));
+            examination.takes = None;
+        }
+    }
     let printed = super::print(&examination, args.json);
     if examination.takes.is_none() {
         Ok(ExitCode::from(1))

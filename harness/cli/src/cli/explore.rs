@@ -99,7 +99,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         };
         let file = folder.join(schedule.name() + ".yaml");
         let scenario = search.load(schedule, &file)?;
-        std::fs::write(file, &scenario.text)?;
+        std::fs::write(file, quorate_model::secret::mask(&scenario.text))?;
         Ok((scenario, common.options(&search.load, ending)))
     };
     common.drive(series, prepare).await

@@ -107,7 +107,7 @@ pub fn main() -> ExitCode {
     if let Ok(filter) = EnvFilter::try_from_env("QUORATE_LOG") {
         tracing_subscriber::fmt()
             .with_env_filter(filter)
-            .with_writer(std::io::stderr)
+            .with_writer(output::stderr)
             .init();
     }
     let cli = Cli::parse();

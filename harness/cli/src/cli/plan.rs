@@ -69,5 +69,11 @@ pub(crate) async fn run(args: Args) -> Exit {
     }
     // Show the addresses that a run would use now.
     drop(network::reserve(&Host::here(), machines.as_ref(), &mut scenario.topology).await);
-    super::print(&Outline::of(&scenario), args.json)
+    let mut outline = Outline::of(&scenario);
+    if scenario.topology.attachment().is_some() {
+        outline.creates = crate::run::changes(&scenario)
+            .await
+            .map_err(|error| error.to_string())?;
+    }
+    super::print(&outline, args.json)
 }

@@ -154,6 +154,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
     let api_port = API_PORT;
     let attachment = Attachment {
         file,
+        text: String::new(),
         may_be_broken: false,
         api: None,
         api_port,

@@ -76,6 +76,39 @@ impl ClientSpec {
         format!("quorate_{run}_{}", self.name).replace('-', "_")
     }
 
+    /// What a run writes to, in words.
+    pub(crate) fn destination(&self, run: &str) -> String {
+        let store = self.store(run);
+        let what = match &self.kind {
+            Kind::Postgres(config) => {
+                let database = config
+                    .get_dbname()
+                    .or(config.get_user())
+                    .unwrap_or_default();
+                format!("the table `{store}` in the database `{database}`")
+            }
+            Kind::Redis(info) => format!(
+                "the key `{store}` in database {}",
+                info.redis_settings().db()
+            ),
+            _ => format!("the data of your client `{}`", self.name),
+        };
+        match &self.address {
+            Some(Address { host, port }) => format!("{what} at {host}:{port}"),
+            None => what,
+        }
+    }
+
+    /// Says that the writes of a run were not deleted, and how to do that.
+    pub(crate) fn leftover(&self, run: &str) -> String {
+        let how = match self.kind {
+            Kind::Postgres(_) => format!("with `DROP TABLE {}`", self.store(run)),
+            Kind::Redis(_) => format!("with `DEL {}`", self.store(run)),
+            _ => "yourself".to_owned(),
+        };
+        format!("{} may still exist. Delete it {how}", self.destination(run))
+    }
+
     /// The clients for a run that talk to a PostgreSQL with these settings.
     pub(crate) fn postgres(&self, config: &tokio_postgres::Config, run: &str) -> Factory {
         let config = config.clone();

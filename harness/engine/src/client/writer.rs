@@ -134,6 +134,7 @@ impl Writer {
                 outcome: kind,
             });
             let words = details.unwrap_or_default().replace('\n', " ");
+            let words = quorate_model::secret::mask(&words);
             let mut logged = writeln!(log, "{sent:.3} {at:.3} {number} {kind} {words}");
             let is_known = recorded.as_ref();
             let is_known = is_known.is_some_and(|(then, it)| at - then < SAMPLE && *it == outcome);

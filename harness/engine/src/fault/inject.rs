@@ -226,14 +226,15 @@ impl FaultContext<'_> {
     }
 
     /// Brings machines back to what they were, whatever has happened to their faults, the latest
-    /// fault first. Each may take as long as a step.
-    pub(crate) async fn end_all(&self, on: impl Fn(&MachineName) -> bool) -> Ended {
+    /// fault first. Each may take as long as a step. `chosen` gets each machine with the step that
+    /// would revert a fault of it.
+    pub(crate) async fn end_all(&self, chosen: impl Fn(&MachineName, &Verb) -> bool) -> Ended {
         let mut ended = Ended::default();
         for (machine, verb) in self
             .active
             .inverses()
             .into_iter()
-            .filter(|(machine, _)| on(machine))
+            .filter(|(machine, verb)| chosen(machine, verb))
         {
             // An earlier one may have reverted it as well.
             for fault in self.active.awaiting(&machine, &verb) {

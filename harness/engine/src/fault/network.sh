@@ -9,8 +9,8 @@
 verb=$1 address=$2
 [ "$verb" = restore ] || looking
 state=/run/quorate
-# Use the same variant of iptables as kube-proxy. Each variant shows only its own rules.
-tool=$(command -v iptables-legacy || command -v iptables)
+# Each variant of iptables shows only its own rules. This is the one that the machine itself uses.
+tool=$(command -v iptables || command -v iptables-legacy)
 interface=$(interface_of "$address")
 
 ipt() { "$tool" --wait 10 --table mangle "$@"; }

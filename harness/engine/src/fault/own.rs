@@ -61,11 +61,12 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode),
-    spec: |verb| verb.parameters(KEY.name()).map(spec),
+    spec: |verb| OwnFault::of(verb).map(spec),
 };
 
 /// A fault of the user's.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct OwnFault {
     name: String,
     inject: String,
@@ -76,9 +77,14 @@ pub(crate) struct OwnFault {
 }
 
 impl OwnFault {
-    /// The fault of a verb, if it is one of the user's.
+    /// The fault of a verb, if it is one of the user's. From a ledger, it has only its name: its
+    /// machine knows how to revert it.
     pub(crate) fn of(verb: &Verb) -> Option<Self> {
-        verb.parameters(KEY.name())
+        let named = verb.parameters(KEY.name())?;
+        let Verb::Other(other) = verb else {
+            return None;
+        };
+        Some(Self::deserialize(&other.unrecorded).unwrap_or(named))
     }
 
     /// Its commands and the texts of its files.
@@ -125,7 +131,11 @@ fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
         revert: revert?,
         files,
     };
-    Some(Verb::other(KEY.name(), json!(fault)))
+    let mut verb = Verb::other(KEY.name(), json!({ "name": fault.name }));
+    if let Verb::Other(other) = &mut verb {
+        other.unrecorded = json!(fault);
+    }
+    Some(verb)
 }
 
 /// Reads the file that a word of a command names. If there is none, the command may create it.

@@ -66,12 +66,15 @@ fn verbs_are_written_to_events_and_read_back() {
             by: SignedDuration::from_mins(-5),
         },
     ];
-    for verb in all().into_iter().chain(others) {
+    for mut verb in all().into_iter().chain(others) {
         let text = serde_json::to_string(&verb).unwrap();
         assert!(
             text.starts_with(&format!(r#"{{"verb":"{}""#, verb.as_str())),
             "{text}"
         );
+        if let Verb::Other(other) = &mut verb {
+            other.unrecorded.take();
+        }
         assert_eq!(serde_json::from_str::<Verb>(&text).unwrap(), verb, "{text}");
     }
 }

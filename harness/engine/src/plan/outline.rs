@@ -28,14 +28,18 @@ pub struct Outline {
     #[serde(flatten)]
     pub recipe: Option<RecipeOutline>,
     /// What keeps the cluster busy meanwhile.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub load: String,
+    /// In a cluster that somebody else built: the objects that the run creates, and the data that it
+    /// writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub creates: Vec<String>,
     /// The invariants, which must hold from the first step to the end.
     pub always: Vec<LineOutline>,
     /// The steps, in order.
     pub steps: Vec<StepOutline>,
     /// The steps that run at the end, whatever has happened.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub finally: Vec<LineOutline>,
 }
 
@@ -59,7 +63,7 @@ pub struct RecipeOutline {
     /// What runs on the cluster.
     pub workload: String,
     /// What Quorate takes, replaces and leaves out of the user's own files.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub adaptations: Vec<Adaptation>,
 }
 
@@ -174,6 +178,7 @@ impl Outline {
             machines: machines.collect(),
             recipe,
             load: scenario.load.to_string(),
+            creates: Vec::new(),
             always: always.collect(),
             steps: steps.collect(),
             finally: scenario.finally.iter().map(line).collect(),
@@ -258,6 +263,13 @@ impl fmt::Display for Outline {
         {
             let lines = Adaptation::lines(adaptations);
             writeln!(f, "\nyour files\n{}", lines.join("\n"))?;
+        }
+        if !self.creates.is_empty() {
+            writeln!(
+                f,
+                "\ncreated in your cluster\n  {}",
+                self.creates.join("\n  ")
+            )?;
         }
         write_lines(f, "always", &self.always)?;
         writeln!(f, "\nsteps")?;

@@ -11,6 +11,7 @@ use kube::{Api, Client};
 use tokio::time::timeout;
 
 use super::procedure;
+use super::store::Entry;
 use super::testbed::Testbed;
 use crate::client::{
     self, Address, Application, ClientSpec, Endpoint, Factory, Kind, SecretKey, Tunnel, Writer,
@@ -45,6 +46,13 @@ pub(super) async fn start(
         for spec in &testbed.scenario.clients {
             let endpoint = endpoint(testbed, api, spec, &span).await?;
             let writers = writers(testbed, spec, &endpoint).await?;
+            if !testbed.fleet.is_built() {
+                let entry = Entry::Writes {
+                    application: spec.name.clone(),
+                    advice: spec.leftover(testbed.folder.run()),
+                };
+                testbed.folder.enter(&entry).map_err(broken)?;
+            }
             applications.push(Application::new(
                 &spec.name,
                 endpoint,
@@ -115,8 +123,15 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Vec<Application>) 
     {
         let title = format!("delete the writes to {}", application.name);
         let span = testbed.recorder.span(Phase::CleanUp, title);
+        let entry = Entry::WritesDeleted {
+            application: application.name.clone(),
+        };
+        let deleted = application.clean_up().await.map_err(broken);
         // Reports mention a failure, but it says nothing about the scenario.
-        let _ = end(&span, application.clean_up().await.map_err(broken));
+        let _ = end(
+            &span,
+            deleted.and_then(|()| testbed.folder.enter(&entry).map_err(broken)),
+        );
     }
 }
 
@@ -218,7 +233,9 @@ async fn password(api: &Client, of: &SecretKey, span: &Span) -> Result<String> {
             format!("set `key` to one of its keys: {}", keys.join(", ")),
         ))
     })?;
-    Ok(String::from_utf8_lossy(&password.0).into_owned())
+    let password = String::from_utf8_lossy(&password.0).into_owned();
+    quorate_model::secret::remember(&password);
+    Ok(password)
 }
 
 /// Waits for an object. An operator may still have to create it.

@@ -1,4 +1,9 @@
 #!/usr/bin/env bash
-# Prints the last SECONDS of the machine's journal as plain text, so that browsers can show it: journal.sh SECONDS
+# Prints what the kernel, systemd and the services of a cluster have logged in the last SECONDS: journal.sh SECONDS
+# The rest of the journal is not needed, and has the commands that people ran with sudo.
 set -euo pipefail
-journalctl --no-pager --output short-iso-precise --since "-$1s"
+services='kubelet|containerd|crio|docker|cri-docker|etcd|k0s.*|k3s.*|rke2-.*|haproxy|keepalived|nginx|chronyd?|systemd-.*'
+ours='quorate-.*|pod-routes|pod-traffic|one-network'
+mapfile -t units < <(journalctl --field _SYSTEMD_UNIT | grep -Ex "($services|$ours)\.service")
+journalctl --no-pager --output short-iso-precise --since "-$1s" \
+  _TRANSPORT=kernel + _PID=1 + _SYSTEMD_UNIT=init.scope "${units[@]/#/_SYSTEMD_UNIT=}"

@@ -20,6 +20,7 @@ mod pod_network;
 mod procedure;
 mod removal;
 mod render;
+mod restoration;
 pub mod retention;
 mod reuse;
 mod session;
@@ -35,6 +36,7 @@ mod world;
 
 use crate::artifact::Sources;
 
+pub use attach::changes;
 pub use cluster::{Cluster, can_share_cluster};
 pub use code::{Link, Ready};
 pub use session::Session;

@@ -119,12 +119,10 @@ pub(super) fn strict_on_host(testbed: &Testbed, command: &str, folder: &Path) ->
 }
 
 fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
-    let shell = Command::new("bash")
+    Command::new("bash")
         .args(["-c", text])
-        .dir(Path::new(".").join(folder));
-    variables
-        .iter()
-        .fold(shell, |shell, (name, value)| shell.env(name, value))
+        .dir(Path::new(".").join(folder))
+        .envs(variables.iter().cloned())
 }
 
 /// What the shell gets, so that it stops at the first error of a procedure.
@@ -189,6 +187,7 @@ fn script_function(folder: &Path, command: &str) -> Result<String, Error> {
     };
     let script = std::fs::read_to_string(folder.join(file))
         .map_err(|error| format!("cannot read {program}: {error}"))?;
+    quorate_model::secret::learn(&script);
     Ok(format!(
         "{program}() {{ bash -c {} {program} \"$@\"; }}\n",
         shlex::try_quote(&script)?
@@ -212,6 +211,7 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
         ("SSH_CONFIG".to_owned(), config.display().to_string()),
     ];
     variables.extend(testbed.variables());
+    variables.extend(quorate_machines::proxy::bypass(&testbed.scenario.topology));
     Ok(variables)
 }
 

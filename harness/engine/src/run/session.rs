@@ -159,6 +159,9 @@ impl Session {
     pub(super) async fn remove(&self, folder: &Folder, phase: Phase, title: &str) -> Result<()> {
         let span = self.recorder.span(phase, title);
         let removed = folder.remove().await;
+        for note in removed.iter().flatten() {
+            self.recorder.notice(note);
+        }
         if self.path().join(REMOVAL_LOG).exists() {
             self.recorder.log_file(REMOVAL_LOG, FileRole::Log, None);
         }

@@ -107,7 +107,7 @@ impl Session {
         self.render(Some(&image.software.kubernetes.programs))
             .await?;
         if provider.form(false) == artifact::Form::Image
-            && let Some(warning) = self.workloads.danger_to_host()
+            && let Some(warning) = self.workloads.check_for_containers().map_err(broken)?
         {
             self.recorder.notice(warning);
         }

@@ -1,6 +1,7 @@
 //! The folders of runs, and what is in them. Each has a ledger: the run records there what it is
 //! about to create, so that everything can always be removed.
 
+use std::collections::BTreeMap;
 use std::fs::{DirEntry, File, TryLockError};
 use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::DirBuilderExt;
@@ -46,14 +47,23 @@ pub enum Entry {
     /// The folder of the run's sockets: see `Folder::sockets`.
     #[serde(rename = "folder")]
     Sockets,
-    /// The lock on the machines of a cluster that somebody else built, by its cluster file.
-    Locked { file: PathBuf },
+    /// The lock on the machines of a cluster that somebody else built, by its cluster file. The ids
+    /// tell the machines of Vagrant from later ones with the same names.
+    Locked {
+        file: PathBuf,
+        #[serde(default)]
+        vagrant_ids: Vec<String>,
+    },
     /// A cluster that somebody else built, by its cluster file.
     Attached { file: PathBuf },
     /// The faults that are active there, in the order in which they were injected.
     Faults { active: Vec<(MachineName, Verb)> },
     /// Objects that the workload of the scenario creates there.
     Objects { objects: Vec<Object> },
+    /// Clients write to an application there. The advice says how to delete their data.
+    Writes { application: String, advice: String },
+    /// They have deleted it.
+    WritesDeleted { application: String },
     /// The machines were kept on purpose.
     Kept,
     /// The cluster is left for a later run.
@@ -232,6 +242,11 @@ impl Folder {
         self.path.join("credentials")
     }
 
+    /// The copy of the cluster file as it was when the run began. It may contain passwords.
+    pub(super) fn cluster_file(&self) -> PathBuf {
+        self.credentials().join("cluster.yaml")
+    }
+
     /// Creates the folder of the run's ssh sockets, which is in the ledger before it exists.
     pub(super) fn create_sockets(&self) -> Result<(), StoreError> {
         let path = self.sockets();
@@ -391,7 +406,7 @@ impl Folder {
                 Entry::Sockets if self.sockets().exists() => {
                     remains.push(format!("folder {}", self.sockets().display()));
                 }
-                Entry::Locked { file } => {
+                Entry::Locked { file, .. } => {
                     remains.push(format!("the lock of the cluster of {}", file.display()));
                 }
                 Entry::Attached { file } => {
@@ -484,6 +499,22 @@ pub(super) fn owned_objects(ledger: &[Entry]) -> Vec<Object> {
         _ => None,
     });
     each.flatten().cloned().collect()
+}
+
+/// Advice for each application that still has the data of its clients.
+pub(super) fn undeleted_writes(ledger: &[Entry]) -> Vec<String> {
+    let mut undeleted = BTreeMap::new();
+    for entry in ledger {
+        match entry {
+            Entry::Writes {
+                application,
+                advice,
+            } => _ = undeleted.insert(application, advice),
+            Entry::WritesDeleted { application } => _ = undeleted.remove(application),
+            _ => {}
+        }
+    }
+    undeleted.into_values().cloned().collect()
 }
 
 /// The folder that contains the folders of all runs.

@@ -89,7 +89,7 @@ impl Testbed {
         let cancel = CancellationToken::new();
         let faults = self.faults(None, &cancel);
         let ended = tokio::select! {
-            ended = faults.end_all(|_| true) => ended,
+            ended = faults.end_all(|_, _| true) => ended,
             never = faults.renew_leases() => match never {},
         };
         // If a fault was gone, the scenario has not tested what it says, unless an interrupted

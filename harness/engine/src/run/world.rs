@@ -82,7 +82,7 @@ impl World for RealWorld<'_> {
     async fn revert(&self, on: &[MachineName]) -> Ended {
         self.testbed
             .faults(None, &self.testbed.cancel)
-            .end_all(|machine| on.contains(machine))
+            .end_all(|machine, _| on.contains(machine))
             .await
     }
 

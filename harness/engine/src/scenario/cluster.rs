@@ -11,8 +11,8 @@ use crate::model::{
     API_PORT, Attachment, Handle, Layout, Login, MachineName, Origin, PowerCommands, Role, Topology,
 };
 use crate::syntax::{
-    Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, listed, name,
-    number, number_schema, text, text_schema,
+    Field, MapEntry, Node, Problems, Scope, Source, Table, boolean, boolean_schema, finish, listed,
+    name, number, number_schema, text, text_schema,
 };
 
 /// The value of `api` for clusters without a balancer.
@@ -71,13 +71,16 @@ pub static CLUSTER: Table = Table {
     ],
 };
 
-/// Reads a cluster file.
+/// Reads the text that a cluster file once had.
 ///
 /// # Errors
 /// All errors and warnings about the file.
-pub(crate) fn load(path: &Path) -> Result<Topology, Problems> {
-    finish(|problems| decode_file(path, &mut Scope::default(), problems))
-        .map(|(topology, _)| topology)
+pub(crate) fn load(path: &Path, text: &str) -> Result<Topology, Problems> {
+    finish(|problems| {
+        let node = foreign::parse(&Source::new(path, text), problems)?;
+        decode(&node, &mut Scope::default(), problems)
+    })
+    .map(|(topology, _)| topology)
 }
 
 /// Reads a cluster file. Adds what scenarios can refer to.
@@ -146,6 +149,7 @@ pub(super) fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) ->
     }
     let attachment = Attachment {
         file,
+        text: node.place.source.text.clone(),
         may_be_broken: may_be_broken?,
         api: Some(api?).filter(|api| api != MASTERS),
         api_port,
@@ -226,6 +230,7 @@ fn decode_power(node: &Node, problems: &mut Problems) -> Option<PowerCommands> {
     let on = command("on");
     let state = command("state");
     Some(PowerCommands {
+        folder: Path::new(".").join(node.place.source.folder()),
         off: off?,
         on: on?,
         state: state?,

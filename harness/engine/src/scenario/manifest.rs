@@ -152,7 +152,8 @@ fn add_containers(node: &Node, manifest: &mut Manifest) {
             let image = container.get("image");
             images.extend(image.and_then(|it| Some(it.place.with(it.scalar()?.to_owned()))));
             manifest.requests.extend(requests(container));
-            if is_privileged(container) {
+            manifest.capabilities.extend(capabilities(container));
+            if can_change_kernel(container) {
                 let name = text_at(container, &["name"]).unwrap_or_default();
                 manifest
                     .privileged
@@ -162,13 +163,28 @@ fn add_containers(node: &Node, manifest: &mut Manifest) {
     }
 }
 
-/// Whether a container can change the kernel of its node.
 fn is_privileged(container: &Node) -> bool {
-    let added = node_at(container, &["securityContext", "capabilities", "add"]);
-    let added = added.and_then(Node::items).unwrap_or_default();
-    let mut added = added.iter().filter_map(Node::scalar);
     text_at(container, &["securityContext", "privileged"]) == Some("true")
-        || added.any(|it| ["ALL", "BPF", "SYS_ADMIN"].contains(&it.trim_start_matches("CAP_")))
+}
+
+/// The capabilities that a container adds. A privileged one gets all that its node has instead.
+fn capabilities(container: &Node) -> impl Iterator<Item = Placed<String>> {
+    let added = items_at(container, &["securityContext", "capabilities", "add"]);
+    added
+        .iter()
+        .filter(|_| !is_privileged(container))
+        .filter_map(|it| {
+            Some(
+                it.place
+                    .with(it.scalar()?.trim_start_matches("CAP_").to_owned()),
+            )
+        })
+}
+
+fn can_change_kernel(container: &Node) -> bool {
+    is_privileged(container)
+        || capabilities(container)
+            .any(|it| ["ALL", "BPF", "SYS_ADMIN"].contains(&it.value.as_str()))
 }
 
 /// What a container requests. A limit without a request counts as one.

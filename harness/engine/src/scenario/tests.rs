@@ -281,3 +281,10 @@ fn assert_current(page: &str, start: &str, table: fn(&str) -> String) {
         "docs/{page} is out of date: run this test with UPDATE_DOCS=1"
     );
 }
+
+#[test]
+fn masking_leaves_the_shipped_scenarios_as_they_are() {
+    for shipped in super::SCENARIOS.iter().flat_map(|(_, group)| *group) {
+        assert_eq!(quorate_model::secret::mask(shipped.text()), shipped.text());
+    }
+}

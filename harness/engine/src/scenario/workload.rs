@@ -370,6 +370,12 @@ fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
     let values = fields.get("values").map(one_or_many).unwrap_or_default();
     let values: Vec<_> = values.iter().map(|it| existing(it, problems)).collect();
     let set = fields.read("set", problems, assignments);
+    for key in ["chart", "repo"] {
+        fields
+            .get(key)
+            .into_iter()
+            .for_each(|it| refuse_plain_http(it, problems));
+    }
     let node = fields.get("chart")?;
     let written = text(node, problems)?;
     let is_remote = repo.is_some()
@@ -390,6 +396,15 @@ fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
         values: values.into_iter().collect::<Option<_>>()?,
         set: set.unwrap_or_default(),
     })
+}
+
+fn refuse_plain_http(node: &Node, problems: &mut Problems) {
+    let address = node.scalar().unwrap_or_default().to_ascii_lowercase();
+    if address.starts_with("http:") && !crate::artifact::is_safe(&address) {
+        problems
+            .error(&node.place, "a chart can only be downloaded with `https`")
+            .fix("write an `https://` address, or download the chart with `helm pull` and name its archive");
+    }
 }
 
 /// The values of a mapping as `helm --set` takes them, such as `image.tag=v2`.

@@ -12,7 +12,9 @@ pub(crate) fn decode_label(node: &Node, what: &str, problems: &mut Problems) -> 
 
 pub(crate) fn check_label(name: &str, what: &str, place: &Place, problems: &mut Problems) -> bool {
     let valid = is_label(name);
-    if !valid {
+    if valid {
+        quorate_model::secret::make_public(name);
+    } else {
         let fix = "use at most 63 lowercase letters, digits and hyphens, without a hyphen at the start or end";
         problems
             .error(

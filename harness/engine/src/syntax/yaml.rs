@@ -1,5 +1,7 @@
 //! YAML text as a tree in which every value has a position. What the values mean is decided later.
 
+mod secrets;
+
 use std::collections::HashMap;
 use std::iter;
 use std::sync::Arc;
@@ -195,10 +197,16 @@ pub(crate) fn documents(source: &Arc<Source>, problems: &mut Problems) -> Option
         .map_err(|error| report(source, &error, reader.problems))
         .ok()?;
     documents.retain(|document| !matches!(document.value, Value::Null));
+    documents.iter().for_each(secrets::learn);
     Some(documents)
 }
 
 fn report(source: &Arc<Source>, error: &ScanError, problems: &mut Problems) {
+    let source = &if secrets::may_hide_in(&source.text) {
+        Arc::clone(source).into_secret()
+    } else {
+        Arc::clone(source)
+    };
     let place = place(source, Span::empty(*error.marker()));
     let has_tab =
         |line: &str| line.trim_start_matches(' ').starts_with('\t') && !line.trim().is_empty();

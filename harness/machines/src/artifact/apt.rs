@@ -10,6 +10,8 @@ use super::error::{ArtifactError, Result};
 
 /// The Debian release of the machines.
 pub(super) const MACHINES: &str = "trixie";
+/// The variable that replaces the mirrors of the host.
+const MIRROR: &str = "QUORATE_DEBIAN_MIRROR";
 
 /// The private configuration on disk.
 #[derive(Debug, Clone)]
@@ -25,14 +27,50 @@ impl Apt {
     /// Reads the host's sources and writes the private configuration for a Debian release to a
     /// folder in the cache.
     pub(super) fn derive(cache: &Cache, suite: &str) -> Result<Self> {
-        let codename = host_codename();
-        let sources = host_sources()
-            .into_iter()
-            .filter_map(|source| for_suite(&source, suite, codename.as_deref()));
-        write_config(
-            &cache.folder("apt").join(suite),
-            &sources.collect::<Vec<_>>(),
-        )
+        let folder = cache.folder("apt").join(suite);
+        let sources = match std::env::var(MIRROR) {
+            Ok(url) if !url.is_empty() => vec![chosen_source(&url, suite, &folder)?],
+            _ => debian_sources(&host_sources(), suite, host_codename().as_deref()),
+        };
+        write_config(&folder, &sources)
+    }
+}
+
+/// The source for a mirror of the user's choice. Other distributions lack Debian's keys, so this
+/// writes them to `folder`.
+fn chosen_source(url: &str, suite: &str, folder: &Path) -> Result<String> {
+    if !url
+        .parse::<http::Uri>()
+        .is_ok_and(|it| it.scheme().is_some())
+    {
+        return Err(ArtifactError::new(
+            format!("{MIRROR} is not a URL"),
+            "write the address of the folder with `dists`, such as https://mirror.example.com/debian",
+        ));
+    }
+    create_folder(folder)?;
+    let keys = folder.join("debian-keys.asc");
+    write(&keys, include_str!("node/files/debian-keys.asc"))?;
+    let keys = keys.display();
+    Ok(format!(
+        "Types: deb\nURIs: {url}\nSuites: {suite}\nComponents: main\nSigned-By: {keys}\n"
+    ))
+}
+
+/// The mirrors of Debian among the sources of a host, for a release.
+fn debian_sources(sources: &[String], suite: &str, codename: Option<&str>) -> Vec<String> {
+    let candidates = sources
+        .iter()
+        .filter_map(|it| for_suite(it, suite, codename));
+    let (debian, others): (Vec<_>, Vec<_>) = candidates.partition(|source| {
+        let key = field(source, "Signed-By");
+        !source.to_ascii_lowercase().contains("signed-by:") || key.contains("debian-archive")
+    });
+    // Sources with other keys are those of vendors, unless a company signs its own mirror.
+    if debian.is_empty() && codename.is_some() {
+        others
+    } else {
+        debian
     }
 }
 
@@ -284,5 +322,17 @@ nonsense
                 .unwrap()
                 .contains("deb-src")
         );
+    }
+
+    #[test]
+    fn the_source_of_a_vendor_is_no_mirror_of_debian() {
+        let sources = parse_list(
+            "deb [signed-by=/k.gpg] https://vendor trixie main\ndeb https://mirror trixie main",
+        );
+        assert_eq!(
+            debian_sources(&sources, "trixie", Some("trixie")),
+            sources[1..]
+        );
+        assert!(debian_sources(&sources[..1], "trixie", None).is_empty());
     }
 }

@@ -95,6 +95,16 @@ impl DefaultSources<'_> {
             Err(ArtifactError::Unavailable(error)) => {
                 Ok(self.without_upstream(&format!("{newest} cannot be downloaded ({error})")))
             }
+            Err(ArtifactError::Temporary(error)) => {
+                let other = self.without_upstream("");
+                Err(ArtifactError::new(
+                    format!("cannot look for Kubernetes {newest}: {error}"),
+                    format!(
+                        "try again. If this host must not reach that site, set QUORATE_KUBERNETES_FROM={} to use {}",
+                        other.source, other.version
+                    ),
+                ))
+            }
             Err(error) => Err(error),
         }
     }

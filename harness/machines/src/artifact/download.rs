@@ -1,12 +1,13 @@
 //! Downloads from sites that publish checksums. An interrupted download continues where it stopped.
 
+mod request;
+
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use tokio_util::sync::CancellationToken;
@@ -17,10 +18,8 @@ use ureq::http::{StatusCode, Uri};
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 use crate::process::Command;
+use request::{Attempt, get, refused, unanswered, with_retries};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-/// The time limit for a site to send more data.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
 const CHUNK: usize = 256 << 10;
 /// The maximum size of a text file.
 const TEXT: u64 = 64 << 10;
@@ -48,7 +47,10 @@ pub(super) async fn fetch(url: &str, to: &Path, sha256: &str, context: &Context)
     let from = url.to_owned();
     let file = part.clone();
     let shared = context.clone();
-    blocking(cancel, move || receive(&from, &file, &shared)).await?;
+    blocking(cancel, move || {
+        with_retries(&shared.cancel, || receive(&from, &file, &shared))
+    })
+    .await?;
     let found = checksum(&part, cancel).await?;
     if found != sha256 {
         std::fs::remove_file(&part).map_err(ArtifactError::file("remove", &part))?;
@@ -106,42 +108,20 @@ pub fn is_safe(url: &str) -> bool {
     url.scheme() == Some(&Scheme::HTTPS) || is_here()
 }
 
-fn get(url: &str) -> ureq::RequestBuilder<ureq::typestate::WithoutBody> {
-    let config = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .timeout_connect(Some(CONNECT_TIMEOUT));
-    let config = config
-        .timeout_per_read(Some(READ_TIMEOUT))
-        .timeout_recv_response(Some(READ_TIMEOUT));
-    // This also applies to redirects: programs from these sites run on this host.
-    let only_https = !(url.starts_with("http:") && is_safe(url));
-    ureq::Agent::from(config.https_only(only_https).build()).get(url)
-}
-
 /// Downloads a small text file.
 pub(super) async fn text(url: String, cancel: &CancellationToken) -> Result<String> {
-    blocking(cancel, move || {
-        let mut response = get(&url)
-            .call()
-            .map_err(|error| cannot_download(&url, &error))?;
-        if !response.status().is_success() {
-            return Err(ArtifactError::Unavailable(format!(
-                "{url}: {}",
-                response.status()
-            )));
-        }
-        let text = response
-            .body_mut()
-            .with_config()
-            .limit(TEXT)
-            .read_to_string();
-        text.map_err(|error| cannot_download(&url, &error))
-    })
-    .await
+    let shared = cancel.clone();
+    blocking(cancel, move || with_retries(&shared, || receive_text(&url))).await
 }
 
-fn cannot_download(url: &str, error: &ureq::Error) -> ArtifactError {
-    ArtifactError::Unavailable(format!("cannot download {url}: {error}"))
+fn receive_text(url: &str) -> Result<String, Attempt> {
+    let mut response = get(url).call().map_err(|error| unanswered(url, &error))?;
+    if !response.status().is_success() {
+        return Err(refused(url, response.status()));
+    }
+    let body = response.body_mut().with_config().limit(TEXT);
+    body.read_to_string()
+        .map_err(|error| unanswered(url, &error))
 }
 
 /// The SHA-256 sum of a file, from the file `sums` beside it. That file lists sums and names, or
@@ -214,7 +194,7 @@ async fn blocking<T: Send + 'static>(
 }
 
 /// Downloads the rest of a file and appends it to `part`.
-fn receive(url: &str, part: &Path, context: &Context) -> Result<()> {
+fn receive(url: &str, part: &Path, context: &Context) -> Result<(), Attempt> {
     let mut file = File::options()
         .create(true)
         .append(true)
@@ -230,9 +210,7 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<()> {
     } else {
         request
     };
-    let mut response = request
-        .call()
-        .map_err(|error| cannot_download(url, &error))?;
+    let mut response = request.call().map_err(|error| unanswered(url, &error))?;
     let range = response
         .headers()
         .get(CONTENT_RANGE)
@@ -247,7 +225,7 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<()> {
                 .map_err(ArtifactError::file("truncate", part))?;
             size = 0;
         }
-        status => return Err(ArtifactError::Unavailable(format!("{url}: {status}"))),
+        status => return Err(refused(url, status)),
     }
     let total = response.body().content_length().map(|rest| size + rest);
     let mut reader = response.body_mut().with_config().limit(u64::MAX).reader();
@@ -256,12 +234,12 @@ fn receive(url: &str, part: &Path, context: &Context) -> Result<()> {
     let mut shown = None;
     loop {
         if context.cancel.is_cancelled() {
-            return Err(ArtifactError::Cancelled);
+            return Err(ArtifactError::Cancelled.into());
         }
         let count = reader.read(&mut buffer).map_err(|error| {
-            ArtifactError::Unavailable(format!(
+            Attempt::Repeatable(ArtifactError::Temporary(format!(
                 "the download of {url} stopped after {size} bytes: {error}"
-            ))
+            )))
         })?;
         if count == 0 {
             return Ok(());

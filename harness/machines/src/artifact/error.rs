@@ -19,6 +19,10 @@ pub enum ArtifactError {
     /// next source is tried.
     #[error("{0}")]
     Unavailable(String),
+    /// A source fails just now, or this host does not trust it yet. The next source is tried, but
+    /// this is no reason to take another version of Kubernetes.
+    #[error("{0}")]
+    Temporary(String),
     /// Anything else: what is wrong, and how to fix it.
     #[error("{0}")]
     Failed(String),
@@ -34,6 +38,7 @@ impl ArtifactError {
         match self {
             Self::Cancelled => Self::Cancelled,
             Self::Unavailable(message) => Self::Unavailable(format!("{place}: {message}")),
+            Self::Temporary(message) => Self::Temporary(format!("{place}: {message}")),
             Self::Failed(message) => Self::Failed(format!("{place}: {message}")),
         }
     }
@@ -85,8 +90,8 @@ const KNOWN: &[(&[&str], &str)] = &[
             "Failed getting release file",
             "connection timed out",
         ],
-        "this host cannot reach its Debian mirror: make `apt-get update` work here, or copy the cache folder from a host \
-         where it works",
+        "this host cannot reach its Debian mirror: make `apt-get update` work here, or name another mirror in \
+         QUORATE_DEBIAN_MIRROR",
     ),
     (
         &[

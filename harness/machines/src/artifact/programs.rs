@@ -396,6 +396,9 @@ impl Needed {
                 }
                 Ok(None)
             }
+            Err(ArtifactError::Temporary(_)) if sources.contains(&SoftwareSource::Debian) => {
+                Ok(None)
+            }
             found => found.map(Some),
         };
         context.end(found)
@@ -424,8 +427,11 @@ pub(super) async fn etcd(
             _ => &[Cache, Upstream],
         };
         let miss = needed.miss(context);
-        if let Some(found) = obtain_if_available(&needed, &miss, sources, default, context).await? {
-            return Ok(found);
+        match obtain_if_available(&needed, &miss, sources, default, context).await {
+            Ok(Some(found)) => return Ok(found),
+            // The verdict names the substitute.
+            Ok(None) | Err(ArtifactError::Temporary(_)) => {}
+            Err(error) => return Err(error),
         }
     }
     obtain(

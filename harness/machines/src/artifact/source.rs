@@ -128,22 +128,29 @@ pub(super) async fn try_all<C: Component>(
     context: &Context,
 ) -> Result<C::Found> {
     let mut reasons = String::new();
+    let mut is_temporary = false;
     for source in sources {
-        match component.get(source, context).await {
-            Err(ArtifactError::Unavailable(reason)) => {
-                reasons += &format!("\n    {source}: {reason}");
+        let reason = match component.get(source, context).await {
+            Err(ArtifactError::Unavailable(reason)) => reason,
+            Err(ArtifactError::Temporary(reason)) => {
+                is_temporary = true;
+                reason
             }
             result => return result,
-        }
+        };
+        reasons += &format!("\n    {source}: {reason}");
     }
     let option = format!("--{}-from", component.name().to_lowercase());
     let problem = format!("no source has {}:{reasons}", component.wanted());
     let fix = format!(
         "check the connection to the internet, or add a source that has it: `{option} mirror:URL`"
     );
-    Err(ArtifactError::Unavailable(
-        Problem::new(problem, fix).into(),
-    ))
+    let message = Problem::new(problem, fix).into();
+    Err(if is_temporary {
+        ArtifactError::Temporary(message)
+    } else {
+        ArtifactError::Unavailable(message)
+    })
 }
 
 /// Remembers that the default sources did not have something that a cluster can do without. Without

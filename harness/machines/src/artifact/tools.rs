@@ -110,10 +110,10 @@ pub(crate) const PLUGIN_BUILD: &[Tool] = &[
 ];
 
 /// For joining the group of a provider.
-pub(crate) const GROUPS: &[Tool] = &[
-    tool("usermod", "passwd", "add you to a group"),
-    tool("sg", "login", "use that group without a new login"),
-];
+pub(crate) const USERMOD: Tool = tool("usermod", "passwd", "add you to a group");
+pub(crate) const SG: Tool = tool("sg", "login", "use that group without a new login");
+/// Since Ubuntu 26.04. Older releases always have it.
+pub(crate) const MOVED_SG: Tool = tool("sg", "util-linux-extra", SG.purpose);
 
 impl Tool {
     /// Its path if it is a file, or else where it is if only root has it on the PATH.

@@ -17,15 +17,20 @@ pub(super) struct Commands(pub(super) Option<PowerCommands>);
 impl Commands {
     async fn run(
         &self,
+        name: &str,
         choose: fn(&PowerCommands) -> &String,
         id: &str,
     ) -> Result<String, MachineError> {
         let commands = self.0.as_ref().ok_or_else(no_power)?;
         let command = choose(commands);
+        // A pipeline may have deleted the folder before it cleans up.
+        let folder = Some(commands.folder.as_path()).filter(|it| it.is_dir());
         let run = Command::new("sh")
             .args(["-c", command])
             .env("ID", id)
-            .label(command);
+            .dir(folder.unwrap_or("/".as_ref()))
+            // The command itself may contain a password.
+            .label(format!("power.{name} of {id}"));
         Ok(run.output().await?.stdout)
     }
 }
@@ -54,7 +59,7 @@ impl Power for Commands {
                 "unknown: the cluster file has no `power` for it",
             ));
         }
-        let printed = self.run(|commands| &commands.state, id).await?;
+        let printed = self.run("state", |commands| &commands.state, id).await?;
         let proof = printed.trim().to_owned();
         let state = read_state(&proof).ok_or_else(|| {
             let problem = format!("the `state` command in the cluster file printed `{proof}`");
@@ -65,8 +70,11 @@ impl Power for Commands {
 
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
         match to {
-            Switch::On => self.run(|commands| &commands.on, id).await.map(drop),
-            Switch::Off => self.run(|commands| &commands.off, id).await.map(drop),
+            Switch::On => self.run("on", |commands| &commands.on, id).await.map(drop),
+            Switch::Off => self
+                .run("off", |commands| &commands.off, id)
+                .await
+                .map(drop),
             Switch::Pause => Err(no("pause this machine", "`kill` it").into()),
             Switch::Resume => Err(no("resume this machine", "start it").into()),
         }
@@ -142,6 +150,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().display();
         let commands = Commands(Some(PowerCommands {
+            folder: ".".into(),
             off: format!("echo off > {path}"),
             on: format!("echo on > {path}"),
             state: format!("cat {path}"),

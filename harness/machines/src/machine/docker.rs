@@ -100,6 +100,7 @@ impl Provider for Docker {
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError> {
         network::check(site.network).await?;
+        let warning = kernel::load_bridge_filter().await;
         let _lock = sysctl::lock(cancel)
             .await
             .map_err(cannot("lock the kernel settings of this host"))?;
@@ -119,7 +120,7 @@ impl Provider for Docker {
         match create.run_async(cancel).await {
             Ok(_) => {
                 sysctl::save()?;
-                Ok(sysctl::raise_inotify().await)
+                Ok(sysctl::raise_inotify().await.or(warning))
             }
             Err(error) if error.mentions("overlaps") => {
                 let fix = "remove it (`docker network ls` lists all networks), or choose another one with `--network`";

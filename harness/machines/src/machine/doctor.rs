@@ -79,7 +79,7 @@ pub async fn examine(
             "install Vagrant again",
         ));
     }
-    findings.push(tools::images(host));
+    findings.push(tools::images(host).await);
     let mut topology = topology.clone();
     if host.has("ip") {
         let provider = chosen.unwrap_or(&providers[0]).as_ref();
@@ -102,13 +102,12 @@ pub async fn examine(
 
 async fn examined(provider: &dyn Provider, host: &Host, topology: &Topology) -> Examined {
     let mut findings = providers::findings(provider, host, topology).await;
-    let usable = !findings.iter().any(Finding::blocks);
-    if usable {
+    if !findings.iter().any(Finding::blocks) {
         findings.extend(provider.limits(host).await);
     }
     Examined {
         name: provider.name().to_owned(),
-        usable,
+        usable: !findings.iter().any(Finding::blocks),
         findings,
     }
 }

@@ -7,6 +7,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::artifact::ArtifactError;
 use crate::problem::Problem;
 
 /// The state of one part of a host.
@@ -78,6 +79,15 @@ impl Finding {
             found,
             "remove them with `quorate clean`; `quorate ls` lists them",
         )
+    }
+
+    /// An error that keeps a run from choosing its Kubernetes.
+    pub fn downloads(error: &ArtifactError) -> Self {
+        let message = error.to_string();
+        let (found, fix) = message
+            .split_once("\n  fix: ")
+            .unwrap_or((&message, "try again"));
+        Self::new("downloads", Status::Unusable, found, fix)
     }
 
     /// Whether no machine can be created until this is fixed.

@@ -23,8 +23,8 @@ struct HostRoute {
 
 const PART: &str = "network";
 /// Where to look for a free network, beginning with [`DEFAULT_NETWORK`]. VirtualBox allows the
-/// second range by default.
-const RANGES: [&str; 2] = ["172.16.0.0/12", "192.168.56.0/21"];
+/// second range by default. The third is reserved for tests, and helps if a VPN has all private ones.
+const RANGES: [&str; 3] = ["172.16.0.0/12", "192.168.56.0/21", "198.18.0.0/15"];
 
 /// A network that no other run chooses until this is dropped. By then, the network of the machines
 /// must exist.
@@ -157,8 +157,9 @@ fn destination(text: &str) -> Option<Ipv4Net> {
         .or_else(|| text.parse::<Ipv4Addr>().ok().map(Ipv4Net::from))
 }
 
+/// Anything larger than a `/8` is a part of the default route, which VPNs split to override it.
 fn overlap(one: Ipv4Net, other: Ipv4Net) -> bool {
-    other.prefix_len() > 0 && (one.contains(&other) || other.contains(&one))
+    other.prefix_len() >= 8 && (one.contains(&other) || other.contains(&one))
 }
 
 #[cfg(test)]
@@ -240,7 +241,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_chosen_network_and_a_full_host_move_nothing() {
-        let everything = ["172.16.0.0/12", "192.168.0.0/16"];
+        let everything = ["172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15"];
         assert_eq!(
             reserve_on(&everything, Some("172.27.99.0/24")).await.0,
             "172.27.99.0/24".parse().unwrap()
@@ -259,6 +260,7 @@ mod tests {
             ("172.27.11.1", true),
             ("172.27.12.0/24", false),
             ("0.0.0.0/0", false),
+            ("128.0.0.0/1", false),
         ];
         for (other, expected) in cases {
             assert_eq!(

@@ -28,7 +28,17 @@ pub(super) fn findings(host: &Host) -> Vec<Finding> {
 }
 
 /// Checks the tool that gets the images of pods.
-pub(super) fn images(host: &Host) -> Finding {
+pub(super) async fn images(host: &Host) -> Finding {
+    let help = host.run(SKOPEO.name, &["copy", "--help"]).await;
+    if help.is_ok_and(|it| !it.stdout.contains("--preserve-digests")) {
+        let found = "skopeo is too old, so pods can only use the images that come with Quorate";
+        return Finding::new(
+            SKOPEO.name,
+            Status::Limited,
+            found,
+            "install skopeo 1.6 or newer, for example from conda-forge",
+        );
+    }
     if host.has(SKOPEO.name) {
         return Finding::ok(SKOPEO.name, "installed");
     }

@@ -1,21 +1,19 @@
 #!/usr/bin/env bash
-# Runs a program as root on this host, for a user who is not root: as-root.sh PROGRAM ARGUMENT...
+# Runs a program as root on this host, for a user who is not root: as-root.sh VARIABLE,... PROGRAM ARGUMENT...
 #
-# Whoever can use Docker can become root, and needs no sudo. The program gets no input and none of the user's variables.
+# Whoever can use Docker can become root, and needs no sudo. The program gets no input, and only the named variables.
+# It has the capability in QUORATE_CAPABILITY too, which not every host grants. Needs root-image.sh.
 set -euo pipefail
 
 docker=(docker --host unix:///var/run/docker.sock)
-image=quorate/root
+variables=$1
+shift
 
-"${docker[@]}" version > /dev/null 2>&1 || exec sudo -n "$@"
+"${docker[@]}" version > /dev/null 2>&1 || exec sudo -n ${variables:+"--preserve-env=$variables"} "$@"
 
-# The image has nothing but links to the programs of the host, so that it can run `chroot`.
-if ! "${docker[@]}" image inspect "$image" > /dev/null 2>&1; then
-  links=$(mktemp -d)
-  ln -s /host/{bin,lib,lib64,sbin,usr} "$links"
-  tar -c -C "$links" . | "${docker[@]}" import - "$image" > /dev/null
-  rm -r "$links"
-fi
+create_root_image "${docker[@]}"
+options=(${QUORATE_CAPABILITY:+"--cap-add=$QUORATE_CAPABILITY"})
+for name in ${variables//,/ }; do options+=(--env "$name"); done
 
 # When this script is killed, Docker closes the input of the container. The program must not outlive that.
 # shellcheck disable=SC2016 # expands in the container
@@ -29,4 +27,4 @@ supervisor='
 # A pipe that is also open for writing never ends.
 exec "${docker[@]}" run --rm --interactive --log-driver none --volume /:/host --network host --userns host \
   --cap-add NET_ADMIN --cap-add SYS_ADMIN --security-opt apparmor=unconfined --security-opt seccomp=unconfined \
-  --security-opt label=disable "$image" chroot /host bash -c "$supervisor" bash "$@" <> <(:)
+  --security-opt label=disable "${options[@]}" quorate/root chroot /host bash -c "$supervisor" bash "$@" <> <(:)

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, PipeWriter, Write};
 
 use jiff::Timestamp;
+use quorate_model::secret;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::unix::pipe::Receiver;
 
@@ -17,6 +18,8 @@ pub(super) struct Pipe {
     text: Vec<u8>,
     /// How many bytes of the text were passed on.
     passed_on: usize,
+    /// The line before. It may say that the next one is a secret.
+    previous: String,
     pub(super) log: Option<File>,
     pub(super) on_line: Option<OnLine>,
 }
@@ -52,7 +55,10 @@ impl Pipe {
         let line = String::from_utf8_lossy(&self.text[self.passed_on..]);
         self.passed_on = self.text.len();
         if let Some(log) = &mut self.log {
-            writeln!(log, "{:.3} {}", Timestamp::now(), line.trim_end())?;
+            let both = secret::mask(&format!("{}\n{}", self.previous, line.trim_end()));
+            let (_, masked) = both.split_once('\n').unwrap_or_default();
+            writeln!(log, "{:.3} {masked}", Timestamp::now())?;
+            line.trim_end().clone_into(&mut self.previous);
         }
         if let Some(on_line) = &self.on_line {
             on_line(line.trim_end());

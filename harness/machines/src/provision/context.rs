@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_model::secret;
 use tokio_util::sync::CancellationToken;
 
 use crate::access::Access;
@@ -64,9 +65,12 @@ impl Secrets {
     pub fn random() -> Self {
         const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";
         let token = format!("{}.{}", random(LETTERS, 6), random(LETTERS, 16));
+        let certificate_key = random(b"0123456789abcdef", 64);
+        secret::remember(&token);
+        secret::remember(&certificate_key);
         Self {
             token,
-            certificate_key: random(b"0123456789abcdef", 64),
+            certificate_key,
         }
     }
 }
@@ -220,13 +224,7 @@ impl Provisioner {
     /// is still running.
     fn keep(&self, machine: &Machine, name: &str, content: &str) -> Result {
         let relative = format!("rendered/{}/{name}", machine.name);
-        let Secrets {
-            token,
-            certificate_key,
-        } = &self.secrets;
-        let content = content
-            .replace(token, "(secret)")
-            .replace(certificate_key, "(secret)");
+        let content = secret::mask(content);
         self.recorder
             .config_file(&relative, Some(machine.name.as_str()), &content);
         save(&self.folder.join(relative), &content)

@@ -4,8 +4,8 @@
 set -euo pipefail
 own=$2 first=$3
 rules() {
-  iptables-legacy --wait --table nat "$1" OUTPUT -d 127.0.0.1 -p tcp --dport 6443 -j DNAT --to-destination "$first"
-  iptables-legacy --wait --table nat "$1" POSTROUTING -s 127.0.0.1 -d "$first" -j SNAT --to-source "$own"
+  iptables --wait --table nat "$1" OUTPUT -d 127.0.0.1 -p tcp --dport 6443 -j DNAT --to-destination "$first"
+  iptables --wait --table nat "$1" POSTROUTING -s 127.0.0.1 -d "$first" -j SNAT --to-source "$own"
 }
 case $1 in
 begin)

@@ -1,4 +1,4 @@
-//! Prepares every machine with a kubelet for kubeadm: legacy iptables, no swap, a container
+//! Prepares every machine with a kubelet for kubeadm: iptables, no swap, a container
 //! runtime, the right node address, and no route out of the cluster for pod traffic.
 
 use std::time::Duration;

@@ -3,13 +3,13 @@
 set -euo pipefail
 address=$1 slowness=$2
 
-# Old versions of kube-proxy duplicate their rules if other tools use nft.
+# Old versions of kube-proxy duplicate their rules if other tools use nft. A container has chosen at its boot.
 for tool in iptables ip6tables arptables ebtables; do
-  if [ -x "/usr/sbin/$tool-legacy" ]; then update-alternatives --set "$tool" "/usr/sbin/$tool-legacy" >/dev/null; fi
+  if [ ! -e /.dockerenv ] && [ -x "/usr/sbin/$tool-legacy" ]; then update-alternatives --set "$tool" "/usr/sbin/$tool-legacy" >/dev/null; fi
 done
 
 # A container must not turn off the swap of its host. There, kubelet is configured to tolerate it.
-if [ ! -e /.dockerenv ]; then
+if [ ! -e /.dockerenv ] && ! systemd-detect-virt --quiet --container; then
   swapoff -a
   sed -i '/\sswap\s/s/^\([^#]\)/#\1/' /etc/fstab
 fi

@@ -11,6 +11,8 @@ use super::MachineName;
 pub struct Attachment {
     /// The cluster file.
     pub file: PathBuf,
+    /// Its text.
+    pub text: String,
     /// Whether Quorate may inject faults.
     pub may_be_broken: bool,
     /// The address that clients use for the API, such as `https://10.0.0.10:6443`. Without one, they use any API server.
@@ -46,6 +48,8 @@ pub enum Login {
 /// The commands that switch a machine on this host's shell.
 #[derive(Debug, Clone)]
 pub struct PowerCommands {
+    /// Where they run: the folder of the cluster file.
+    pub folder: PathBuf,
     /// Cuts its power.
     pub off: String,
     /// Switches it on.

@@ -112,6 +112,9 @@ pub struct OtherVerb {
     pub details: String,
     /// Whether it stays active until `restore`.
     pub lasts: bool,
+    /// What is only needed to inject it, and may be secret. No event or ledger has it.
+    #[serde(skip)]
+    pub unrecorded: Json,
 }
 
 impl Verb {
@@ -119,6 +122,7 @@ impl Verb {
     /// the words when it reads the step.
     pub const fn other(name: &'static str, parameters: Json) -> Self {
         Self::Other(OtherVerb {
+            unrecorded: Json::Null,
             name: Cow::Borrowed(name),
             parameters,
             subject: None,

@@ -109,6 +109,8 @@ pub struct Manifest {
     pub unpulled_images: Vec<Placed<String>>,
     /// The containers that can change the kernel of their node.
     pub privileged: Vec<Placed<String>>,
+    /// The capabilities that containers add without being privileged, such as `NET_ADMIN`.
+    pub capabilities: Vec<Placed<String>>,
     /// What each of their containers requests.
     pub requests: Vec<Placed<Request>>,
     /// The volumes that they need, and those that they bring.
@@ -185,6 +187,7 @@ impl Manifest {
             images,
             unpulled_images,
             privileged,
+            capabilities,
             requests,
             storage,
             defines,
@@ -199,6 +202,7 @@ impl Manifest {
         self.images.extend(images);
         self.unpulled_images.extend(unpulled_images);
         self.privileged.extend(privileged);
+        self.capabilities.extend(capabilities);
         self.requests.extend(requests);
         self.storage.append(storage);
         self.defines.extend(defines);

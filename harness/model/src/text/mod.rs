@@ -55,6 +55,9 @@ pub fn time(seconds: f64) -> String {
 /// Text of a user in a message: in backticks, without control characters, and not too long.
 pub fn quoted(text: &str) -> String {
     const LONGEST: usize = 60;
+    // A secret that is cut off would no longer be recognized.
+    let start: String = text.chars().take(20 * LONGEST).collect();
+    let text = crate::secret::mask(&start);
     let shown: String = text
         .chars()
         .take(LONGEST)

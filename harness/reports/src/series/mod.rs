@@ -93,6 +93,7 @@ impl Series {
     pub fn start(plan: Plan, seed: Option<u64>) -> Result<Self, Box<dyn Error>> {
         let store = plan.has_several_runs().then(Store::create).transpose()?;
         let ledger = Ledger {
+            digest: plan.digest(),
             plan,
             seed: seed.unwrap_or_else(|| rand::random_range(0..1_000_000)),
             runs: Vec::new(),
@@ -107,6 +108,8 @@ impl Series {
     pub fn resume(plan: &Plan) -> Result<Self, Box<dyn Error>> {
         let store = Store::find(plan)?;
         let mut ledger = Ledger::read(&store.folder)?;
+        // The stored one lacks its secrets.
+        ledger.plan = plan.clone();
         ledger.resumed = ledger.runs.len();
         store.save(&ledger)?;
         let done = ledger.done(&store.folder);

@@ -80,12 +80,40 @@ impl Plan {
         format!("{:.16x}", hash.finalize())
     }
 
+    /// A hash that is the same for equal plans.
+    pub(super) fn digest(&self) -> String {
+        format!("{:.16x}", Sha256::digest(format!("{self:?}")))
+    }
+
     /// The number of its runs, if that does not depend on their results.
     pub(super) fn runs(&self) -> Option<usize> {
         match &self.goal {
             Goal::List(names) => Some(names.len()),
             Goal::Variants(variants) => Some(variants.count? * variants.names.len()),
             Goal::Explore(_) => None,
+        }
+    }
+
+    /// Whether a command can have made this plan. One from a file may be damaged.
+    pub(super) fn is_possible(&self) -> bool {
+        self.partition.is_possible()
+            && match &self.goal {
+                Goal::Variants(Variants { names, count, .. }) => {
+                    names.len() >= 2 && count.unwrap_or(1).checked_mul(names.len()).is_some()
+                }
+                Goal::List(_) | Goal::Explore(_) => true,
+            }
+    }
+
+    /// Whether a task is one of its own.
+    pub(super) fn has(&self, task: &Task) -> bool {
+        match (&self.goal, task) {
+            (Goal::List(names), Task::Listed(index))
+            | (Goal::Variants(Variants { names, .. }), Task::Variant(index)) => {
+                *index < names.len()
+            }
+            (Goal::Explore(_), Task::Schedule(_)) => true,
+            _ => false,
         }
     }
 
@@ -154,6 +182,10 @@ pub struct Partition {
 }
 
 impl Partition {
+    fn is_possible(self) -> bool {
+        (1..=self.of).contains(&self.part) && self.of <= 1000
+    }
+
     /// Whether this part has the item with this index.
     pub fn includes(self, index: usize) -> bool {
         index % self.of + 1 == self.part
@@ -177,7 +209,7 @@ impl FromStr for Partition {
             })
         });
         parsed
-            .filter(|it| (1..=it.of).contains(&it.part) && it.of <= 1000)
+            .filter(|it| it.is_possible())
             .ok_or("write the part and the number of parts, such as `1/3`")
     }
 }

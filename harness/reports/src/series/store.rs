@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use quorate_engine::run::store::EVENTS;
+use quorate_model::secret;
 use serde::{Deserialize, Serialize};
 
 use super::finished::Finished;
@@ -24,6 +25,9 @@ pub(super) const LEDGER: &str = "series.json";
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Ledger {
     pub(super) plan: Plan,
+    /// Identifies the plan, which is stored without its secrets.
+    #[serde(default)]
+    pub(super) digest: String,
     /// The seed of its random choices.
     pub(super) seed: u64,
     /// The id of each run, with its task.
@@ -37,7 +41,13 @@ impl Ledger {
     pub(super) fn read(folder: &Path) -> Result<Self, String> {
         let path = folder.join(LEDGER);
         let read = || -> Result<Self, Box<dyn Error>> {
-            Ok(serde_json::from_slice(&std::fs::read(&path)?)?)
+            let ledger: Self = serde_json::from_slice(&std::fs::read(&path)?)?;
+            if !ledger.plan.is_possible()
+                || !ledger.runs.iter().all(|(_, task)| ledger.plan.has(task))
+            {
+                return Err("it is damaged".into());
+            }
+            Ok(ledger)
         };
         read().map_err(|error| format!("cannot read {}: {error}", path.display()))
     }
@@ -89,7 +99,8 @@ impl Store {
 
     /// The newest series with this plan.
     pub(super) fn find(plan: &Plan) -> Result<Self, Box<dyn Error>> {
-        let has_plan = |folder: &PathBuf| Ledger::read(folder).is_ok_and(|it| it.plan == *plan);
+        let digest = plan.digest();
+        let has_plan = |folder: &PathBuf| Ledger::read(folder).is_ok_and(|it| it.digest == digest);
         let folder = all().into_iter().rfind(has_plan).ok_or_else(|| {
             Problem::new(
                 "there is no series to resume: none had these options and these files",
@@ -119,7 +130,7 @@ impl Store {
         let write = || -> std::io::Result<()> {
             let new = path.with_extension("new");
             let mut file = File::create(&new)?;
-            file.write_all(&serde_json::to_vec(ledger)?)?;
+            file.write_all(&serde_json::to_vec(&secret::masked(ledger))?)?;
             file.sync_all()?;
             std::fs::rename(new, &path)
         };

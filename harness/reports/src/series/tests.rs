@@ -123,6 +123,7 @@ fn runs_that_are_missing_or_broken_are_no_good_news() {
 /// Writes the state folder of a host that has begun to run a part of a list.
 fn host(folder: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
     let mut ledger = Ledger {
+        digest: String::new(),
         plan: Plan {
             partition: partition.parse().unwrap(),
             ..Plan::new(Goal::List(vec!["kill".to_owned(); logs.len()]))
@@ -239,6 +240,7 @@ fn the_worst_run_decides() {
     let conclusion = |logs: &[Vec<Event>]| {
         let plan = Plan::new(Goal::List(vec![String::new()]));
         let ledger = Ledger {
+            digest: String::new(),
             plan,
             seed: 1,
             runs: Vec::new(),
@@ -261,4 +263,24 @@ fn the_worst_run_decides() {
         [1, 2, 3, 4].map(|runs| conclusion(&logs[..runs])),
         [0, 1, 2, 130]
     );
+}
+
+#[test]
+fn a_damaged_ledger_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = Plan::new(Goal::List(vec!["a".to_owned()]));
+    let good = serde_json::json!({ "plan": plan, "seed": 1, "runs": [["a", { "listed": 0 }]] })
+        .to_string();
+    for (from, to) in [
+        ("", ""),
+        (r#""of":1"#, r#""of":99999999999"#),
+        (r#""listed":0"#, r#""listed":1"#),
+        (
+            r#""list":["a"]"#,
+            r#""variants":{"scenario":"a","names":[]}"#,
+        ),
+    ] {
+        std::fs::write(folder.path().join("series.json"), good.replace(from, to)).unwrap();
+        assert_eq!(Ledger::read(folder.path()).is_ok(), to.is_empty(), "{to}");
+    }
 }

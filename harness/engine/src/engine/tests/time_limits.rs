@@ -79,6 +79,7 @@ fn a_cluster_that_somebody_else_built_gets_less_time_only_before_the_first_step(
     let mut scenario = scenario("steps: [{ hold: 1s }]").unwrap();
     scenario.topology.origin = Origin::Attached(Attachment {
         file: "cluster.yaml".into(),
+        text: String::new(),
         may_be_broken: true,
         api: None,
         api_port: 6443,

@@ -21,7 +21,8 @@ machines:
   m2: { role: master, ip: 10.0.0.2, ssh: m2, power: { off: 'true', on: 'true', state: sleep 0.3; echo off } }
 ";
     std::fs::write(&file, cluster).unwrap();
-    let topology = crate::scenario::load_cluster(&file).unwrap();
+    let topology =
+        crate::scenario::load_cluster(&file, &std::fs::read_to_string(&file).unwrap()).unwrap();
     let attached = Attached::new(topology.attachment().unwrap()).unwrap();
     let recorder = Recorder::unwritten();
     let context = FaultContext {

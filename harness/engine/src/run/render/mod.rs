@@ -19,6 +19,7 @@ use crate::problem::{Error, Problem};
 use crate::process::{Command, ProcessError};
 use crate::scenario::{Scenario, manifest};
 use crate::syntax::source::Placed;
+use crate::syntax::{Problems, Source, yaml};
 
 /// The time limit for rendering a part, which may have to be downloaded.
 const LIMIT: Duration = Duration::from_secs(180);
@@ -100,9 +101,11 @@ impl Workloads {
         preflight::images(&parts, is_on_machines)
     }
 
-    /// A warning for machines that share the kernel of the host, if pods can change it.
-    pub(super) fn danger_to_host(&self) -> Option<String> {
-        preflight::danger_to_host(self.parts())
+    /// Fails if the pods cannot run on machines that share the kernel of the host. Returns a warning if
+    /// they can change it.
+    pub(super) fn check_for_containers(&self) -> Result<Option<String>, Problem> {
+        preflight::refuse_missing_capabilities(self.parts())?;
+        Ok(preflight::danger_to_host(self.parts()))
     }
 
     /// What the workloads add to the settings of a run.
@@ -186,13 +189,19 @@ impl Renderer<'_> {
     }
 
     async fn template(&self, chart: &Chart, part: &WorkloadPart) -> Result<String, Error> {
+        for values in &chart.values {
+            // Helm's errors may quote the secrets in them. It also reports their mistakes.
+            let source = Source::new(values, &std::fs::read_to_string(values)?);
+            yaml::documents(&source, &mut Problems::default());
+        }
         let version = self
             .kubernetes
             .map(|programs| format!("--kube-version={}", programs.version));
         let template = helm(Path::new("/dev/null"), part)
             .args(["template", "--include-crds"])
             .args(version)
-            .args(chart_arguments(chart));
+            .args(chart_arguments(chart))
+            .label("helm template");
         self.print(template).await
     }
 
@@ -254,11 +263,11 @@ pub(super) fn helm(kubeconfig: &Path, part: &WorkloadPart) -> Command {
         "HELM_KUBEASUSER",
         "HELM_KUBETLS_SERVER_NAME",
     ];
-    let helm = Command::new("helm")
+    Command::new("helm")
         .env("KUBECONFIG", kubeconfig)
         .env("HELM_NAMESPACE", part.namespace())
-        .env("HELM_DRIVER", "secret");
-    cleared.iter().fold(helm, |helm, name| helm.env(name, ""))
+        .env("HELM_DRIVER", "secret")
+        .envs(cleared.map(|name| (name, "")))
 }
 
 /// What `helm template` and `helm install` both need to know about a chart.

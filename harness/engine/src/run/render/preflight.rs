@@ -198,6 +198,39 @@ pub(super) fn danger_to_host<'a>(parts: impl IntoIterator<Item = &'a Rendered>) 
     })
 }
 
+/// Fails if a pod asks for a capability that Vagrantfile.tmpl does not give to containers.
+pub(super) fn refuse_missing_capabilities<'a>(
+    parts: impl IntoIterator<Item = &'a Rendered>,
+) -> Result<(), Problem> {
+    const MISSING: [&str; 11] = [
+        "BLOCK_SUSPEND",
+        "BPF",
+        "CHECKPOINT_RESTORE",
+        "MAC_ADMIN",
+        "MAC_OVERRIDE",
+        "PERFMON",
+        "SYS_MODULE",
+        "SYS_RAWIO",
+        "SYS_RESOURCE",
+        "SYS_TIME",
+        "WAKE_ALARM",
+    ];
+    for Rendered { part, manifest, .. } in parts {
+        let mut added = manifest.capabilities.iter();
+        if let Some(Placed { value, place }) = added.find(|it| MISSING.contains(&it.value.as_str()))
+        {
+            return Err(Problem::new(
+                format!(
+                    "{}: a pod with the capability {value} cannot start on machines that are containers",
+                    part.locate(place)
+                ),
+                "remove it, write `privileged: true` to get all that the machine has, or use virtual machines",
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// The images to download, each with the first place that names it. Fails if a pod could not get
 /// its image.
 pub(super) fn images(
@@ -274,6 +307,11 @@ mod tests {
                     spec: {{ initContainers: [{{ name: b, securityContext: {{ {context} }} }}] }} }}"
             ));
             assert_eq!(danger_to_host([&pod]).is_some(), is_dangerous, "{context}");
+            assert_eq!(
+                refuse_missing_capabilities([&pod]).is_err(),
+                context.contains("BPF"),
+                "{context}"
+            );
         }
     }
 

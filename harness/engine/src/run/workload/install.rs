@@ -1,25 +1,26 @@
 //! Brings one part of a workload into the cluster, and waits until it is ready.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
+use quorate_machines::proxy;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ready::{self, Pods};
 use super::{PAUSE, SHORT};
 use crate::engine::failure::{Failure, Result, broken, end, stopped, within};
 use crate::event::{FileRole, Phase};
-use crate::model::{Chart, Machine, WorkloadPart, WorkloadSource};
+use crate::model::{Chart, Machine, Manifest, WorkloadPart, WorkloadSource};
 use crate::process::{Command, ProcessError};
 use crate::record::Span;
 use crate::run::procedure;
 use crate::run::render::{self, Rendered, chart_arguments, explain};
 use crate::run::testbed::Testbed;
+use crate::scenario::manifest;
 
 /// How long all pods must stay ready if an operator or a command may start more of them.
 const SETTLE: Duration = Duration::from_secs(10);
@@ -134,6 +135,33 @@ impl<'a> Installer<'a> {
             .log(self.testbed.folder.path().join(log))
             .deadline(Duration::MAX);
         self.run(command).await.map(drop)
+    }
+
+    /// What a chart would install in this cluster, including its hooks. This creates the definitions
+    /// in its folder `crds`, because Helm cannot check their objects otherwise.
+    pub(super) async fn dry_run(&self, chart: &Chart, rendered: &Rendered) -> Result<Manifest> {
+        let Rendered { part, manifest, .. } = rendered;
+        let files = manifest.text.split("\n# Source: ").skip(1);
+        for (path, text) in files.filter_map(|it| it.split_once('\n')) {
+            if path.contains("crds/") && !path.contains("/templates/") {
+                self.apply(text, None).await?;
+            }
+        }
+        let dry_run = self
+            .helm(part)
+            .args(["install", "--dry-run=server", "--output=json"])
+            .args(chart_arguments(chart))
+            .label("helm install --dry-run=server")
+            .deadline(Duration::MAX);
+        let printed = self.run(dry_run).await?;
+        let release: serde_json::Value =
+            serde_json::from_str(printed.lines().last().unwrap_or_default()).map_err(broken)?;
+        let hooks = release["hooks"].as_array().into_iter().flatten();
+        let texts = hooks
+            .chain([&release])
+            .filter_map(|it| it["manifest"].as_str());
+        let text = texts.collect::<Vec<_>>().join("\n---\n");
+        manifest::rendered(&text, part.namespace.as_deref()).map_err(broken)
     }
 
     /// Runs a program, and returns what it prints.
@@ -262,7 +290,7 @@ impl<'a> Installer<'a> {
         command
             .env("KUBECONFIG", &self.kubeconfig)
             .env("KUBECACHEDIR", cache)
-            .env("NO_PROXY", no_proxy(self.master.ip))
+            .envs(proxy::bypass(&self.testbed.scenario.topology))
     }
 
     async fn await_ready(&self, rendered: &Rendered, span: &Span) -> Result<()> {
@@ -305,10 +333,4 @@ pub(super) fn missing_namespaces(rendered: &Rendered) -> BTreeSet<&str> {
     // Helm keeps the release there.
     used.insert(rendered.part.namespace());
     used
-}
-
-/// The hosts that programs reach without a proxy: the user's, and this address.
-fn no_proxy(address: Ipv4Addr) -> String {
-    let theirs = std::env::var("NO_PROXY").or_else(|_| std::env::var("no_proxy"));
-    format!("{address},{}", theirs.unwrap_or_default())
 }

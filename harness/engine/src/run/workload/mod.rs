@@ -4,6 +4,7 @@
 //! if it fails. `install` brings the rendered parts into the cluster, and `ready` says what they
 //! still lack. `owned` removes the scenario's, and `versions` notices changes to the topology's.
 
+pub(super) mod foreign;
 mod install;
 mod inventory;
 pub(super) mod names;
@@ -77,6 +78,7 @@ async fn install_own(testbed: &Testbed) -> Result<()> {
     let installer = Installer::new(testbed).await?;
     for (index, rendered) in testbed.workloads.own.iter().enumerate() {
         owned::claim(&installer, rendered).await?;
+        owned::claim_rest_of_chart(&installer, rendered).await?;
         let name = format!("scenario-workload-{}", index + 1);
         let installed = installer.install(&name, rendered).await;
         let claimed = owned::claim_release(&installer, &rendered.part).await;

@@ -3,14 +3,16 @@
 
 use std::time::Duration;
 
+use futures::FutureExt;
 use jiff::Timestamp;
 use kube::api::DeleteParams;
 use kube::{Client, ResourceExt};
 
+use super::foreign::Footprint;
 use super::install::{Installer, missing_namespaces};
 use super::{PAUSE, objects};
 use crate::engine::failure::{Result, broken};
-use crate::model::{DEFAULT_NAMESPACE, Object, WorkloadPart, WorkloadSource};
+use crate::model::{DEFAULT_NAMESPACE, Manifest, Object, WorkloadPart, WorkloadSource};
 use crate::problem::Problem;
 use crate::run::render::Rendered;
 use crate::run::store::Entry;
@@ -19,28 +21,81 @@ use crate::scenario::manifest;
 
 /// The time limit for removing the workload. Databases take their time to shut down.
 pub(in crate::run) const LIMIT: Duration = Duration::from_secs(360);
+/// How long after the last event of a run a request of it may still have created an object.
+const IN_FLIGHT: Duration = Duration::from_secs(30);
+
+/// What a part creates, in words.
+pub(in crate::run) fn describe(rendered: &Rendered) -> Vec<String> {
+    let namespaces = missing_namespaces(rendered)
+        .into_iter()
+        .filter(|it| *it != DEFAULT_NAMESPACE);
+    let mut lines: Vec<_> = namespaces
+        .map(|it| format!("the Namespace `{it}`, unless it exists"))
+        .collect();
+    let objects = created_by(&rendered.part, &rendered.manifest);
+    lines.extend(objects.iter().map(Object::to_string));
+    if let WorkloadSource::Chart(_) = rendered.part.source {
+        lines.push(format!(
+            "whatever else {} renders once it sees the cluster",
+            rendered.part.name
+        ));
+    }
+    lines
+}
+
+fn created_by(part: &WorkloadPart, manifest: &Manifest) -> Vec<Object> {
+    let release = release_secret(part);
+    [release.as_slice(), &manifest.companions, &manifest.objects].concat()
+}
+
+async fn exists(installer: &Installer<'_>, object: &Object) -> Result<bool> {
+    let found = objects::get(&installer.client, object).await;
+    Ok(found.map_err(broken)?.is_some())
+}
 
 /// Records the objects that a part is about to create. Fails if one of them exists.
 pub(super) async fn claim(installer: &Installer<'_>, rendered: &Rendered) -> Result<()> {
-    let exists = async |object: &Object| {
-        let found = objects::get(&installer.client, object).await;
-        found.map(|found| found.is_some()).map_err(broken)
-    };
-    let mut new = Vec::new();
+    let mut new = created_by(&rendered.part, &rendered.manifest);
+    refuse_existing(installer, &rendered.part, &new).await?;
     for name in missing_namespaces(rendered) {
         let namespace = Object::core("Namespace", DEFAULT_NAMESPACE, name);
-        if !exists(&namespace).await? {
+        if !exists(installer, &namespace).await? {
             new.push(namespace);
         }
     }
+    record(installer.testbed, new)
+}
+
+/// The same for what a chart renders only when it sees the cluster. Before Helm creates a hook, it
+/// deletes any object with its name.
+pub(super) async fn claim_rest_of_chart(
+    installer: &Installer<'_>,
+    rendered: &Rendered,
+) -> Result<()> {
     let Rendered { part, manifest, .. } = rendered;
-    let release = release_secret(part);
-    for object in release
-        .iter()
-        .chain(&manifest.companions)
-        .chain(&manifest.objects)
-    {
-        if exists(object).await? {
+    let WorkloadSource::Chart(chart) = &part.source else {
+        return Ok(());
+    };
+    let work = async {
+        let claimed = created_by(part, manifest);
+        let mut new = created_by(part, &installer.dry_run(chart, rendered).await?);
+        new.retain(|it| !claimed.contains(it));
+        refuse_existing(installer, part, &new).await?;
+        record(installer.testbed, new)
+    };
+    let title = format!("render {} for this cluster", part.name);
+    installer
+        .step(&title, part.within, work.boxed_local())
+        .await
+}
+
+async fn refuse_existing(
+    installer: &Installer<'_>,
+    part: &WorkloadPart,
+    objects: &[Object],
+) -> Result<()> {
+    for object in objects {
+        if exists(installer, object).await? {
             return Err(broken(Problem::new(
                 format!(
                     "{} would take over {object}, which exists already",
@@ -49,12 +104,11 @@ pub(super) async fn claim(installer: &Installer<'_>, rendered: &Rendered) -> Res
                 "give it another name or namespace, or remove it from the scenario's workload",
             )));
         }
-        new.push(object.clone());
     }
-    record(installer.testbed, new)
+    Ok(())
 }
 
-/// Records what Helm has installed. That can be more than it rendered without a cluster.
+/// Records what Helm has installed. A chart may make up other names each time.
 pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart) -> Result<()> {
     let (WorkloadSource::Chart(chart), Some(secret)) = (&part.source, release_secret(part)) else {
         return Ok(());
@@ -118,43 +172,77 @@ fn rank(object: &Object) -> u8 {
     }
 }
 
-/// Deletes objects, last first, and waits until they are gone. Leaves those that somebody has
-/// created after `ended`. The caller must limit the time.
+/// Deletes objects, last first, and waits until they are gone. The caller must limit the time.
+///
+/// With the time when the run `ended`, this spares the work of others, and says what it has kept.
 pub(in crate::run) async fn remove(
     client: &Client,
     objects: &[Object],
     ended: Option<Timestamp>,
     report: impl Fn(String),
-) {
+) -> Vec<String> {
+    let footprint = ended.map(|ended| Footprint { objects, ended });
+    let mut kept = Vec::new();
     for object in objects.iter().rev() {
         loop {
-            match delete(client, object, ended).await {
-                Ok(false) => break,
-                Ok(true) => report(format!("{object} still exists")),
+            match delete(client, object, footprint.as_ref())
+                .boxed_local()
+                .await
+            {
+                Ok(Deletion::Done) => break,
+                Ok(Deletion::Refused(why)) => {
+                    let Object {
+                        kind,
+                        namespace,
+                        name,
+                        ..
+                    } = object;
+                    kept.push(format!(
+                        "{object} stays, because {why}. To delete it anyway, run `kubectl delete -n {namespace} {kind} {name}`"
+                    ));
+                    break;
+                }
+                Ok(Deletion::Begun) => report(format!("{object} still exists")),
                 Err(error) => report(format!("cannot delete {object}: {error}")),
             }
             tokio::time::sleep(PAUSE / 2).await;
         }
     }
+    kept
 }
 
-/// Begins to delete an object, unless that has begun. Returns whether it is still there.
-async fn delete(client: &Client, object: &Object, ended: Option<Timestamp>) -> kube::Result<bool> {
+enum Deletion {
+    Begun,
+    Done,
+    /// It would harm somebody else, for this reason.
+    Refused(String),
+}
+
+/// Begins to delete an object, unless that has begun.
+async fn delete(
+    client: &Client,
+    object: &Object,
+    footprint: Option<&Footprint<'_>>,
+) -> kube::Result<Deletion> {
     let Some(api) = objects::api(client, object).await? else {
-        return Ok(false);
+        return Ok(Deletion::Done);
     };
     let Some(found) = api.get_opt(&object.name).await? else {
-        return Ok(false);
+        return Ok(Deletion::Done);
     };
-    let created = found.creation_timestamp().map(|time| time.0);
-    if ended
-        .zip(created)
-        .is_some_and(|(ended, created)| created > ended)
-    {
-        return Ok(false);
-    }
     if found.metadata.deletion_timestamp.is_some() {
-        return Ok(true);
+        return Ok(Deletion::Begun);
+    }
+    if let Some(footprint) = footprint {
+        if found
+            .creation_timestamp()
+            .is_some_and(|it| it.0 > footprint.ended + IN_FLIGHT)
+        {
+            return Ok(Deletion::Refused("it was created after the run".to_owned()));
+        }
+        if let Some(reason) = footprint.objection(client, object).await {
+            return Ok(Deletion::Refused(reason));
+        }
     }
     // In the foreground, an object stays until its pods have ended.
     let parameters = if object.has_pods() || object.is_custom() {
@@ -163,5 +251,6 @@ async fn delete(client: &Client, object: &Object, ended: Option<Timestamp>) -> k
         DeleteParams::background()
     };
     api.delete(&object.name, &parameters).await?;
-    Ok(api.get_opt(&object.name).await?.is_some())
+    let left = api.get_opt(&object.name).await?;
+    Ok(left.map_or(Deletion::Done, |_| Deletion::Begun))
 }

@@ -18,7 +18,13 @@ fn site(is_up: bool) -> String {
                 .unwrap()
         );
     }
+    flaky_site(0)
+}
+
+/// The address of a site that has the newest release, but fails at first.
+fn flaky_site(failures: usize) -> String {
     let mut site = Site::default();
+    site.failures = failures;
     let newest = Release::newest(|_| true);
     site.files.insert(
         format!("/release/stable-{newest}.txt"),
@@ -115,6 +121,21 @@ async fn the_default_is_the_newest_proven_release_of_the_first_source_that_can_b
             expected,
             "{cached:?}"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_temporary_error_never_changes_the_version() {
+    for (failures, expected) in [(1, Some(SoftwareSource::Upstream)), (99, None)] {
+        let temp = tempfile::tempdir().unwrap();
+        let site = flaky_site(failures);
+        let sources = DefaultSources {
+            kubernetes: &site,
+            etcd: &site,
+            has_conda: true,
+        };
+        let decided = sources.decide(&context(&Cache::at(temp.path()))).await;
+        assert_eq!(decided.ok().map(|it| it.source), expected);
     }
 }
 

@@ -32,6 +32,8 @@ pub(in crate::artifact) struct Site {
     pub(in crate::artifact) breaks_after: Mutex<Option<(&'static str, usize)>>,
     /// Whether it always sends whole files.
     pub(in crate::artifact) ignores_ranges: bool,
+    /// How many of the first requests get the status 503.
+    pub(in crate::artifact) failures: usize,
     asked: Mutex<Vec<String>>,
 }
 
@@ -74,6 +76,9 @@ impl Site {
         ));
         let range = range.filter(|_| !self.ignores_ranges);
         let (status, extra, body): (_, _, &[u8]) = match (self.files.get(path), range) {
+            _ if self.asked.lock().unwrap().len() <= self.failures => {
+                ("503 Service Unavailable", String::new(), b"")
+            }
             (None, _) => ("404 Not Found", String::new(), b"no such file"),
             (Some(body), Some(from)) if from >= body.len() => {
                 ("416 Range Not Satisfiable", String::new(), b"")

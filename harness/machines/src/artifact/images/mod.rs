@@ -199,7 +199,7 @@ impl Images {
             match origin.inspect(entry, RECHECK, &context.cancel).await {
                 Ok(digest) => return Ok(Some(digest)),
                 Err(ArtifactError::Cancelled) => return Err(ArtifactError::Cancelled),
-                Err(ArtifactError::Unavailable(_)) => {
+                Err(ArtifactError::Unavailable(_) | ArtifactError::Temporary(_)) => {
                     self.known().silent.insert(host.to_owned());
                 }
                 Err(ArtifactError::Failed(error)) => tracing::debug!(%error, "a tag is unknown"),

@@ -44,7 +44,7 @@ services() {
   install -d -m 711 /var/lib/containerd
 }
 
-# The machine and the image of kube-proxy must use the same variant of iptables. Every kernel supports the legacy one.
+# Old versions of kube-proxy duplicate their rules with nft. node-init chooses that only if it must.
 tables() {
   local tool
   for tool in iptables ip6tables; do

@@ -67,6 +67,7 @@ component() {
   local name=$1 program=$2 root=$out/${2##*/}.root
   skeleton "$root"
   copy_with_libraries "$root" "$program"
+  install -D -m 644 -t "$root/etc/ssl/certs" "$tree/etc/ssl/certs/ca-certificates.crt"
   pack "$name" "$root" "$(environment | jq --compact-output --arg program "$program" '. + {Entrypoint: [$program]}')"
 }
 
@@ -78,8 +79,10 @@ proxy() {
   tools_needed=("${tools_needed[@]/#//}" /usr/sbin/xtables-nft-multi /usr/sbin/xtables-legacy-multi
     /usr/sbin/conntrack /usr/sbin/ipset /usr/bin/kmod /usr/local/bin/kube-proxy)
   copy_with_libraries "$root" "${tools_needed[@]}"
+  install -m 755 "$tools/iptables-wrapper" "$root/usr/sbin/"
+  ln -s iptables-wrapper "$root/usr/sbin/xtables-multi"
   for tool in {iptables,ip6tables}{,-save,-restore}; do
-    ln -sf xtables-legacy-multi "$root/usr/sbin/$tool"
+    ln -sf xtables-multi "$root/usr/sbin/$tool"
   done
   cp "$tree/bin/busybox" "$root/usr/bin/"
   ln -sf busybox "$root/usr/bin/sh"

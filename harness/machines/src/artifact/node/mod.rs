@@ -70,6 +70,7 @@ const IMAGE_FILES: &[(&str, &str)] = &[
     ("programs.sh", include_str!("programs.sh")),
     ("containerd.toml", include_str!("files/containerd.toml")),
     ("crictl", include_str!("files/crictl")),
+    ("iptables-wrapper", include_str!("files/iptables-wrapper")),
     ("pause", include_str!("files/pause")),
     ("sh-cgi-index", include_str!("files/sh-cgi-index")),
 ];

@@ -10,6 +10,7 @@ use crate::machine::finding::{Finding, Status};
 use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
 use crate::model::Topology;
+use crate::process::ROOT_IMAGE;
 
 /// The first Docker with `--cgroupns`.
 const OLDEST: Version = Version::new(20, 10, 0);
@@ -24,6 +25,36 @@ const FAULTS: [(&str, Capability); 5] = [
     ("skew-clock", Capability::OwnClock),
 ];
 
+const LOCAL_ENGINE: &str = "use Docker Engine on this host: install docker.io, unset DOCKER_HOST, and run `docker context use default`";
+/// What `docker info` says about daemons that cannot run machines, what is wrong, and the fix.
+const UNSUITABLE: [(&str, &str, &str); 5] = [
+    (
+        "Operating System: Docker Desktop",
+        "Docker Desktop runs containers in a virtual machine, where Quorate cannot reach them",
+        LOCAL_ENGINE,
+    ),
+    (
+        "buildahVersion",
+        "this `docker` is Podman, which Quorate does not support",
+        LOCAL_ENGINE,
+    ),
+    (
+        " rootless\n",
+        "rootless Docker cannot give containers disks, or addresses that this host reaches",
+        LOCAL_ENGINE,
+    ),
+    (
+        " userns\n",
+        "with `userns-remap`, containers cannot mount their disks",
+        "remove it from /etc/docker/daemon.json, or use `--provider libvirt`",
+    ),
+    (
+        "Dir: /var/snap/",
+        "the snap of Docker cannot read the files of Quorate",
+        "replace it with the package docker.io, or use `--provider libvirt`",
+    ),
+];
+
 pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("docker") {
         let fix = tools::install(&DOCKER);
@@ -34,7 +65,16 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
             fix,
         )];
     }
-    let mut findings = vec![daemon(host).await];
+    let (unsuitable, daemon) = tokio::join!(unsuitable(host), daemon(host));
+    let mut findings = vec![unsuitable.unwrap_or(daemon)];
+    if !kernel::has_bridge_filter(host) {
+        findings.push(Finding::new(
+            "br_netfilter",
+            Status::Limited,
+            "this kernel lacks the module br_netfilter, which network plugins such as Flannel need",
+            "install all modules of your kernel, and reboot if it was upgraded",
+        ));
+    }
     findings.extend(control_groups(host));
     findings
         .extend(topology.and_then(|topology| memory::findings(host, topology, Status::Limited)));
@@ -71,7 +111,7 @@ async fn daemon(host: &Host) -> Finding {
         Daemon::Forbidden => problem(
             Status::Unusable,
             "you have no permission to use the Docker daemon",
-            "join the group docker with `quorate setup`, or with `sudo usermod -aG docker $USER`. \
+            "join the group docker with `quorate setup`, or with `sudo usermod -aG docker $USER` and a new login. \
              Members of this group can become root",
         ),
         Daemon::Silent => problem(
@@ -88,6 +128,54 @@ async fn daemon(host: &Host) -> Finding {
         }
         Daemon::Answers(version) => Finding::ok("docker", format!("Docker {version}")),
     }
+}
+
+/// Recognizes the daemons that are known not to work, so that the advice can be exact.
+async fn unsuitable(host: &Host) -> Option<Finding> {
+    let context = [
+        "context",
+        "inspect",
+        "--format",
+        "{{.Endpoints.docker.Host}}",
+    ];
+    let (address, info) = tokio::join!(host.run("docker", &context), host.run("docker", &["info"]));
+    let address = address.unwrap_or_default().stdout;
+    let is_here = ["//127.", "//localhost"]
+        .iter()
+        .any(|it| address.contains(it));
+    if address.starts_with("ssh:") || address.starts_with("tcp:") && !is_here {
+        let found = format!(
+            "Docker runs at {}, where Quorate cannot reach its containers",
+            address.trim()
+        );
+        return Some(Finding::new(
+            "docker",
+            Status::Unusable,
+            found,
+            format!("run Quorate there, or {LOCAL_ENGINE}"),
+        ));
+    }
+    let info = info.ok()?.stdout;
+    let (_, found, fix) = UNSUITABLE
+        .into_iter()
+        .find(|(sign, ..)| info.contains(sign))?;
+    Some(Finding::new("docker", Status::Unusable, found, fix))
+}
+
+/// Starts a container that does what machines do.
+async fn trial(host: &Host) -> Finding {
+    let part = "test container";
+    let script = [ROOT_IMAGE, include_str!("trial.sh")].concat();
+    let Err(error) = host.run("bash", &["-c", &script]).await else {
+        return Finding::ok(part, "works");
+    };
+    let said = error.tail().iter().rfind(|line| !line.contains("--help"));
+    Finding::new(
+        part,
+        Status::Unusable,
+        said.map_or("it did not end in time", String::as_str),
+        "change that on this host, use `--provider libvirt`, or run Quorate in a virtual machine with Debian",
+    )
 }
 
 /// Checks the controllers of cgroup v1 and v2 together. `None` if neither can be read.
@@ -127,9 +215,10 @@ fn control_groups(host: &Host) -> Option<Finding> {
     Some(Finding::new(part, Status::Missing, found, fix))
 }
 
-/// Checks what only some runs need: tools to build the node image, and kernel features for faults.
+/// Tries a container, and checks what only some runs need: tools to build the node image, and kernel
+/// features for faults.
 pub(super) async fn limits(host: &Host) -> Vec<Finding> {
-    let mut findings = vec![tools::build(host, &[])];
+    let mut findings = vec![trial(host).await, tools::build(host, &[])];
     for (fault, capability) in FAULTS {
         findings.push(match kernel::lacks(capability, host).await {
             None => Finding::ok(fault, "available"),

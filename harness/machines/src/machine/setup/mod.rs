@@ -80,6 +80,16 @@ impl Plan {
             Engine::Docker => plan.need_docker(host, user).await?,
             Engine::Libvirt => plan.need_libvirt(host, system).await,
         }
+        // Runs prefer VirtualBox.
+        if host.has("VBoxManage") {
+            plan.need(host, tools::BOX);
+        }
+        if plan.downloads_vagrant && !cfg!(target_arch = "x86_64") {
+            return Err(Problem::new(
+                "HashiCorp has no Vagrant for Linux on this processor, and this system has no package of it",
+                "use Debian 13, perhaps in a virtual machine",
+            ));
+        }
         if plan.builds_plugin && user.is_some_and(|user| user.uses_sudo) {
             return Err(Problem::new(
                 "Vagrant would install its plugin for root, and not for you",
@@ -87,7 +97,19 @@ impl Plan {
             ));
         }
         if plan.joins.is_some() {
-            plan.need(host, tools::GROUPS);
+            plan.need(host, &[tools::USERMOD]);
+        }
+        if plan.joins.is_some()
+            || engine == Engine::Docker && matches!(Daemon::ask(host).await, Daemon::Forbidden)
+        {
+            plan.need(
+                host,
+                &[if system == System::Debian {
+                    tools::SG
+                } else {
+                    tools::MOVED_SG
+                }],
+            );
         }
         if system == System::Unknown && !plan.packages.is_empty() {
             let lines = plan.packages.iter();
@@ -282,6 +304,10 @@ fn as_root(program: &str) -> Result<Command, Problem> {
         ));
     }
     let mut sudo = Command::new("sudo");
+    let variables = crate::proxy::variables();
+    if !variables.is_empty() {
+        sudo.arg(format!("--preserve-env={variables}"));
+    }
     sudo.args(["--", program]);
     Ok(sudo)
 }

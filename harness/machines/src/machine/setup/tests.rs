@@ -65,7 +65,12 @@ async fn a_bare_host_gets_all_that_its_provider_needs() {
 #[tokio::test]
 async fn only_what_is_missing_is_changed() {
     let fake = Fake::bare("ID=fedora\n");
-    let all = [tools::MACHINES, tools::TREE, tools::IMAGE, tools::GROUPS];
+    let all = [
+        tools::MACHINES,
+        tools::TREE,
+        tools::IMAGE,
+        &[tools::USERMOD, tools::SG],
+    ];
     for tool in all.concat().iter().chain(&[tools::SKOPEO, tools::SYSCTL]) {
         fake.write(&tool.path().to_string_lossy(), "");
     }
@@ -89,4 +94,12 @@ async fn only_what_is_missing_is_changed() {
     fake.program("dockerd", "");
     let plan = fake.plan(Engine::Docker, &["docker"]).await.unwrap();
     assert!(matches!(&plan.lines()[..], [only] if only.starts_with("start ")));
+}
+
+#[tokio::test]
+async fn a_host_with_virtualbox_gets_what_its_box_needs() {
+    let fake = Fake::bare(DEBIAN);
+    fake.program("VBoxManage", "");
+    let plan = fake.plan(Engine::Docker, &[]).await.unwrap().to_string();
+    assert!(plan.contains("qemu-utils"), "{plan}");
 }

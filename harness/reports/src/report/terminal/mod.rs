@@ -84,7 +84,8 @@ impl Terminal {
                 tokio::select! {
                     event = events.recv() => {
                         let Some(event) = event else { return self };
-                        self.event(&event);
+                        // Before a line break can split a secret.
+                        self.event(&quorate_model::secret::masked(&event));
                         if matches!(event.what, What::RunEnded { .. }) {
                             return self;
                         }

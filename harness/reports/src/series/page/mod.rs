@@ -83,6 +83,7 @@ pub struct Row {
 impl Page {
     /// `base` is the folder that links start from.
     pub(super) fn of(plan: &Plan, done: &[Done], base: &Path) -> Self {
+        let plan = &quorate_model::secret::masked(plan);
         let mut rows: Vec<Row> = done.iter().map(|it| Row::of(plan, it, base)).collect();
         rows.sort_by_key(|row| {
             let rank = [Verdict::Failed, Verdict::Broken, Verdict::Interrupted];

@@ -137,16 +137,16 @@ async fn a_file_with_a_wrong_checksum_is_an_error_and_is_deleted() {
 #[tokio::test]
 async fn an_interrupted_download_continues_where_it_stopped() {
     let (url, site) = with_release("1.31.2").serve();
-    *site.breaks_after.lock().unwrap() = Some(("/kubelet", 7));
+    *site.breaks_after.lock().unwrap() = Some(("/kubelet", 2));
     let (_temp, context) = cache();
-    let reason = refusal(&url, "1.31.2", &context).await;
+    let reason = get(&url, "1.31.2", &context).await.unwrap_err().to_string();
     assert!(
-        reason.contains("/kubelet stopped after 7 bytes"),
+        reason.contains("/kubelet stopped after 6 bytes"),
         "{reason}"
     );
     *site.breaks_after.lock().unwrap() = None;
     get(&url, "1.31.2", &context).await.unwrap();
-    assert_eq!(site.asked_for("/kubelet from 7").len(), 1);
+    assert_eq!(site.asked_for("/kubelet from 6").len(), 1);
     assert_eq!(
         site.asked_for("/kubeadm").len(),
         3,

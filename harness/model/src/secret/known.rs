@@ -1,0 +1,145 @@
+//! The secrets that this process has read. Programs may print them later without any context.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+
+use aho_corasick::AhoCorasick;
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use regex::Regex;
+
+use super::shapes;
+
+/// Longer values are files. Only their lines are remembered.
+const LONGEST: usize = 1024;
+/// The characters that programs encode in URLs.
+const IN_URLS: &percent_encoding::AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+
+#[derive(Default)]
+struct Known {
+    spellings: BTreeSet<String>,
+    /// Names that are no secrets, although a Secret may contain them.
+    public: BTreeSet<String>,
+    /// Finds the spellings. It is built when it is needed.
+    searcher: Option<AhoCorasick>,
+}
+
+/// Masks a value from now on, also in base64, JSON and URLs. If it is base64 itself, masks what it
+/// encodes too.
+pub fn remember(value: &str) {
+    known().add(value);
+}
+
+/// Says that reports need a name, such as that of a machine. It never counts as a known secret.
+pub fn make_public(name: &str) {
+    let mut known = known();
+    if known.public.insert(name.to_owned()) && known.spellings.contains(name) {
+        known.searcher = None;
+    }
+}
+
+/// Remembers all that has the shape of a secret in a text.
+pub fn learn(text: &str) {
+    known().add_all_in(text);
+}
+
+/// Where a text has known secrets.
+pub(super) fn find(text: &str) -> Vec<Range<usize>> {
+    let searcher = known().searcher();
+    let found = searcher.find_overlapping_iter(text);
+    found.map(|it| it.range()).collect()
+}
+
+fn known() -> MutexGuard<'static, Known> {
+    static KNOWN: LazyLock<Mutex<Known>> = LazyLock::new(|| Mutex::new(Known::of_process()));
+    KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Known {
+    /// The secrets in the environment and on the command line.
+    fn of_process() -> Self {
+        let mut known = Self::default();
+        for (name, value) in std::env::vars_os() {
+            if shapes::is_name(&name.to_string_lossy()) {
+                known.add(&value.to_string_lossy());
+            }
+            known.add_all_in(&value.to_string_lossy());
+        }
+        for argument in std::env::args_os() {
+            known.add_all_in(&argument.to_string_lossy());
+        }
+        known
+    }
+
+    fn add_all_in(&mut self, text: &str) {
+        for range in shapes::find(text) {
+            self.add(&text[range]);
+        }
+    }
+
+    fn add(&mut self, value: &str) {
+        let value = value.trim();
+        self.add_spellings(value);
+        for line in value.lines().map(str::trim) {
+            if line.len() >= 16 && !line.contains(' ') {
+                self.add_spellings(line);
+            }
+        }
+        if let Ok(Ok(decoded)) = STANDARD.decode(value).map(String::from_utf8)
+            && !decoded.is_empty()
+        {
+            self.add(&decoded);
+            self.add_all_in(&decoded);
+        }
+    }
+
+    fn add_spellings(&mut self, value: &str) {
+        if value.len() > LONGEST || self.spellings.contains(value) || is_ordinary(value) {
+            return;
+        }
+        let json = serde_json::Value::from(value).to_string();
+        self.spellings.extend([
+            value.to_owned(),
+            json[1..json.len() - 1].to_owned(),
+            utf8_percent_encode(value, IN_URLS).to_string(),
+            percent_decode_str(value).decode_utf8_lossy().into_owned(),
+        ]);
+        self.spellings
+            .extend((0..3).map(|offset| in_base64(value, offset)));
+        self.searcher = None;
+    }
+
+    fn searcher(&mut self) -> AhoCorasick {
+        let searcher = self.searcher.get_or_insert_with(|| {
+            AhoCorasick::builder()
+                .kind(Some(aho_corasick::AhoCorasickKind::NoncontiguousNFA))
+                .build(self.spellings.difference(&self.public))
+                .expect("the secrets are smaller than 2 GiB")
+        });
+        searcher.clone()
+    }
+}
+
+/// Whether a value is a short word, a number or an address, such as `postgres` or `512Mi`. Masking
+/// it everywhere would garble the evidence, and give it away too.
+fn is_ordinary(value: &str) -> bool {
+    static WORD: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"^(?:[a-z_-]+|(?:[A-Z][a-z]+)+(?:IP)?|v?[0-9.]+[A-Za-z]{0,3}|\$[A-Z_{}]+)$")
+            .expect("the pattern is valid")
+    });
+    let is_of_cluster = value.starts_with("kube-")
+        || value == "cluster.local"
+        || value.parse::<std::net::IpAddr>().is_ok();
+    is_of_cluster || value.len() < 6 || value.len() <= 12 && WORD.is_match(value)
+}
+
+/// The characters that stand for a value in the base64 of any text that has it at this offset.
+fn in_base64(value: &str, offset: usize) -> String {
+    let text = " ".repeat(offset) + value;
+    let first = (offset * 8).div_ceil(6);
+    let end = text.len() * 8 / 6;
+    STANDARD_NO_PAD.encode(text)[first..end].to_owned()
+}

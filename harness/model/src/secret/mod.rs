@@ -1,0 +1,81 @@
+//! Keeps secrets out of everything that Quorate stores or prints.
+//!
+//! [`mask`] replaces what has the shape of a secret, and each value that this process has come to
+//! know as one. Events, logs, copies of files and the terminal all pass through it.
+
+mod known;
+mod shapes;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+pub use known::{learn, make_public, remember};
+pub use shapes::is_name;
+
+/// What stands in the place of a secret.
+pub const MASK: &str = "(secret)";
+
+static JSON_STRING: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#""(?:[^"\\]|\\.)*""#).expect("the pattern is valid"));
+
+/// A text without its secrets. It keeps its number of lines.
+pub fn mask(text: &str) -> String {
+    let mut secrets: Vec<Range<usize>> = [shapes::find(text), known::find(text)].concat();
+    secrets.sort_by_key(|secret| secret.start);
+    let mut masked = String::with_capacity(text.len());
+    let mut end = 0;
+    for secret in secrets {
+        if secret.start >= end {
+            masked.push_str(&text[end..secret.start]);
+            masked.push_str(MASK);
+            end = secret.start;
+        }
+        if secret.end > end {
+            masked.extend(text[end..secret.end].matches('\n'));
+            end = secret.end;
+        }
+    }
+    masked + &text[end..]
+}
+
+/// The same for what a command prints, which stays valid if it is JSON.
+pub fn mask_output(text: &str) -> String {
+    if text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok() {
+        JSON_STRING
+            .replace_all(text, |string: &Captures<'_>| mask_json_string(&string[0]))
+            .into_owned()
+    } else {
+        mask(text)
+    }
+}
+
+/// A copy of a value without the secrets in its strings.
+pub fn masked<T: Serialize + DeserializeOwned + Clone>(value: &T) -> T {
+    let mut json = serde_json::to_string(value).unwrap_or_default();
+    let strings: Vec<_> = JSON_STRING.find_iter(&json).map(|it| it.range()).collect();
+    let mut masked = value.clone();
+    for range in strings.into_iter().rev() {
+        let string = mask_json_string(&json[range.clone()]);
+        if string == json[range.clone()] {
+            continue;
+        }
+        let changed = [&json[..range.start], &string, &json[range.end..]].concat();
+        // Otherwise, the string is a keyword that happens to be somebody's password too.
+        if let Ok(value) = serde_json::from_str(&changed) {
+            masked = value;
+            json = changed;
+        }
+    }
+    masked
+}
+
+fn mask_json_string(json: &str) -> String {
+    let text: String = serde_json::from_str(json).unwrap_or_default();
+    serde_json::Value::from(mask(&text)).to_string()
+}
