@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Runs a program as root on this host, for a user who is not root: as-root.sh VARIABLE,... PROGRAM ARGUMENT...
 #
-# Whoever can use Docker can become root, and needs no sudo. The program gets no input, and only the named variables.
-# It has the capability in QUORATE_CAPABILITY too, which not every host grants. Needs root-image.sh.
+# This uses Docker if it can, and sudo otherwise. The program has no standard input, and inherits only the listed variables.
+# Set QUORATE_CAPABILITY if it needs an extra capability, such as SYS_MODULE. Load root-image.sh first.
 set -euo pipefail
 
 docker=(docker --host unix:///var/run/docker.sock)
