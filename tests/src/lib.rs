@@ -147,6 +147,9 @@ impl Bench {
     ///
     /// The variable is a path prefix: each slot of nextest's test group has its own state folder
     /// there. After the last test, the clusters must be removed, as `./quickstart test` does.
+    ///
+    /// Only the profile `scenarios` does this. An idle cluster takes half a core, which other tests
+    /// would lack.
     #[must_use]
     pub fn reusing_cluster(mut self) -> Self {
         let variable = |name| {
@@ -154,6 +157,9 @@ impl Bench {
                 .ok()
                 .filter(|value: &String| !value.is_empty())
         };
+        if variable("NEXTEST_PROFILE").as_deref() != Some("scenarios") {
+            return self;
+        }
         let slot = variable("NEXTEST_TEST_GROUP_SLOT");
         let Some((prefix, slot)) = variable("QUORATE_TEST_REUSE").zip(slot) else {
             return self;

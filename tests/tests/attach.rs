@@ -969,14 +969,18 @@ mod full {
         for line in [
             "reverted `kill master3`",
             "`trial` stays, because the PersistentVolumeClaim `trial/theirs`",
+            "`quorate-writes` stays, because Quorate did not create the Secret",
             "stays, because the Gadget `theirs`",
             "master2 does not answer",
         ] {
             assert!(cleaned.contains(line), "{line} is missing in\n{cleaned}");
         }
         on_masters(&tutorial, "wait-for-health.sh");
-        let left = tutorial.on("master1", "kubectl get -A -o name pvc,gadget,configmap");
-        assert_eq!(left.matches("/theirs").count(), 2, "{left}");
+        let left = tutorial.on(
+            "master1",
+            "kubectl get -A -o name pvc,gadget,configmap,secret",
+        );
+        assert_eq!(left.matches("/theirs").count(), 3, "{left}");
         assert!(
             !left.contains("/ours") && !left.contains("/settings"),
             "{left}"

@@ -194,6 +194,8 @@ impl Findings {
 
     pub(super) fn record(&mut self, point: Point, finding: Finding) {
         let at = self.started.elapsed();
+        // On an emulated host, the whole test takes an hour.
+        eprintln!("{at:.0?}: {point:?}: {finding:?}");
         // One failure is enough.
         if !matches!(self.by_point.get(&point), Some((Finding::Broken(_), _))) {
             self.by_point.insert(point, (finding, at));

@@ -197,19 +197,23 @@ pub(super) fn is_namespace_of_test(name: &str) -> bool {
     name.starts_with(&format!("{LABEL}-"))
 }
 
-/// Deletes the namespaces of earlier tests, and waits until their pods no longer run. The operator
-/// of one test must not do the work of the next one's.
-pub(super) async fn clear(api: &Client) -> kube::Result<()> {
+/// The namespaces that earlier tests have left.
+pub(super) async fn left_namespaces(api: &Client) -> kube::Result<Vec<String>> {
     let namespaces: Api<Namespace> = Api::all(api.clone());
     let labeled = ListParams::default().labels(&format!("{LABEL}=true"));
-    for namespace in namespaces.list(&labeled).await? {
-        let name = namespace.name_any();
-        if !is_namespace_of_test(&name) {
-            continue;
-        }
-        while delete(api, &name).await? && has_running_pods(api, &name).await? {
-            tokio::time::sleep(PAUSE).await;
-        }
+    let names = namespaces
+        .list(&labeled)
+        .await?
+        .into_iter()
+        .map(|it| it.name_any());
+    Ok(names.filter(|it| is_namespace_of_test(it)).collect())
+}
+
+/// Deletes the namespace of an earlier test, and waits until its pods no longer run. The operator
+/// of one test must not do the work of the next one's.
+pub(super) async fn clear(api: &Client, namespace: &str) -> kube::Result<()> {
+    while delete(api, namespace).await? && has_running_pods(api, namespace).await? {
+        tokio::time::sleep(PAUSE).await;
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ while [ "$SECONDS" -lt "$end" ]; do
     if [ "${age:-0}" -lt 3 ]; then missing="$missing $name"; fi
   done
   if [ -z "$missing" ]; then exit 0; fi
-  sleep 0.2
+  sleep 1
 done
 echo "not running after 100 s:$missing" >&2
 exit 1

@@ -144,10 +144,11 @@ impl<'a> Restoration<'a> {
             Ok(kept) => restored.notes.extend(kept),
             Err(error) => restored.remains.push(format!("the workload: {error}")),
         }
-        if let Err(error) = self.remove_namespaces().await {
-            restored
+        match self.remove_namespaces().await {
+            Ok(kept) => restored.notes.extend(kept),
+            Err(error) => restored
                 .remains
-                .push(format!("Quorate's namespaces: {error}"));
+                .push(format!("Quorate's namespaces: {error}")),
         }
         restored.notes.extend(undeleted_writes(&self.ledger));
         let machines = self.topology.machines.keys();
@@ -194,7 +195,8 @@ impl<'a> Restoration<'a> {
         observed.is_ok_and(|it| it.state == State::Running)
     }
 
-    async fn remove_namespaces(&self) -> Result<(), Error> {
+    /// Returns a sentence for each namespace that has to stay.
+    async fn remove_namespaces(&self) -> Result<Vec<String>, Error> {
         let obstacle = RefCell::new("Kubernetes has not deleted them yet".to_owned());
         let cleared = reuse::clear_until_done(self.client().await?, Clear::Namespace, |it| {
             _ = obstacle.replace(it);

@@ -5,7 +5,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
 use kube::api::{DeleteParams, ListParams};
 use kube::runtime::wait::{await_condition, conditions};
@@ -13,6 +13,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use super::testbed::Testbed;
+use super::workload::foreign;
 use super::{code, workload};
 use crate::engine::failure::{Result, broken, end, within};
 use crate::event::Phase;
@@ -31,7 +32,7 @@ const AT_ONCE: usize = 16;
 pub(super) enum Clear {
     /// Only the objects. Kubernetes takes five seconds to begin deleting a namespace.
     Writes,
-    /// Their namespace too.
+    /// Their namespace too, unless it holds the work of somebody else.
     Namespace,
 }
 
@@ -48,6 +49,7 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         clear_until_done(client, Clear::Writes, |error| span.progress(error))
             .await
+            .map(drop)
             .map_err(broken)
     };
     end(&span, within(deadline, &span, &testbed.cancel, work).await)?;
@@ -56,12 +58,18 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a
 /// new leader. Gives up only if the API rejects the credentials.
+///
+/// Returns a sentence for each namespace that has to stay.
 pub(super) async fn clear_until_done(
     client: Client,
     what: Clear,
     report: impl Fn(String),
-) -> Result<(), Error> {
-    while let Err(error) = clear(client.clone(), what).await {
+) -> Result<Vec<String>, Error> {
+    loop {
+        let error = match clear(&client, what).await {
+            Ok(kept) => return Ok(kept),
+            Err(error) => error,
+        };
         if let Some(kube::Error::Api(status)) = error.downcast_ref()
             && (status.code == 401 || status.message.contains("system:anonymous"))
         {
@@ -77,12 +85,28 @@ pub(super) async fn clear_until_done(
         ));
         tokio::time::sleep(PAUSE).await;
     }
-    Ok(())
 }
 
 /// Deletes the namespaces of tests, and what the observers wrote.
-async fn clear(client: Client, what: Clear) -> Result<(), Error> {
-    code::clear(&client).await?;
+async fn clear(client: &Client, what: Clear) -> Result<Vec<String>, Error> {
+    let mut names = code::left_namespaces(client).await?;
+    names.push(NAMESPACE.to_owned());
+    let mut kept = Vec::new();
+    for name in names {
+        if what == Clear::Namespace
+            && let Some(note) = foreign::occupied(client, &name).boxed_local().await?
+        {
+            kept.push(note);
+        } else if name == NAMESPACE {
+            clear_writes(client.clone(), what).await?;
+        } else {
+            code::clear(client, &name).await?;
+        }
+    }
+    Ok(kept)
+}
+
+async fn clear_writes(client: Client, what: Clear) -> Result<(), Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let Some(namespace) = namespaces.get_opt(NAMESPACE).await? else {
         return Ok(());

@@ -11,7 +11,8 @@ haproxy)
   ;;
 nginx) nginx -t ;;
 esac
-systemctl enable --quiet "$program"
+# For a program with an init script, this would reload systemd three times.
+SYSTEMCTL_SKIP_SYSV=1 systemctl enable --quiet "$program"
 systemctl restart "$program"
 for _ in $(seq 50); do
   if ss -Hltn "sport = :$port" | grep -q .; then exit 0; fi

@@ -71,12 +71,15 @@ async fn run(provisioner: &Provisioner, machine: &Machine, part: &str) -> Result
         .map(drop)
 }
 
-/// Makes another controller manager take over from the first one. The first one no longer notices
-/// new Services, because the API server ended its watches when the second etcd member was added:
+/// Makes another controller manager take over from the first one. Before Kubernetes 1.22, that may no
+/// longer notice new Services once the second etcd member has been added:
 /// docs/explanation/findings.md has the details.
 pub(super) async fn restart_controller_manager(provisioner: &Provisioner) -> Result {
     let topology = &provisioner.topology;
-    if topology.masters().count() == 1 || topology.external_etcd() {
+    if provisioner.release().minor >= 22
+        || topology.masters().count() == 1
+        || topology.external_etcd()
+    {
         return Ok(());
     }
     let first = provisioner.first_master();

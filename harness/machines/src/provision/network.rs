@@ -11,7 +11,7 @@ use futures::StreamExt;
 use k8s_openapi::api::core::v1::Node;
 use kube::runtime::watcher;
 use kube::{Api, ResourceExt};
-use minijinja::{Value, context};
+use minijinja::context;
 
 use super::calico;
 use super::context::{Provisioner, Result};
@@ -78,25 +78,29 @@ async fn prepare_for_plugin(provisioner: &Provisioner, node: &Machine) -> Result
     start.await.map(drop)
 }
 
-/// Connects each node as soon as it has joined.
+/// Gives each node its bridge as soon as it has joined, and then connects them all.
 async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
-    let nodes: Vec<&Machine> = provisioner.topology.nodes().collect();
+    let mut waiting: BTreeMap<&str, &Machine> = provisioner
+        .topology
+        .nodes()
+        .map(|node| (node.name.as_str(), node))
+        .collect();
+    let count = waiting.len();
     let api: Api<Node> = Api::all(provisioner.access.through_balancer().await?);
     let mut events = watcher(api, watcher::Config::default()).boxed();
-    let mut subnets: BTreeMap<String, String> = BTreeMap::new();
-    while subnets.len() < nodes.len() {
+    let mut joined = Vec::new();
+    while !waiting.is_empty() {
         match events.next().await {
             Some(Ok(watcher::Event::Apply(node) | watcher::Event::InitApply(node))) => {
-                let Some(subnet) = node.spec.as_ref().and_then(|spec| spec.pod_cidr.clone()) else {
-                    continue;
-                };
-                if subnets.insert(node.name_any(), subnet.clone()).as_ref() != Some(&subnet) {
+                if let Some(subnet) = node.spec.as_ref().and_then(|spec| spec.pod_cidr.clone())
+                    && let Some(machine) = waiting.remove(node.name_any().as_str())
+                {
+                    install_bridge(provisioner, machine, &subnet).await?;
+                    joined.push((machine, subnet));
                     span.progress(format!(
-                        "{} of {} nodes have a pod subnet",
-                        subnets.len(),
-                        nodes.len()
+                        "{} of {count} nodes have a pod subnet",
+                        joined.len()
                     ));
-                    configure(provisioner, &nodes, &subnets).await?;
                 }
             }
             Some(Ok(_)) => {}
@@ -107,56 +111,48 @@ async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
             None => break,
         }
     }
+    set_routes(provisioner, &joined).await
+}
+
+/// Gives a node its bridge, and the unit that sets its routes.
+async fn install_bridge(provisioner: &Provisioner, node: &Machine, subnet: &str) -> Result {
+    let bridge = render(
+        include_str!("bridge.conflist"),
+        context! { pod_cidr => subnet },
+    )?;
+    let files = [
+        ("/etc/cni/net.d/10-quorate.conflist", "644", bridge.as_str()),
+        (
+            "/usr/local/sbin/quorate-pod-routes",
+            "755",
+            include_str!("pod-routes.sh"),
+        ),
+        (
+            "/etc/systemd/system/pod-routes.service",
+            "644",
+            include_str!("pod-routes.service"),
+        ),
+    ];
+    for (path, mode, content) in files {
+        provisioner.upload(node, path, mode, content).await?;
+    }
     Ok(())
 }
 
-/// Configures the bridge and the routes of every machine whose subnet is known.
-async fn configure(
-    provisioner: &Provisioner,
-    nodes: &[&Machine],
-    subnets: &BTreeMap<String, String>,
-) -> Result {
-    let known: Vec<(&Machine, &String)> = nodes
-        .iter()
-        .filter_map(|machine| Some((*machine, subnets.get(machine.name.as_str())?)))
-        .collect();
-    let configured = known.iter().map(|(machine, subnet)| async {
-        let others = known.iter().filter(|(other, _)| other.name != machine.name);
-        let routes: Vec<Value> = others
-            .map(|(other, subnet)| context! { to => subnet.as_str(), via => other.ip.to_string() })
+/// Sets the routes between nodes with these pod subnets.
+async fn set_routes(provisioner: &Provisioner, nodes: &[(&Machine, String)]) -> Result {
+    let each = nodes.iter().map(async |(node, own)| {
+        let others = nodes.iter().filter(|(other, _)| other.name != node.name);
+        let routes: Vec<_> = others
+            .map(|(other, subnet)| format!("{subnet}={}", other.ip))
             .collect();
-        let unit = render(
-            include_str!("pod-routes.service"),
-            context! { routes, own => subnet.as_str() },
-        )?;
-        let bridge = render(
-            include_str!("bridge.conflist"),
-            context! { pod_cidr => subnet.as_str() },
-        )?;
+        let settings = format!("SUBNETS='{own} {}'\n", routes.join(" "));
         provisioner
-            .upload(
-                machine,
-                "/etc/systemd/system/pod-routes.service",
-                "644",
-                &unit,
-            )
+            .upload(node, "/etc/default/pod-routes", "644", &settings)
             .await?;
         provisioner
-            .script(
-                machine,
-                "network",
-                include_str!("network.sh"),
-                &["pod-routes"],
-            )
-            .await?;
-        provisioner
-            .upload(
-                machine,
-                "/etc/cni/net.d/10-quorate.conflist",
-                "644",
-                &bridge,
-            )
+            .script(node, "network", include_str!("network.sh"), &["pod-routes"])
             .await
     });
-    futures::future::try_join_all(configured).await.map(drop)
+    futures::future::try_join_all(each).await.map(drop)
 }

@@ -55,8 +55,8 @@ if [ "$slowness" -gt 1 ]; then
   systemctl set-property system.slice CPUWeight=5
 fi
 
-# This also makes systemd read the new units.
-systemctl enable --quiet pod-traffic kubelet containerd
+# A reload takes long, and systemd finds new units without one.
+systemctl enable --quiet --no-reload pod-traffic kubelet containerd
 systemctl restart pod-traffic containerd
 ctr version >/dev/null
 

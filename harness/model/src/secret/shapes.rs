@@ -34,6 +34,7 @@ const SHAPES: &[&str] = &[
     // Private keys: whole, line by line, and in base64.
     r"PRIVATE KEY-----([A-Za-z0-9\s+/=\\]+)-----END",
     r"(?m:(?:^|[ \t])([A-Za-z0-9+/]{64,76})$)",
+    r"(?m:(?:^|[ \t])([A-Za-z0-9+/=]+)\n.*-----END [A-Z ]*PRIVATE KEY)",
     r"(LS0tLS1CRUdJTi[\w+/=]+)",
     // Tokens of kubeadm, k3s, service accounts, GitHub, GitLab, Slack, Vault and AWS.
     r"\b[a-z0-9]{6}\.([a-z0-9]{16})(?:[^\w./-]|$)",

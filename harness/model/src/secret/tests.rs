@@ -46,6 +46,10 @@ fn tokens_and_keys_are_found_by_their_shape() {
             "-----BEGIN EC PRIVATE KEY-----\nMHcC\nAQEE\n-----END",
             "-----BEGIN EC PRIVATE KEY-----(secret)\n\n\n-----END",
         ),
+        (
+            "10:01 stdout F AQEE9w==\n10:01 stdout F -----END EC PRIVATE KEY-----",
+            "10:01 stdout F (secret)\n10:01 stdout F -----END EC PRIVATE KEY-----",
+        ),
     ] {
         assert_eq!(mask(text), masked);
         assert_eq!(mask(masked), masked);

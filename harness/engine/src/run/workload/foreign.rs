@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ListParams, ObjectMeta};
 use kube::core::{ApiResource, DynamicObject};
 use kube::discovery::{Scope, verbs};
@@ -12,7 +13,7 @@ use kube::{Api, Client, Discovery, ResourceExt};
 use tokio::time::{Instant, sleep};
 
 use super::PAUSE;
-use crate::model::Object;
+use crate::model::{DEFAULT_NAMESPACE, Object};
 
 /// How long a part of the API may fail, for example because a master has just started.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -92,6 +93,35 @@ impl Footprint<'_> {
         metadata.deletion_timestamp.is_some()
             || is_from_then && (self.objects.contains(object) || !is_by_hand)
     }
+}
+
+/// Says that a namespace of Quorate's own stays, if somebody has put their work there.
+pub(in crate::run) async fn occupied(client: &Client, name: &str) -> kube::Result<Option<String>> {
+    let found = Api::<Namespace>::all(client.clone()).get_opt(name).await?;
+    if found.is_none_or(|it| it.metadata.deletion_timestamp.is_some()) {
+        return Ok(None);
+    }
+    // Any run may have left it, also one on another host.
+    let footprint = Footprint {
+        objects: &[],
+        ended: Timestamp::MAX,
+    };
+    let namespace = Object::core("Namespace", DEFAULT_NAMESPACE, name);
+    let foreign = footprint.foreign_in(client, &namespace).await?;
+    Ok(foreign.map(|it| stays(&namespace, &format!("Quorate did not create {it}"))))
+}
+
+/// Says that an object stays, and how to delete it.
+pub(super) fn stays(object: &Object, why: &str) -> String {
+    let Object {
+        kind,
+        namespace,
+        name,
+        ..
+    } = object;
+    format!(
+        "{object} stays, because {why}. To delete it anyway, run `kubectl delete -n {namespace} {kind} {name}`"
+    )
 }
 
 /// The kinds of the objects that a namespace or a definition holds, and where to list them.

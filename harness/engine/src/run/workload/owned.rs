@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use kube::api::DeleteParams;
 use kube::{Client, ResourceExt};
 
-use super::foreign::Footprint;
+use super::foreign::{Footprint, stays};
 use super::install::{Installer, missing_namespaces};
 use super::{PAUSE, objects};
 use crate::engine::failure::{Result, broken};
@@ -191,15 +191,7 @@ pub(in crate::run) async fn remove(
             {
                 Ok(Deletion::Done) => break,
                 Ok(Deletion::Refused(why)) => {
-                    let Object {
-                        kind,
-                        namespace,
-                        name,
-                        ..
-                    } = object;
-                    kept.push(format!(
-                        "{object} stays, because {why}. To delete it anyway, run `kubectl delete -n {namespace} {kind} {name}`"
-                    ));
+                    kept.push(stays(object, &why));
                     break;
                 }
                 Ok(Deletion::Begun) => report(format!("{object} still exists")),
