@@ -4,8 +4,8 @@ description: |
   The network cable of the master with the etcd leader is unplugged and plugged in again.
 
   A failure means that a dead switch port is worse than a dead machine: etcd did not elect a new leader, the
-  balancer kept sending requests into the void, or the master did not recover. A machine that is off refuses
-  connections, but an unplugged one does not answer at all, so clients depend on timeouts.
+  balancer kept sending requests into the void, or the master did not recover. Unlike a dead machine, an unplugged
+  one keeps running, and comes back with an outdated view of the cluster.
 topology: stacked-3
 always:
   - api: { outage-below: 20s }
@@ -20,5 +20,6 @@ steps:
   - expect: { api: reachable, within: 10s }
   - hold: 20s
   - restore: chosen
-  - expect: { nodes: ready, within: 2m }
+  # By now, kubelet may be restarting the API server of this master: see finding 7.
+  - expect: { nodes: ready, within: 4m }
   - expect: { etcd: healthy, within: 1m }

@@ -19,7 +19,8 @@ steps:
   - expect: { api: reachable, within: 10s }
   - hold: 20s
   - restore: chosen
-  - expect: { nodes: ready, within: 2m }
+  # By now, kubelet may be restarting the API server of this master: see finding 7.
+  - expect: { nodes: ready, within: 4m }
   - expect: { etcd: healthy, within: 1m }
   # Since etcd 3.5, members may need as long to reconnect as the partition lasted.
   - hold: 60s
