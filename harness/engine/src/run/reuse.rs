@@ -66,7 +66,7 @@ pub(super) async fn clear_until_done(
     report: impl Fn(String),
 ) -> Result<Vec<String>, Error> {
     loop {
-        let error = match clear(&client, what).await {
+        let error = match clear(&client, what).boxed_local().await {
             Ok(kept) => return Ok(kept),
             Err(error) => error,
         };
