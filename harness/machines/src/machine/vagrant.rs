@@ -166,7 +166,6 @@ impl Vagrant {
     fn unlogged(&self, verb: &str) -> Command {
         // The user's settings could point Vagrant at the user's own machines.
         command_in(&self.folder, verb)
-            .env("VAGRANT_DEFAULT_PROVIDER", self.provider)
             .env("VAGRANT_DOTFILE_PATH", ".vagrant")
             .env("VAGRANT_VAGRANTFILE", "Vagrantfile")
     }

@@ -11,7 +11,7 @@ haproxy)
   ;;
 nginx) nginx -t ;;
 esac
-# For a program with an init script, this would reload systemd three times.
+# Do not enable its init script too: that causes more reloads of systemd.
 SYSTEMCTL_SKIP_SYSV=1 systemctl enable --quiet "$program"
 systemctl restart "$program"
 for _ in $(seq 50); do

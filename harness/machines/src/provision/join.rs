@@ -71,8 +71,8 @@ async fn run(provisioner: &Provisioner, machine: &Machine, part: &str) -> Result
         .map(drop)
 }
 
-/// Makes another controller manager take over from the first one. Before Kubernetes 1.22, that may no
-/// longer notice new Services once the second etcd member has been added:
+/// Makes another controller manager take over from the first one. Before Kubernetes 1.22, the first
+/// one can miss new Services once the second etcd member has been added:
 /// docs/explanation/findings.md has the details.
 pub(super) async fn restart_controller_manager(provisioner: &Provisioner) -> Result {
     let topology = &provisioner.topology;

@@ -114,29 +114,15 @@ async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
     set_routes(provisioner, &joined).await
 }
 
-/// Gives a node its bridge, and the unit that sets its routes.
+/// Gives a node the bridge for its pods.
 async fn install_bridge(provisioner: &Provisioner, node: &Machine, subnet: &str) -> Result {
     let bridge = render(
         include_str!("bridge.conflist"),
         context! { pod_cidr => subnet },
     )?;
-    let files = [
-        ("/etc/cni/net.d/10-quorate.conflist", "644", bridge.as_str()),
-        (
-            "/usr/local/sbin/quorate-pod-routes",
-            "755",
-            include_str!("pod-routes.sh"),
-        ),
-        (
-            "/etc/systemd/system/pod-routes.service",
-            "644",
-            include_str!("pod-routes.service"),
-        ),
-    ];
-    for (path, mode, content) in files {
-        provisioner.upload(node, path, mode, content).await?;
-    }
-    Ok(())
+    provisioner
+        .upload(node, "/etc/cni/net.d/10-quorate.conflist", "644", &bridge)
+        .await
 }
 
 /// Sets the routes between nodes with these pod subnets.
@@ -144,11 +130,14 @@ async fn set_routes(provisioner: &Provisioner, nodes: &[(&Machine, String)]) -> 
     let each = nodes.iter().map(async |(node, own)| {
         let others = nodes.iter().filter(|(other, _)| other.name != node.name);
         let routes: Vec<_> = others
-            .map(|(other, subnet)| format!("{subnet}={}", other.ip))
+            .map(|(other, subnet)| context! { to => subnet.as_str(), via => other.ip.to_string() })
             .collect();
-        let settings = format!("SUBNETS='{own} {}'\n", routes.join(" "));
+        let unit = render(
+            include_str!("pod-routes.service"),
+            context! { routes, own => own.as_str() },
+        )?;
         provisioner
-            .upload(node, "/etc/default/pod-routes", "644", &settings)
+            .upload(node, "/etc/systemd/system/pod-routes.service", "644", &unit)
             .await?;
         provisioner
             .script(node, "network", include_str!("network.sh"), &["pod-routes"])
