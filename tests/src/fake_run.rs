@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::{Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, Verdict, What};
-use quorate_model::model::{State, Verb};
+use quorate_model::{State, Verb};
 
 /// Builds the event log of a run. Events can be added in any order.
 #[derive(Debug)]

@@ -24,7 +24,8 @@ use std::time::{Duration, Instant};
 
 use duct::{Expression, Handle};
 use ipnet::Ipv4Net;
-use quorate_engine::scenario::{LoadOptions, load_topology};
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::load_topology;
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::network::{Reservation, reserve as reserve_network};
 use quorate_machines::machine::providers;
@@ -97,7 +98,7 @@ impl Bench {
         // Not in /tmp: `./quickstart test` cleans all state folders that it finds, and in /tmp any
         // user could create one.
         let benches = workspace()
-            .join(quorate_machines::paths::state())
+            .join(quorate_model::paths::state())
             .join("tests");
         std::fs::DirBuilder::new()
             .recursive(true)

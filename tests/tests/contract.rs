@@ -10,8 +10,8 @@ use std::future::Future;
 
 use libtest_mimic::Failed;
 use quorate_machines::machine::providers;
-use quorate_scenarios::contract;
-use quorate_scenarios::trials::{self, ProviderTests};
+use quorate_scenarios::trials::ProviderTests;
+use quorate_scenarios::{contract, trials};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 

@@ -8,13 +8,14 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_engine::plan::unsupported as unsupported_steps;
-use quorate_engine::scenario::{LoadOptions, load};
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::load;
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::providers;
 use quorate_model::event::Verdict;
-use quorate_scenarios::trials::{self, ProviderTests};
-use quorate_scenarios::{Bench, workspace};
+use quorate_runner::support::unsupported as unsupported_steps;
+use quorate_scenarios::trials::ProviderTests;
+use quorate_scenarios::{Bench, trials, workspace};
 use tokio_util::sync::CancellationToken;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");

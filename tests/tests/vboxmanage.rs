@@ -13,7 +13,7 @@ use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::site::{Site, VmBox};
 use quorate_machines::machine::{MachineError, providers};
 use quorate_machines::process::is_on_path;
-use quorate_model::model::State;
+use quorate_model::State;
 use quorate_scenarios::host;
 use tempfile::TempDir;
 

@@ -1,4 +1,4 @@
-//! The command `quorate`, with a module in `cli` for each subcommand.
+//! The command `quorate`, with a module for each subcommand.
 //!
 //! It is a library too, so that the tests on real machines can build their own copy of the command.
 
@@ -7,12 +7,219 @@
     reason = "maintainers read it with `--document-private-items`"
 )]
 
-mod cli;
+use std::error::Error;
+use std::fmt::Display;
+use std::io::{ErrorKind, Write};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Parser, Subcommand};
+use ipnet::Ipv4Net;
+use quorate_machines::machine::setup::enter_new_groups;
+use quorate_machines::machine::{MachineError, providers};
+use quorate_model::event::Verdict;
+use quorate_model::output;
+use quorate_syntax::{Problems, Rendering};
+use serde::Serialize;
+use tracing_subscriber::EnvFilter;
+
+mod attach;
+mod baseline;
+mod clean;
+mod compare;
+mod doctor;
+mod driver;
+mod explore;
+mod fetch;
+mod generate;
+mod init;
+mod logs;
+mod ls;
+mod plan;
+mod report;
+mod retention;
+mod run;
+mod runs;
+mod scenarios;
 mod schema;
+mod schemas;
+mod series;
+mod serve;
+mod setup;
+mod software;
+mod ssh;
+mod validate;
+mod which;
 
-use quorate_engine::{attach, plan, run, scenario};
-use quorate_machines::{artifact, machine, process};
-use quorate_model::{event, history, model, output, problem, record};
-use quorate_reports::{compare, report};
+/// clap cannot group subcommands.
+const HELP: &str = include_str!("help.txt");
 
-pub use cli::main;
+/// Test whether a highly available Kubernetes cluster survives failures
+#[derive(Debug, Parser)]
+#[command(name = "quorate", version, override_help = HELP)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Scenarios(scenarios::Args),
+    Run(Box<run::Args>),
+    Explore(Box<explore::Args>),
+    Ssh(ssh::Args),
+    Serve(serve::Args),
+    Runs(runs::Args),
+    Report(report::Args),
+    Series(series::Args),
+    Logs(logs::Args),
+    Baseline(baseline::Args),
+    Compare(compare::Args),
+    Attach(attach::Args),
+    Init(init::Args),
+    Validate(validate::Args),
+    Plan(plan::Args),
+    Schema(schema::Args),
+    Setup(setup::Args),
+    Doctor(doctor::Args),
+    Fetch(fetch::Args),
+    Generate(generate::Args),
+    Ls(ls::Args),
+    Clean(clean::Args),
+}
+
+/// The exit code of a command, or the error that it ended with.
+type Exit = Result<ExitCode, Box<dyn Error>>;
+
+/// Reads `--provider`.
+fn provider(name: &str) -> Result<String, MachineError> {
+    providers::by_name(name).map(|provider| provider.name().to_owned())
+}
+
+/// Reads `--network`.
+fn network(text: &str) -> Result<Ipv4Net, &'static str> {
+    text.parse()
+        .map_err(|_| "write an address and a prefix length, such as `172.27.12.0/24`")
+}
+
+/// Reads `--for`.
+fn time(text: &str) -> Result<Duration, &'static str> {
+    let time = quorate_runner::run::retention::age(text).ok();
+    time.filter(|it| !it.is_zero() && *it != Duration::MAX)
+        .ok_or("write it as `30m` or `8h`")
+}
+
+/// Runs the command with the arguments of the process.
+pub fn main() -> ExitCode {
+    if let Ok(filter) = EnvFilter::try_from_env("QUORATE_LOG") {
+        tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_writer(output::stderr)
+            .init();
+    }
+    let cli = Cli::parse();
+    if let Err(problem) = quorate_model::slowness::check() {
+        return fail(problem);
+    }
+    let exit = match cli.command {
+        Command::Scenarios(args) => scenarios::run(&args),
+        Command::Run(args) => block_on(run::run(*args)),
+        Command::Explore(args) => block_on(explore::run(*args)),
+        Command::Ssh(args) => ssh::run(&args),
+        Command::Serve(args) => block_on(serve::run(args)),
+        Command::Runs(args) => runs::run(&args),
+        Command::Report(args) => report::run(&args),
+        Command::Series(args) => series::run(&args),
+        Command::Logs(args) => logs::run(&args),
+        Command::Baseline(args) => baseline::run(&args),
+        Command::Compare(args) => compare::run(&args),
+        Command::Attach(args) => block_on(attach::run(args)),
+        Command::Init(args) => init::run(&args),
+        Command::Validate(args) => validate::run(&args),
+        Command::Plan(args) => block_on(plan::run(args)),
+        Command::Schema(args) => schema::run(&args),
+        Command::Setup(args) => block_on(setup::run(args)),
+        Command::Doctor(args) => block_on(doctor::run(args)),
+        Command::Fetch(args) => block_on(fetch::run(args)),
+        Command::Generate(args) => generate::run(&args),
+        Command::Ls(args) => block_on(ls::run(args)),
+        Command::Clean(args) => block_on(clean::run(args)),
+    };
+    exit.unwrap_or_else(fail)
+}
+
+/// Runs a command that may use machines.
+fn block_on(command: impl Future<Output = Exit>) -> Exit {
+    enter_new_groups();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime
+        .map_err(|error| format!("cannot start the async runtime: {error}"))?
+        .block_on(command)
+}
+
+/// Prints an error. The exit code is that of `broken`.
+fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
+    let error = error.into();
+    if let Some(problems) = error.downcast_ref() {
+        print_problems(problems);
+    } else if error
+        .downcast_ref()
+        .is_some_and(|error: &std::io::Error| error.kind() == ErrorKind::BrokenPipe)
+    {
+        // The reader closed the pipe early, like `head`.
+        return ExitCode::SUCCESS;
+    } else {
+        let _ = writeln!(
+            output::stderr(),
+            "error: {}",
+            output::without_number(&error.to_string())
+        );
+    }
+    ExitCode::from(Verdict::Broken.exit_code())
+}
+
+/// Prints what is wrong with scenario and topology files.
+fn print_problems(problems: &Problems) {
+    if !problems.is_empty() {
+        let _ = output::stderr().write_all(
+            problems
+                .render(Rendering::for_stream(&std::io::stderr()))
+                .as_bytes(),
+        );
+    }
+}
+
+/// Prints a value as text or as JSON.
+fn print(value: &(impl Display + Serialize), json: bool) -> Exit {
+    print_text(&if json {
+        serde_json::to_string_pretty(value)? + "\n"
+    } else {
+        value.to_string()
+    })
+}
+
+fn print_text(text: &str) -> Exit {
+    output::stdout().write_all(text.as_bytes())?;
+    Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    #[test]
+    fn the_help_lists_every_command_with_its_description() {
+        let cli = crate::Cli::command();
+        cli.clone().debug_assert();
+        for command in cli.get_subcommands() {
+            let line = format!(
+                "  {:<9}  {}\n",
+                command.get_name(),
+                command.get_about().unwrap()
+            );
+            assert!(crate::HELP.contains(&line), "missing: {line}");
+        }
+    }
+}

@@ -1,8 +1,12 @@
-//! Reads steps, runs them on a cluster, and decides the verdict.
+//! Runs the steps of a scenario on a cluster that is up, and decides the verdict. It knows the
+//! cluster only as a [`World`] and by its events, so verdicts can be tested without machines.
 //!
-//! [`scenario`] reads the steps, and [`plan`] refuses those that cannot work. [`run`] gets a
-//! cluster and cleans up. In between, [`engine`] takes the steps: [`fault`] injects faults, `probe`
-//! observes the cluster, [`client`] writes to its applications, and [`check`] judges it.
+//! [`scenario`] reads the steps, and [`plan`] refuses those that cannot work.
+//!
+//! `monitor` follows the events, and a `tracker` says what they mean for one check. `gate` proves
+//! the cluster healthy, `invariants` watches `always`, `choice` turns targets into machines, and
+//! `demand` runs the tests that some checks need. `server` takes the steps that a Rust test asks
+//! for with a `request`. `verdict` ends the run.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -11,19 +15,595 @@
     reason = "maintainers read it with `--document-private-items`"
 )]
 
-pub mod attach;
-pub mod check;
-pub mod client;
-pub mod engine;
-pub mod fault;
+mod choice;
+mod demand;
+pub mod failure;
+mod gate;
+mod invariants;
+mod monitor;
 pub mod plan;
-mod probe;
-pub mod run;
+mod request;
 pub mod scenario;
-pub mod syntax;
-pub mod written;
+mod server;
+mod tracker;
+mod verdict;
+mod world;
 
-use quorate_machines::{
-    access, artifact, balancer, machine, paths, process, provision, registry, template,
-};
-use quorate_model::{event, history, model, output, problem, record, text};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::fmt;
+use std::pin::pin;
+use std::time::Duration;
+
+pub use choice::known as known_machines;
+use failure::{Failure, Result, broken, end, unseen};
+use invariants::Watched;
+pub use monitor::Monitor;
+use monitor::Tracked;
+use quorate_model::event::{Marked, Phase, What};
+use quorate_model::history::History;
+use quorate_model::record::{Recorder, Span};
+use quorate_model::slowness::slowness;
+use quorate_model::text::format_duration;
+use quorate_model::{Doubt, Judgement, MachineName, Obstacle, Peers, Target, Verb};
+use quorate_steps::check::{Check, TOLERANCE};
+use quorate_steps::fault::{Ended, Fault};
+use quorate_steps::procedure::Procedure;
+use quorate_steps::{check, fault};
+pub use request::{Line, OwnStep, Taken, TestRequest};
+pub use server::Server;
+use tokio::sync::RwLock;
+use tokio_util::sync::CancellationToken;
+use tracker::{Breach, Tracker};
+pub use world::{Inspection, World};
+
+use crate::scenario::{Action, Scenario, Step};
+
+/// How long a step whose time is up waits for requests that are under way.
+const LATE: Duration = Duration::from_secs(10);
+
+/// A scenario and the cluster that it runs on.
+pub struct Engine<'a> {
+    scenario: &'a Scenario,
+    world: &'a dyn World,
+    monitor: &'a Monitor,
+    recorder: &'a Recorder,
+    cancel: &'a CancellationToken,
+    /// The seed of random choices.
+    seed: u64,
+    invariants: Vec<Watched<'a>>,
+    /// When the first step began, in seconds since the run started.
+    steps_began: Cell<Option<f64>>,
+    /// Whether a fault is being injected or reverted.
+    is_injecting: Cell<bool>,
+    /// Once a step has failed: whether its scenario has announced that.
+    step_failed_as_known: OnceCell<bool>,
+    /// How often a step has chosen `next-master`.
+    turns: Cell<usize>,
+    /// The masters whose API servers were ready before the first step.
+    ready_servers: RefCell<Vec<MachineName>>,
+    /// Shared by each `hold` whose check has not been true yet.
+    settling: RwLock<()>,
+}
+
+/// How reports name a step.
+#[derive(Debug, Clone)]
+struct Heading {
+    /// Its index, from 0.
+    index: usize,
+    /// Its line, from 1.
+    line: u32,
+    title: String,
+    is_known_to_fail: bool,
+}
+
+impl fmt::Display for Heading {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "step {} (line {}, {})",
+            self.index + 1,
+            self.line,
+            self.title
+        )
+    }
+}
+
+/// Records the steps and the invariants of a scenario, so that reports also list those that were
+/// not reached.
+pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
+    // A Rust test records its steps when it takes them.
+    let steps = if scenario.test.is_some() {
+        &[]
+    } else {
+        scenario.steps.as_slice()
+    };
+    for (index, step) in steps.iter().enumerate() {
+        recorder.record(What::StepPlanned {
+            step: index,
+            title: step.to_string(),
+            line: step.line(),
+            expects: step.expects(),
+        });
+        record_known_failure(Marked::Step(index), step.known_failure.as_deref(), recorder);
+    }
+    for always in &scenario.always {
+        recorder.record(What::InvariantPlanned {
+            invariant: always.to_string(),
+            line: always.line,
+        });
+        let of = Marked::Invariant(always.to_string());
+        record_known_failure(of, always.known_failure.as_deref(), recorder);
+    }
+}
+
+fn record_known_failure(of: Marked, link: Option<&str>, recorder: &Recorder) {
+    if let Some(link) = link.map(str::to_owned) {
+        recorder.record(What::KnownFailure { of, link });
+    }
+}
+
+impl<'a> Engine<'a> {
+    /// An engine that has not taken a step yet.
+    pub fn new(
+        scenario: &'a Scenario,
+        world: &'a dyn World,
+        monitor: &'a Monitor,
+        recorder: &'a Recorder,
+        cancel: &'a CancellationToken,
+        seed: u64,
+    ) -> Self {
+        Self {
+            scenario,
+            world,
+            monitor,
+            recorder,
+            cancel,
+            seed,
+            invariants: scenario.always.iter().map(Watched::new).collect(),
+            steps_began: Cell::default(),
+            is_injecting: Cell::default(),
+            step_failed_as_known: OnceCell::new(),
+            turns: Cell::default(),
+            ready_servers: RefCell::default(),
+            settling: RwLock::default(),
+        }
+    }
+
+    /// Waits until the cluster is healthy, before the first step.
+    pub async fn prove(&self) -> Result<()> {
+        self.monitor
+            .follow(gate::pass(self, Phase::BringUp))
+            .await?;
+        let servers = &self.monitor.history().servers;
+        let masters = self.scenario.topology.masters().map(|it| it.name.clone());
+        let ready = masters.filter(|name| servers.get(name.as_str()).is_some_and(|it| it.ready));
+        self.ready_servers.replace(ready.collect());
+        Ok(())
+    }
+
+    /// Runs the steps, repeats the gate, and judges the invariants.
+    pub async fn run(&self, steps: impl Future<Output = Result<()>>) -> Result<()> {
+        let checks: Vec<&Check> = self
+            .scenario
+            .always
+            .iter()
+            .filter_map(|always| always.invariant.check())
+            .collect();
+        let work = async {
+            self.start_clients(&checks)?;
+            self.watch_invariants().await?;
+            self.steps_began.set(Some(self.recorder.now()));
+            steps.await?;
+            self.gate_again().await?;
+            self.await_start_up().await
+        };
+        let watched = async {
+            // A command of the user's goes on after a violation, but the log must say when it happened.
+            let noting = self.monitor.find(|history| {
+                self.note_breaches(history);
+                None
+            });
+            let ended = tokio::select! {
+                biased;
+                ended = work => ended,
+                never = noting => never,
+            };
+            self.close(ended).await
+        };
+        let judged = async {
+            let closing = Box::pin(self.test_during(&checks, watched)).await;
+            self.judge(closing).await
+        };
+        self.monitor.follow(judged).await
+    }
+
+    /// Starts the clients of invariants, and those whose connection must be open before a fault.
+    /// Others wait for their step: if one looks up a Service before it exists, the cluster's DNS
+    /// caches the negative answer for 30 s.
+    fn start_clients(&self, invariants: &[&Check]) -> Result<()> {
+        let always = invariants.iter().filter_map(|check| check.spec().app);
+        let reused = self.scenario.apps().into_iter().filter(|it| it.is_reused());
+        always
+            .chain(reused)
+            .try_for_each(|app| self.world.use_app(app))
+    }
+
+    /// Takes the steps of a scenario file. They were recorded and checked before the run.
+    pub async fn take_all(&self) -> Result<()> {
+        for (index, step) in self.scenario.steps.iter().enumerate() {
+            let heading = Heading {
+                index,
+                line: step.line(),
+                title: step.to_string(),
+                is_known_to_fail: step.known_failure.is_some(),
+            };
+            self.as_step(&heading, async |span| self.step(index, step, span).await)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Does some work as a step of the run: it has a span, and its failure names it.
+    async fn as_step<T>(
+        &self,
+        heading: &Heading,
+        work: impl AsyncFnOnce(&Span) -> Result<T>,
+    ) -> Result<T> {
+        let title = heading.title.clone();
+        let span = self
+            .recorder
+            .span_about(Phase::Scenario, title, None, Some(heading.index));
+        let ended = end(&span, work(&span).await);
+        if let Err(Failure::Failed(_)) = ended {
+            self.step_failed_as_known
+                .get_or_init(|| heading.is_known_to_fail);
+        }
+        ended.map_err(|failure| failure.map(|reason| format!("{heading}: {reason}")))
+    }
+
+    /// Repeats the gate after the last step, unless a fault is active.
+    async fn gate_again(&self) -> Result<()> {
+        let active: Vec<String> = {
+            let history = self.monitor.history();
+            let active = history.faults.iter().filter(|fault| fault.over.is_none());
+            active
+                .map(|fault| format!("`{}`", fault::describe(&fault.verb, &fault.machine)))
+                .collect()
+        };
+        if active.is_empty() {
+            return gate::pass(self, Phase::Scenario).await;
+        }
+        let active = active.join(", ");
+        self.recorder.notice(format!(
+            "the cluster was not checked after the last step, because these faults are still active: {active}"
+        ));
+        Ok(())
+    }
+
+    /// Returns the machines of the step's fault, if it is one.
+    async fn step(&self, index: usize, step: &Step, span: &Span) -> Result<Vec<MachineName>> {
+        if step.fault().is_some() || step.upgrade().is_some() {
+            self.await_start_up().await?;
+        }
+        if let Some(app) = step.check().and_then(|check| check.spec().app) {
+            self.world.use_app(app)?;
+        }
+        let mut machines = Vec::new();
+        match &step.action {
+            Action::Expect { check, within } => self.expect(check, *within, span).await?,
+            Action::Hold {
+                check: Some(check),
+                time,
+            } => self.hold(index, check, *time, span).await?,
+            Action::Hold { check: None, time } => _ = self.wait(*time, |_| None::<()>).await?,
+            Action::Run(procedure) => self.run_step(index, procedure, span).await?,
+            Action::Fault(Fault { verb, on }) => {
+                machines = self.inject(index, verb, on, span).await?;
+            }
+        }
+        self.no_breach(&self.monitor.history())?;
+        if step.chooses_next_master() {
+            self.turns.update(|turns| turns + 1);
+        }
+        Ok(machines)
+    }
+
+    /// Waits until a check is true.
+    async fn expect(&self, check: &Check, within: Duration, span: &Span) -> Result<()> {
+        let tracked = self.look(check, Tracker::once_true);
+        self.test_during(&[check], self.await_true(check, &tracked, within, span))
+            .await
+    }
+
+    /// Fails unless a check is true from its first answer on, for some time.
+    async fn hold(&self, step: usize, check: &Check, time: Duration, span: &Span) -> Result<()> {
+        let tracked = self.look(check, Tracker::at_once);
+        let held = async {
+            let settling = self.settling.read().await;
+            span.progress("waiting for the first evidence");
+            self.await_answer(check, &[&tracked]).await?;
+            span.progress("true so far");
+            drop(settling);
+            self.wait(time, |_| self.check_breach(check, &tracked))
+                .await?
+                .map_or(Ok(()), Err)?;
+            // Nobody may have looked for a while, so new evidence must confirm it.
+            let confirmation = self.look(check, Tracker::at_once);
+            self.await_answer(check, &[&tracked, &confirmation]).await
+        };
+        let held = self.test_during(&[check], held).await;
+        let seconds = tracked.borrow().unseen;
+        if seconds > 0.0 {
+            self.recorder.record(What::Unseen { step, seconds });
+        }
+        held
+    }
+
+    /// Waits until all trackers of a check have seen it true. Fails if one is breached.
+    async fn await_answer(&self, check: &Check, all: &[&Tracked]) -> Result<()> {
+        let answered = self.wait(2 * TOLERANCE * slowness(), |_| {
+            match all.iter().find_map(|it| self.check_breach(check, it)) {
+                Some(failure) => Some(Err(failure)),
+                None => all
+                    .iter()
+                    .all(|it| it.borrow().first_true.is_some())
+                    .then_some(Ok(())),
+            }
+        });
+        answered
+            .await?
+            .unwrap_or_else(|| Err(self.unmet(check, &all[all.len() - 1].borrow())))
+    }
+
+    /// Waits until the check of every `hold` that is under way has been true. It would not notice a
+    /// short fault before that.
+    async fn await_holds(&self) {
+        drop(self.settling.write().await);
+    }
+
+    /// Tracks a check, by what the observers see from now on.
+    fn look(&self, check: &Check, tracker: fn(Check, f64) -> Tracker) -> Tracked {
+        let tracked = self
+            .monitor
+            .track(tracker(check.clone(), self.recorder.now()));
+        self.world.refresh();
+        tracked
+    }
+
+    /// Waits until a check has been true. The span reports what is still missing.
+    async fn await_true(
+        &self,
+        check: &Check,
+        tracked: &Tracked,
+        within: Duration,
+        span: &Span,
+    ) -> Result<()> {
+        let within = within * slowness();
+        let deadline = self.recorder.now() + within.as_secs_f64();
+        let mut reported = String::new();
+        let is_true = |_: &History| {
+            let tracker = tracked.borrow();
+            if let Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) =
+                &tracker.latest
+                && *reason != reported
+            {
+                span.progress(reason);
+                reported.clone_from(reason);
+            }
+            tracker.first_true
+        };
+        let seen = self.wait(within, is_true).await?;
+        if seen.is_some_and(|at| at <= deadline) {
+            return Ok(());
+        }
+        self.was_running_before(deadline, within)?;
+        if seen.is_some() {
+            return Ok(());
+        }
+        // Requests that hang are still under way. If they fail, the cluster was too slow, not the
+        // time too short.
+        let unmet = self.unmet(check, &tracked.borrow());
+        let is_early = || {
+            matches!(
+                tracked.borrow().latest,
+                Judgement::Unknown(Doubt {
+                    obstacle: Obstacle::TooEarly,
+                    ..
+                })
+            )
+        };
+        self.wait(LATE * slowness(), |_| (!is_early()).then_some(()))
+            .await?;
+        let tracker = tracked.borrow();
+        Err(if tracker.first_true.is_some() {
+            unmet
+        } else {
+            self.unmet(check, &tracker)
+        })
+    }
+
+    /// Fails if Quorate did not run when a time limit ended, or for a quarter of it.
+    fn was_running_before(&self, deadline: f64, within: Duration) -> Result<()> {
+        let history = self.monitor.history();
+        let within = within.as_secs_f64();
+        let stalled = history.stalled(deadline - within, deadline);
+        if history.has_stalled(deadline, deadline) || stalled > within / 4.0 {
+            return Err(broken(
+                "the host did not let Quorate run for a part of this time",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The failure of a check that was not seen to be true in time.
+    fn unmet(&self, check: &Check, tracker: &Tracker) -> Failure {
+        let since = tracker.latest_since;
+        match &tracker.latest {
+            Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::TooEarly => {
+                let fix = format!("give this check at least {}", format_duration(TOLERANCE));
+                Failure::Broken(format!(
+                    "the time was too short to tell: {}; {fix}",
+                    doubt.reason
+                ))
+            }
+            Judgement::Unknown(doubt) => unseen("nobody could tell", doubt.clone()),
+            Judgement::False(reason) => Failure::Failed(format!("{reason} (since {since:.1} s)")),
+            Judgement::True => Failure::Failed(format!("it became true too late, at {since:.1} s")),
+        }
+        .with_details(self.details(check, tracker))
+    }
+
+    /// The failure of a check that must stay true, if it has not.
+    fn check_breach(&self, check: &Check, tracked: &Tracked) -> Option<Failure> {
+        let tracker = tracked.borrow();
+        let failure = match tracker.breach.clone()? {
+            Breach::False(violation) => Failure::Failed(violation.message),
+            Breach::Unseen(doubt) => unseen(
+                &format!(
+                    "nobody could tell for {}",
+                    format_duration(TOLERANCE * slowness())
+                ),
+                doubt,
+            ),
+        };
+        Some(failure.with_details(self.details(check, &tracker)))
+    }
+
+    fn details(&self, check: &Check, tracker: &Tracker) -> Option<String> {
+        check::details(
+            check,
+            &self.scenario.topology,
+            &self.monitor.judged(),
+            tracker.since,
+        )
+    }
+
+    /// Waits until `find` finds something, or the time is up. Fails if an invariant is breached or
+    /// the run is interrupted.
+    async fn wait<T>(
+        &self,
+        limit: Duration,
+        find: impl FnMut(&History) -> Option<T>,
+    ) -> Result<Option<T>> {
+        tokio::select! {
+            biased;
+            failure = self.aborted() => Err(failure),
+            found = tokio::time::timeout(limit, self.monitor.find(find)) => Ok(found.ok()),
+        }
+    }
+
+    /// Waits until the run is interrupted, or an invariant is breached.
+    async fn aborted(&self) -> Failure {
+        tokio::select! {
+            biased;
+            () = self.cancel.cancelled() => Failure::Interrupted,
+            failure = self.breach() => failure,
+        }
+    }
+
+    /// Waits until an invariant is breached.
+    async fn breach(&self) -> Failure {
+        self.monitor
+            .find(|history| self.no_breach(history).err())
+            .await
+    }
+
+    async fn run_step(&self, index: usize, procedure: &Procedure, span: &Span) -> Result<()> {
+        let during = match &procedure.during {
+            Some(Fault { verb, on }) => Some((verb, self.inject(index, verb, on, span).await?)),
+            None => None,
+        };
+        let on = match &procedure.on {
+            Some(target) => Some(self.machines(index, target, span).await?),
+            None => None,
+        };
+        self.run_procedure(index, procedure, on.as_deref()).await?;
+        if let Some((verb, on)) = during {
+            let inverse = fault::inverse(verb).unwrap_or(Verb::Restore);
+            self.inject(index, &inverse, &Target::Machines(on), span)
+                .await?;
+        }
+        match &procedure.repairs {
+            Some(target) => {
+                self.expect_repaired(&self.machines(index, target, span).await?)
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Runs the procedure of a step. A violated invariant stops an upgrade, but not a command of
+    /// the user's: that could leave their cluster half changed.
+    async fn run_procedure(
+        &self,
+        step: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+    ) -> Result<()> {
+        let stop = self.cancel.child_token();
+        let mut work = pin!(self.world.run(step, procedure, on, &stop));
+        let ended = tokio::select! {
+            ended = &mut work => ended,
+            _ = self.breach(), if procedure.upgrade.is_some() => {
+                stop.cancel();
+                work.await
+            }
+        };
+        self.no_breach(&self.monitor.history()).and(ended)
+    }
+
+    /// Fails if machines still had a fault. They have none afterwards.
+    async fn expect_repaired(&self, on: &[MachineName]) -> Result<()> {
+        let Ended {
+            reverted, failed, ..
+        } = self.world.revert(on).await;
+        match (failed.as_slice(), reverted.as_slice()) {
+            ([], []) => Ok(()),
+            ([], reverted) => Err(Failure::Failed(format!(
+                "not repaired: {}",
+                reverted.join(", ")
+            ))),
+            (failed, _) => Err(Failure::Broken(failed.join("; "))),
+        }
+    }
+
+    /// Injects or reverts a fault, and returns the machines.
+    async fn inject(
+        &self,
+        step: usize,
+        verb: &Verb,
+        on: &Target,
+        span: &Span,
+    ) -> Result<Vec<MachineName>> {
+        let deadline = fault::LIMIT * slowness();
+        let injected = tokio::time::timeout(deadline, async {
+            let mut verb = verb.clone();
+            if let Verb::Partition { from, .. } = &mut verb
+                && let Peers::Choice(choice) = from
+            {
+                // `chosen` in later steps means the machines with the fault, so these are chosen
+                // first.
+                *from = Peers::Machines(self.machines(step, choice, span).await?);
+            }
+            let on = self.machines(step, on, span).await?;
+            // Choosing takes time, and no fault may follow a failure.
+            if !verb.reverts() {
+                self.no_breach(&self.monitor.history())?;
+            }
+            self.is_injecting.set(true);
+            self.world.inject(step, &verb, &on).await?;
+            Ok(on)
+        });
+        let injected = injected.await;
+        self.is_injecting.set(false);
+        match injected {
+            Ok(Ok(on)) => Ok(on),
+            _ if self.cancel.is_cancelled() => Err(Failure::Interrupted),
+            Ok(failed) => failed,
+            Err(_) => Err(Failure::Broken(span.overdue(deadline))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -10,9 +10,8 @@ use kube::client::ConfigExt;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use quorate_connector::Connector;
+use quorate_model::problem::Problem;
 use serde_json::{Value, json};
-
-use crate::problem::Problem;
 
 /// The time limit to connect.
 const CONNECT: Duration = Duration::from_secs(3);

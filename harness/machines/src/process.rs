@@ -21,15 +21,14 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::fs::{MemfdFlags, memfd_create};
-use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
-
 pub use error::ProcessError;
 use group::{Group, TerminateOnDrop};
 use pipe::Pipe;
-pub use quorate_model::slowness::slowness;
+use quorate_model::slowness::slowness;
+use rustix::fs::{MemfdFlags, memfd_create};
 pub use signals::Signals;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 /// How long a program may take to end after SIGTERM, and how long its leftovers may outlive it,
 /// before they are killed.
@@ -143,7 +142,7 @@ impl Command {
     }
 
     /// Reads the standard input from a file.
-    pub(crate) fn stdin_file(mut self, path: impl Into<PathBuf>) -> Self {
+    pub fn stdin_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.stdin = Some(Input::File(path.into()));
         self
     }

@@ -1,6 +1,6 @@
 //! The proxy of this host is for downloads, and never for the cluster.
 
-use crate::model::Topology;
+use quorate_model::Topology;
 
 /// The variables that tell programs about a proxy.
 const VARIABLES: [&str; 6] = [

@@ -12,7 +12,7 @@ pub fn render(template: &str, values: Value) -> Result<String, Error> {
 }
 
 /// The same with only the filters, tests and functions of this environment.
-pub(crate) fn render_in(
+pub fn render_in(
     mut environment: Environment<'_>,
     template: &str,
     values: Value,

@@ -1,7 +1,7 @@
 //! The plain data that all parts of Quorate share. Nothing here talks to a machine.
 //!
 //! A run [`record`]s each [`event`], and the [`history`] computes the state of the cluster from
-//! them. [`model`] has topologies, targets and what steps do.
+//! them. The root has topologies, targets and what steps do.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -13,11 +13,46 @@
 pub mod comparison;
 pub mod event;
 pub mod history;
-pub mod model;
 pub mod output;
+pub mod paths;
 pub mod problem;
 pub mod record;
 pub mod secret;
 pub mod slowness;
 pub mod source;
 pub mod text;
+
+mod adaptation;
+mod app;
+mod attachment;
+mod image;
+mod judgement;
+mod kubeadm;
+mod kubernetes;
+mod layout;
+mod machine;
+pub mod named;
+mod network_plugin;
+mod selector;
+mod service;
+mod target;
+mod topology;
+mod verb;
+mod workload;
+
+pub use adaptation::*;
+pub use app::*;
+pub use attachment::*;
+pub use image::*;
+pub use judgement::*;
+pub use kubeadm::*;
+pub use kubernetes::*;
+pub use layout::*;
+pub use machine::*;
+pub use network_plugin::*;
+pub use selector::*;
+pub use service::*;
+pub use target::*;
+pub use topology::*;
+pub use verb::*;
+pub use workload::*;

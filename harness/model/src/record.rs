@@ -16,6 +16,9 @@ use crate::event::{Event, FileRole, Phase, SpanId, Verdict, What, rounded};
 use crate::secret;
 use crate::text::format_duration;
 
+/// The event log, in the folder of a run.
+pub const EVENTS: &str = "events.jsonl";
+
 /// Records events. Clones write to the same log.
 #[derive(Debug, Clone)]
 pub struct Recorder {

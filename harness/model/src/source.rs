@@ -1,12 +1,11 @@
 //! The text of a file and places in it.
 
-use std::fmt;
 use std::fs::File;
-use std::io::{self, Read};
-use std::iter;
+use std::io::Read;
 use std::panic::Location;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
+use std::{fmt, io, iter};
 
 use miette::{MietteError, MietteSpanContents, SourceCode, SourceSpan, SpanContents};
 

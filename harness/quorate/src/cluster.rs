@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use quorate_engine::engine::{OwnStep, Taken, TestRequest};
-use quorate_engine::run::Ready;
 use quorate_engine::scenario::Written;
-use quorate_engine::written::{Check, Fault, Procedure};
+use quorate_engine::{OwnStep, Taken, TestRequest};
 use quorate_model::event::Verdict;
 use quorate_model::slowness::slowness;
+use quorate_runner::run::Ready;
+use quorate_steps::written::{Check, Fault, Procedure};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::error::{Error, Result};
@@ -107,7 +107,7 @@ impl Cluster {
     /// Says that the step that you take on the result fails because of the open bug at this link.
     /// The test then passes if it fails just there, and fails if the step passes.
     ///
-    /// For an invariant, use [`Invariant::known_failure`](crate::Invariant::known_failure).
+    /// For an invariant, use [`Invariant::known_failure`](quorate_steps::written::Invariant::known_failure).
     ///
     /// ```no_run
     /// # use std::time::Duration;

@@ -4,11 +4,11 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use quorate_engine::run::Options;
-use quorate_engine::run::retention::{self, Retention};
-use quorate_engine::scenario::LoadOptions;
+use quorate_cluster::topology::LoadOptions;
 use quorate_machines::artifact::Sources;
 use quorate_model::slowness;
+use quorate_runner::run::retention::Retention;
+use quorate_runner::run::{Options, retention};
 
 use crate::error::{Error, Result};
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::panic::Location;
 use std::path::{Path, PathBuf};
 
-use quorate_engine::engine::{Line, TestRequest};
+use quorate_engine::{Line, TestRequest};
 use quorate_model::event::Verdict;
 
 /// The result of a test, or of a part of it.

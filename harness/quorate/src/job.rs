@@ -7,14 +7,17 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::thread::JoinHandle;
 
-use quorate_engine::run::store::{Folder, Owner, PAGE};
-use quorate_engine::run::{Ending, Link, Session};
-use quorate_engine::scenario::{Loaded, Problems, Rendering, Scenario};
-use quorate_machines::paths;
+use quorate_engine::scenario::{Loaded, Scenario};
 use quorate_model::event::Verdict;
-use quorate_model::output;
+use quorate_model::{output, paths};
+use quorate_reports::report::html::PAGE;
 use quorate_reports::report::terminal::Mode;
-use quorate_reports::series::{self, Conclusion, Goal, Plan, Reference, Series};
+use quorate_reports::series::{Conclusion, Goal, Plan};
+use quorate_runner::run::store::{Folder, Owner};
+use quorate_runner::run::{Ending, Link, Session};
+use quorate_runner::series;
+use quorate_runner::series::{Reference, Series};
+use quorate_syntax::{Problems, Rendering};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -157,17 +160,16 @@ impl Job {
         let plan = Plan::new(Goal::List(vec![self.scenario.name.clone(); count]));
         let mut series = Series::start(plan, None).map_err(Error::broken)?;
         series.reference = reference;
-        while let Some(task) = series.next_task() {
-            if cancel.is_cancelled() {
-                return Err(Error::new(Verdict::Interrupted, "before the run began"));
-            }
-            let session = self.open(cancel)?;
-            let mut cluster = None;
-            let ran = series.run(task, session, &mut cluster, Mode::Normal).await;
-            if let Some(cluster) = cluster {
-                cluster.leave().map_err(Error::broken)?;
-            }
-            ran.map_err(Error::broken)?;
+        let mut cluster = None;
+        let ran = series
+            .run(|_| self.open(cancel), &mut cluster, Mode::Normal, cancel)
+            .await;
+        if let Some(cluster) = cluster {
+            cluster.leave().map_err(Error::broken)?;
+        }
+        ran.map_err(Error::broken)?;
+        if series.next_task().is_some() {
+            return Err(Error::new(Verdict::Interrupted, "before the run began"));
         }
         self.conclude(&mut series)
     }
@@ -182,13 +184,13 @@ impl Job {
         }
     }
 
-    fn open(&mut self, cancel: &CancellationToken) -> Result<Session> {
+    fn open(&mut self, cancel: &CancellationToken) -> Result<Session, Box<dyn std::error::Error>> {
         let mut options = self.environment.options.clone();
         options.test = Some(self.name.clone());
         options.ending = self.ending();
         options.reuse = options.ending == Ending::Leave;
         let session = Session::open(self.scenario.clone(), options, cancel.child_token());
-        Ok(session.map_err(Error::broken)?.linked_to(self.link.take()))
+        Ok(session?.linked_to(self.link.take()))
     }
 
     /// Writes the reports, and turns the worst run into the result of the test.

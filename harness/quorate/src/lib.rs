@@ -74,12 +74,12 @@ mod turn;
 
 pub use cluster::{Cluster, Injected};
 pub use error::{Error, Result};
-pub use quorate_engine::client::{Client, Endpoint, Outcome, ReadError};
-pub use quorate_engine::written::{
+pub use quorate_model::event::Verdict;
+pub use quorate_model::{Certificate, Service};
+pub use quorate_observe::client::{Client, Endpoint, Outcome, ReadError};
+pub use quorate_steps::written::{
     Check, Clients, Except, Fault, Invariant, Load, Peers, Procedure, Slowdown, Target, Traffic,
 };
-pub use quorate_model::event::Verdict;
-pub use quorate_model::model::{Certificate, Service};
 pub use scenarios::scenario;
 #[cfg(feature = "scenarios")]
 pub use scenarios::scenarios;

@@ -1,11 +1,12 @@
 //! Turns a panic of the test's code into an error that knows its line.
 
 use std::cell::Cell;
-use std::panic::{self, AssertUnwindSafe};
+use std::panic;
+use std::panic::AssertUnwindSafe;
 use std::sync::Once;
 
 use futures::FutureExt;
-use quorate_engine::engine::Line;
+use quorate_engine::Line;
 use quorate_model::event::Verdict;
 
 use crate::error::{Error, Result};

@@ -3,17 +3,17 @@
 use std::panic::Location;
 use std::path::PathBuf;
 
-use quorate_engine::engine::TestRequest;
-use quorate_engine::run::{Link, Ready};
+use quorate_engine::TestRequest;
 use quorate_engine::scenario::{Declaration, Written, WrittenClients};
-use quorate_engine::written::{Clients, Fault, Invariant, Load, Procedure};
+use quorate_runner::run::{Link, Ready};
+use quorate_steps::written::{Clients, Fault, Invariant, Load, Procedure};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::cluster::Cluster;
 use crate::environment::Environment;
 use crate::error::Result;
-use crate::job::{self, Job};
-use crate::panic;
+use crate::job::Job;
+use crate::{job, panic};
 
 /// Begins a failover test on a cluster with this topology.
 ///
@@ -111,7 +111,7 @@ impl Test {
     /// Announces a fault that you inject later. Disk faults such as [`Fault::fill_disk`] need this,
     /// because etcd must get its own disk when the cluster is built.
     ///
-    /// Other faults need this only if they [name a choice](crate::Target::named) that
+    /// Other faults need this only if they [name a choice](quorate_steps::written::Target::named) that
     /// [`always`](Self::always) or [`finally`](Self::finally) refers to.
     #[track_caller]
     pub fn prepare_for(mut self, fault: Fault) -> Self {

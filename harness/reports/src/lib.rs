@@ -1,6 +1,6 @@
 //! Everything that people and CI systems read about a run, computed from its events.
 //!
-//! [`report`] describes one run, [`series`] runs several and describes them, and [`compare`] tells a regression from noise.
+//! [`report`] describes one run, [`series`] several, and [`compare`] tells a regression from noise.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -12,7 +12,3 @@
 pub mod compare;
 pub mod report;
 pub mod series;
-
-use quorate_engine::{check, fault};
-use quorate_machines::paths;
-use quorate_model::{event, history, model, output, problem};

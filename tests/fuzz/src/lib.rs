@@ -6,7 +6,9 @@ use std::sync::LazyLock;
 
 use quorate_engine::plan::check as check_steps;
 use quorate_engine::plan::outline::Outline;
-use quorate_engine::scenario::{LoadOptions, Rendering, validate};
+use quorate_cluster::topology::LoadOptions;
+use quorate_syntax::Rendering;
+use quorate_engine::scenario::validate;
 
 /// The folder of this process. Files in it cannot name files outside of it, unless it is in a Git repository.
 static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {

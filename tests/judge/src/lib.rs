@@ -10,14 +10,13 @@ mod limit;
 mod log;
 mod time;
 
-use serde_json::Value as Json;
-
 use check::Question;
 use faults::Faults;
 pub use language::{CHECKS, CLIENT_KEYS, LIMITS};
 use language::{Invariant, excepts_start_up, invariants, list, number, text};
 use limit::{Evidence, Limit};
 use log::{Log, Span, at};
+use serde_json::Value as Json;
 use time::{FOREVER, Period};
 
 /// Nobody can judge after so many seconds without evidence.

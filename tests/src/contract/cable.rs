@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::model::State;
+use quorate_model::State;
 
 use super::findings::{Findings, Point};
 use super::peer;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use jiff::SignedDuration;
-use quorate_engine::fault::FaultContext;
-use quorate_engine::fault::active::Active;
 use quorate_machines::access::Access;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::clock::Clock;
-use quorate_model::model::{Layout, Verb};
 use quorate_model::record::Recorder;
+use quorate_model::{Layout, Verb};
+use quorate_steps::fault::FaultContext;
+use quorate_steps::fault::active::Active;
 
 use super::findings::{Finding, Findings, Point};
 use super::rig::{Rig, message};

@@ -17,13 +17,13 @@ use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::site::Site;
 use quorate_machines::machine::vagrant::Vagrant;
 use quorate_machines::process::Command;
-use quorate_model::model::{Machine, State, Topology};
 use quorate_model::problem::Problem;
+use quorate_model::{Machine, State, Topology};
 use tokio_util::sync::CancellationToken;
 
-use super::findings::{self, Findings, Point};
+use super::findings::{Findings, Point};
 use super::rig::{Rig, lock, message};
-use super::{cable, named, pause, power, removal, start};
+use super::{cable, findings, named, pause, power, removal, start};
 
 /// The provider of containers.
 const CONTAINERS: &str = "docker";

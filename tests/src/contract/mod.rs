@@ -14,14 +14,14 @@ mod removal;
 mod rig;
 mod start;
 
-use futures::FutureExt;
-use quorate_machines::machine::provider::Provider;
 use std::panic::AssertUnwindSafe;
-use tokio_util::sync::CancellationToken;
 
 pub use findings::{Finding, Findings, Point};
+use futures::FutureExt;
 pub use lies::check_lies;
+use quorate_machines::machine::provider::Provider;
 use rig::Rig;
+use tokio_util::sync::CancellationToken;
 
 /// Tests a provider. Always removes the machines.
 pub async fn check(provider: &str, cancel: &CancellationToken) -> Findings {

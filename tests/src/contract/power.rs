@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_machines::machine::power::Together;
-use quorate_model::model::State;
+use quorate_model::State;
 
 use super::findings::{Finding, Findings, Point};
 use super::peer;

@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_model::model::State;
+use quorate_model::State;
 use rustix::process::{Signal, kill_process};
 
 use super::findings::{Findings, Point};
 use super::rig::{Rig, message};
-use crate::host::{self, Resources};
+use crate::host;
+use crate::host::Resources;
 
 const DESTROY: [Point; 2] = [Point::DestroyLeavesNothing, Point::DestroyReported];
 const HALF_CREATED: [Point; 2] = [Point::HalfCreatedFound, Point::HalfCreatedRemoved];

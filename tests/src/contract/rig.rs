@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorate_engine::run::store::{Alive, Entry, Folder};
-use quorate_engine::scenario::{LoadOptions, Rendering, load_topology};
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::load_topology;
 use quorate_machines::artifact::{SoftwareRequest, node_image};
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::network::{Reservation, reserve as reserve_network};
@@ -17,8 +17,10 @@ use quorate_machines::machine::vagrant::{Vagrant, render as render_vagrantfile};
 use quorate_machines::machine::{Fleet, MachineError};
 use quorate_machines::process::{Command, ProcessError};
 use quorate_model::event::REMOVAL_LOG;
-use quorate_model::model::{MachineName, State, Topology};
 use quorate_model::record::Recorder;
+use quorate_model::{MachineName, State, Topology};
+use quorate_runner::run::store::{Alive, Entry, Folder};
+use quorate_syntax::Rendering;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::model::{MachineName, State};
+use quorate_model::{MachineName, State};
 
 use super::findings::{Findings, Point};
 use super::rig::{Rig, message};

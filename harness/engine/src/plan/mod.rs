@@ -2,19 +2,21 @@
 //! work, such as `kill` of a machine that is off, and warns about checks that will fail.
 
 pub mod outline;
-mod provider;
-mod walk;
+pub mod walk;
 
 use std::path::Path;
 use std::time::Duration;
 
-use crate::fault;
-use crate::fault::Fault;
-use crate::model::Topology;
-use crate::problem::Problem;
-use crate::scenario::{self, Action, LoadOptions, Loaded, Problems, Scenario, Step};
-pub use provider::unsupported;
+use quorate_cluster::topology::LoadOptions;
+use quorate_model::Topology;
+use quorate_model::problem::Problem;
+use quorate_steps::fault;
+use quorate_steps::fault::Fault;
+use quorate_syntax::Problems;
 use walk::Walk;
+
+use crate::scenario;
+use crate::scenario::{Action, Loaded, Scenario, Step};
 
 /// Everything that is wrong with the steps of a scenario. If they can work, this warns about checks
 /// that will fail.

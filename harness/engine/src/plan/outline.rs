@@ -3,14 +3,15 @@
 use std::fmt;
 use std::time::Duration;
 
+use quorate_cluster::balancer::Balancer;
+use quorate_model::text::{format_duration, format_size};
+use quorate_model::{Adaptation, LoadBalancer, Topology};
+use quorate_steps::fault;
+use quorate_steps::fault::{Changes, VerbExt};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::balancer::Balancer;
-use crate::fault::VerbExt;
-use crate::fault::{self, Changes};
-use crate::model::{Adaptation, LoadBalancer, Topology};
-use crate::scenario::{Action, Scenario, Step, format_duration, format_size};
+use crate::scenario::{Action, Scenario, Step};
 
 /// What a run of a scenario would do.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
@@ -314,8 +315,10 @@ fn write_lines(f: &mut fmt::Formatter<'_>, heading: &str, lines: &[LineOutline])
 mod tests {
     use std::path::Path;
 
+    use quorate_cluster::topology::LoadOptions;
+
     use super::*;
-    use crate::scenario::{LoadOptions, load};
+    use crate::scenario::load;
 
     #[test]
     fn the_outline_of_a_shipped_scenario_stays_the_same() {

@@ -1,7 +1,9 @@
 use std::path::Path;
 
+use quorate_cluster::topology::LoadOptions;
+
 use super::*;
-use crate::scenario::{LoadOptions, load};
+use crate::scenario::load;
 
 /// Plans that work, one per line: the steps, and before them the topology if it is not `stacked-3`.
 const GOOD: &str = "

@@ -4,16 +4,20 @@
 use std::cell::OnceCell;
 use std::fmt;
 
-use crate::balancer::Balancer;
-use crate::check::{Always, Check, PodsConnected, VirtualAddressHeld};
-use crate::check::{ApiIs, CheckSpec, HolderChanged, LeaseMoved, NodesAre};
-use crate::fault;
-use crate::fault::VerbExt;
-use crate::fault::active::ActiveFaults;
-use crate::fault::{Fault, Peers, Verb};
-use crate::model::{Except, MachineName, Of, Part, Role, Service, Target, Topology};
-use crate::problem::Problem;
-use crate::scenario::{Action, Problems, Procedure, Snapshot, Step};
+use quorate_cluster::balancer::Balancer;
+use quorate_model::problem::Problem;
+use quorate_model::{Except, MachineName, Of, Part, Peers, Role, Service, Target, Topology, Verb};
+use quorate_steps::check::{
+    Always, ApiIs, Check, CheckSpec, HolderChanged, LeaseMoved, NodesAre, PodsConnected,
+    VirtualAddressHeld,
+};
+use quorate_steps::fault;
+use quorate_steps::fault::active::ActiveFaults;
+use quorate_steps::fault::{Fault, VerbExt};
+use quorate_steps::procedure::{Procedure, Snapshot};
+use quorate_syntax::Problems;
+
+use crate::scenario::{Action, Step};
 
 /// Each step is compared with all active faults, so their number is limited. A fault counts once
 /// for each machine.
@@ -72,7 +76,7 @@ type PlannedFault = (Subject, Verb);
 
 /// The state of the cluster between two steps.
 #[derive(Debug)]
-pub(super) struct Walk<'a> {
+pub struct Walk<'a> {
     topology: &'a Topology,
     active: ActiveFaults<Subject>,
     /// All faults so far, each with the line of its step.
@@ -96,7 +100,8 @@ pub(super) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    pub(super) fn new(topology: &'a Topology) -> Self {
+    /// Begins with a cluster that has no fault.
+    pub fn new(topology: &'a Topology) -> Self {
         Self {
             topology,
             active: ActiveFaults::default(),
@@ -442,7 +447,7 @@ impl<'a> Walk<'a> {
     }
 
     /// All machines on which a step may inject or revert a fault.
-    pub(super) fn machines(&mut self, step: &Step) -> Vec<MachineName> {
+    pub fn machines(&mut self, step: &Step) -> Vec<MachineName> {
         let fault = step
             .fault()
             .map(|Fault { verb, on }| self.subjects(verb, on, step.line()));

@@ -5,16 +5,17 @@ use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cluster::topology::LoadOptions;
+use quorate_model::source::{Place, Source};
+use quorate_model::text::format_duration;
+use quorate_observe::client::{Factory, Kind};
+use quorate_steps::written::{Check, Clients, factory_of, json_of, merged};
+use quorate_syntax::{MapEntry, Node, Problems, Scope, Value, finish, known_failure, target};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use super::file::decode_scenario;
-use super::{LoadOptions, Loaded, Step, format_duration, step};
-use crate::client::{Factory, Kind};
-use crate::syntax::{
-    MapEntry, Node, Place, Problems, Scope, Source, Value, finish, known_failure, target,
-};
-use crate::written::{Check, Clients, merged};
+use super::{Loaded, Step, step};
 
 /// A part of a scenario, and the code that has written it.
 #[derive(Debug, Clone)]
@@ -58,8 +59,8 @@ impl WrittenClients {
     pub fn here(name: &str, clients: Clients) -> Self {
         Self {
             name: name.to_owned(),
-            settings: Written::here(clients.settings),
-            factory: clients.factory,
+            settings: Written::here(&clients),
+            factory: factory_of(clients),
         }
     }
 }
@@ -133,7 +134,7 @@ impl Written {
     #[track_caller]
     pub fn expect(check: Check, within: Duration) -> Self {
         Self::here(
-            json!({ "expect": merged(check.0, json!({ "within": format_duration(within) })) }),
+            json!({ "expect": merged(json_of(check), json!({ "within": format_duration(within) })) }),
         )
     }
 
@@ -142,7 +143,7 @@ impl Written {
     pub fn hold(check: Check, time: Duration) -> Self {
         // A check can have a `for` of its own. It stays, so that the step is refused, not weakened.
         let time = json!({ "for": format_duration(time) });
-        Self::here(json!({ "hold": merged(time, check.0) }))
+        Self::here(json!({ "hold": merged(time, json_of(check)) }))
     }
 
     /// The step `hold` without a check.

@@ -5,16 +5,19 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{
-    Action, LoadOptions, Procedure, RustTest, Scenario, background, clients, cluster, foreign,
-    library, overrides, shipped, step, topology, upgrade, workload,
+use quorate_cluster::topology::{LoadOptions, attached, library, overrides, workload};
+use quorate_cluster::{foreign, topology};
+use quorate_model::source::{Place, Source};
+use quorate_model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, relocate};
+use quorate_steps::check::{Invariant, invariant};
+use quorate_steps::procedure::Procedure;
+use quorate_steps::{clients, load};
+use quorate_syntax::{
+    Field, Node, Problems, Scope, Table, Value, at_most, file, finish, name, target, text,
+    text_schema, yaml,
 };
-use crate::check::invariant;
-use crate::model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, relocate};
-use crate::syntax::{
-    Field, Node, Place, Problems, Scope, Source, Table, Value, at_most, file, finish, name, target,
-    text, text_schema, yaml,
-};
+
+use super::{Action, RustTest, Scenario, shipped, step, versions};
 
 const MOST_INVARIANTS: usize = 100;
 
@@ -61,7 +64,7 @@ pub static SCENARIO: Table = Table {
         Field::optional(
             "load: { writes: 200 }",
             "What keeps the cluster busy while the steps run. Default: only what Quorate checks",
-            || background::LOAD.schema(),
+            || load::LOAD.schema(),
         ),
         Field::optional(
             "finally: [{ run: { command: ./remove-shop.sh, within: 1m } }]",
@@ -151,10 +154,10 @@ fn decode(
             .error(&node.place, "this is a Kubernetes manifest, not a scenario")
             .fix("use it as the `workload` of a topology; `quorate scenarios kill-one-master` prints a scenario");
         None
-    } else if cluster::is_cluster(&node) {
+    } else if attached::is_cluster(&node) {
         Some((
             None,
-            cluster::decode(&node, &mut Scope::default(), problems)?,
+            attached::decode(&node, &mut Scope::default(), problems)?,
         ))
     } else if topology::is_topology(&node) {
         Some((
@@ -231,7 +234,7 @@ pub(super) fn decode_scenario(
     let clients = fields.read("clients", problems, |node, problems| {
         clients::decode(node, &mut scope, &mut own.parts, problems)
     });
-    let load = fields.read("load", problems, |n, p| background::decode(n, &scope, p));
+    let load = fields.read("load", problems, |n, p| load::decode(n, &scope, p));
     let always = fields.read("always", problems, |node, problems| {
         at_most(node, MOST_INVARIANTS, "invariants", problems)?;
         invariant::decode(node, &scope, problems)
@@ -258,9 +261,9 @@ pub(super) fn decode_scenario(
         }),
     };
     if let Some(node) = fields.get("clients").filter(|_| !problems.has_errors()) {
-        clients::warn_of_unjudged(node, &scenario, problems);
+        warn_of_unjudged(node, &scenario, problems);
     }
-    upgrade::choose_versions(&mut scenario, options, problems);
+    versions::choose(&mut scenario, options, problems);
     if let Some((machine, address)) = fixed_address(&scenario) {
         if options.network.is_some() && machine.ip != address {
             let name = &machine.name;
@@ -283,7 +286,7 @@ fn replacement(
     problems: &mut Problems,
 ) -> Option<Topology> {
     if let Some(cluster) = &options.cluster {
-        return cluster::decode_file(cluster, scope, problems);
+        return attached::decode_file(cluster, scope, problems);
     }
     let path = options.topology.as_ref()?;
     let written = path.display().to_string();
@@ -296,6 +299,27 @@ fn replacement(
         }
     };
     topology::decode(&node, options, scope, problems)
+}
+
+/// Warns of each application whose lost writes would not change the verdict.
+fn warn_of_unjudged(node: &Node, scenario: &Scenario, problems: &mut Problems) {
+    for entry in node.entries().unwrap_or_default() {
+        let name = &entry.key;
+        let invariants = scenario.invariants();
+        if !invariants
+            .iter()
+            .any(|it| matches!(it, Invariant::WritesNoneLost(_)) && it.needs_audit(Some(name)))
+        {
+            problems
+                .warning(
+                    &entry.place,
+                    format!("the scenario passes even if {name} loses writes"),
+                )
+                .fix(format!(
+                    "add `writes: {{ of: {name}, none-lost: true }}` to `always`"
+                ));
+        }
+    }
 }
 
 fn has_commands(step: &Node) -> bool {

@@ -1,75 +1,36 @@
-//! Reads scenario and topology files. Each part of their format has a module with its keys and its
-//! decoder.
+//! Reads scenarios, from a file or from a Rust test. The crate `steps` has the keys of each step,
+//! and the crate `cluster` those of topologies.
 //!
 //! [`crate::plan`] checks afterwards whether the steps make sense in their order.
 
-mod background;
-mod clients;
-mod cluster;
 mod code;
 mod file;
-mod folder;
-mod foreign;
-mod images;
-mod kind;
-mod kube_vip;
-mod kubeadm;
-mod kubernetes;
-mod label;
-mod library;
-mod load_balancer;
-mod machine;
-pub(crate) mod manifest;
-mod network;
-mod network_plugin;
-mod options;
-mod overrides;
-mod procedure;
 mod shipped;
 mod step;
 mod template;
-mod topology;
-mod upgrade;
-mod workload;
+mod versions;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::check::{Always, Check, DnsResolves, HolderChanged, Invariant};
-use crate::client::ClientSpec;
-use crate::fault::VerbExt;
-use crate::fault::{Fault, OwnFault};
-use crate::machine::capability::Capability;
-use crate::model::{App, Part, Target, Topology, Workload};
-use crate::probe::Subjects;
-use crate::problem::Problem;
-use crate::syntax::Scope;
-pub use crate::syntax::diagnostic::Problems;
-pub use crate::syntax::diagnostic::Rendering;
-pub(crate) use crate::syntax::duration::format_duration;
-pub use crate::syntax::duration::parse_duration;
-pub(crate) use crate::syntax::format_size;
-pub use crate::syntax::size::parse_size;
-pub(crate) use crate::syntax::source::Place;
-pub use cluster::CLUSTER;
-pub(crate) use cluster::MASTERS;
-pub(crate) use cluster::load as load_cluster;
 pub(crate) use code::place;
 pub use code::{Declaration, Written, WrittenClients};
-pub use file::Loaded;
-pub use file::SCENARIO;
-pub use file::{load, load_text, load_topology, validate};
-pub use options::LoadOptions;
-pub use overrides::Override;
-pub use procedure::Procedure;
-pub(crate) use procedure::Snapshot;
-pub use procedure::UpgradeStep;
-pub use shipped::SCENARIOS;
-pub use shipped::Shipped;
+pub use file::{Loaded, SCENARIO, load, load_text, load_topology, validate};
+use quorate_machines::machine::capability::Capability;
+use quorate_model::problem::Problem;
+use quorate_model::source::Place;
+use quorate_model::{App, Part, Target, Topology, Workload};
+use quorate_observe::client::ClientSpec;
+use quorate_observe::probe::Subjects;
+use quorate_steps::check::{Always, Check, DnsResolves, HolderChanged, Invariant};
+use quorate_steps::fault::{Fault, OwnFault, VerbExt};
+use quorate_steps::load::Load;
+use quorate_steps::procedure::{Procedure, UpgradeStep};
+use quorate_syntax::Scope;
+pub use shipped::{SCENARIOS, Shipped};
 pub use template::Template;
-pub use topology::schema as topology_schema;
 
 /// A scenario and its topology.
 #[derive(Debug, Clone)]
@@ -108,15 +69,6 @@ pub struct RustTest {
     pub(crate) scope: Scope,
 }
 
-/// What keeps a cluster busy while the steps run.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Load {
-    /// Writes per second through the balancer.
-    pub writes: Option<u32>,
-    /// The size of etcd's database in bytes.
-    pub database: Option<u64>,
-}
-
 impl Scenario {
     /// The invariants without their positions.
     pub fn invariants(&self) -> Vec<Invariant> {
@@ -133,7 +85,7 @@ impl Scenario {
     }
 
     /// All checks, each with its step. Invariants belong to the first one.
-    pub(crate) fn checks(&self) -> impl Iterator<Item = (&Step, &Check)> {
+    pub fn checks(&self) -> impl Iterator<Item = (&Step, &Check)> {
         let in_steps = self
             .steps
             .iter()
@@ -152,12 +104,12 @@ impl Scenario {
         self.test.is_some()
             || self.needs_dns()
             || checks
-                .chain(&crate::check::network_checks(&self.topology))
+                .chain(&quorate_steps::check::network_checks(&self.topology))
                 .any(Check::needs_all_namespaces)
     }
 
     /// The workloads of its topology and its own.
-    pub(crate) fn workloads(&self) -> impl Iterator<Item = &Workload> {
+    pub fn workloads(&self) -> impl Iterator<Item = &Workload> {
         let shared = self.topology.recipe().map(|recipe| &recipe.workload);
         shared.into_iter().chain([&self.workload])
     }
@@ -234,7 +186,7 @@ impl Scenario {
     }
 
     /// What the observers must look at.
-    pub(crate) fn subjects(&self) -> Subjects<'_> {
+    pub fn subjects(&self) -> Subjects<'_> {
         Subjects {
             topology: &self.topology,
             apps: self.limited_apps().collect(),
@@ -248,19 +200,19 @@ impl Scenario {
     }
 
     /// Whether a step upgrades Kubernetes.
-    pub(crate) fn upgrades(&self) -> bool {
+    pub fn upgrades(&self) -> bool {
         self.steps.iter().any(|step| step.upgrade().is_some())
     }
 
     /// Whether a step fills the disk of etcd, which then needs its own file system.
-    pub(crate) fn fills_disk(&self) -> bool {
+    pub fn fills_disk(&self) -> bool {
         let needs_disk =
             |fault: &Fault| fault.verb.spec().requires == Some(Capability::SeparateDisk);
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
 
     /// Whether anything in a run can claim a volume.
-    pub(crate) fn may_claim_volumes(&self) -> bool {
+    pub fn may_claim_volumes(&self) -> bool {
         let mut parts = self.workloads().flat_map(|workload| &workload.parts);
         self.has_procedure() || parts.any(|part| !part.is_shipped())
     }
@@ -284,7 +236,7 @@ impl Step {
     }
 
     /// Its check, if it has one.
-    pub(crate) fn check(&self) -> Option<&Check> {
+    pub fn check(&self) -> Option<&Check> {
         match &self.action {
             Action::Expect { check, .. } => Some(check),
             Action::Hold { check, .. } => check.as_ref(),
@@ -360,6 +312,3 @@ pub enum Action {
 
 #[cfg(test)]
 mod tests;
-
-#[cfg(test)]
-pub(crate) mod written_tests;

@@ -1,12 +1,12 @@
-//! The scenarios, topologies and workloads that ship with Quorate. They are part of the command, so
-//! it needs no checkout.
+//! The scenarios that ship with Quorate. They are part of the command, so it needs no checkout.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::kind::{FileKind, shipped_path};
-use crate::syntax::source::{MAX_BYTES, MAX_MANIFEST_BYTES};
-use crate::syntax::{Diagnostic, Problems, Source, did_you_mean, quoted};
+use quorate_cluster::topology::kind::shipped_path;
+use quorate_model::source::Source;
+use quorate_model::text::quoted;
+use quorate_syntax::{Diagnostic, Problems, did_you_mean};
 
 /// A scenario that ships with Quorate.
 #[derive(Debug)]
@@ -22,14 +22,7 @@ pub struct Shipped {
     file: &'static str,
 }
 
-/// The text of a file in `scenarios/`, which `harness/engine/scenarios` links to. So the files are part of
-/// the package, too.
-macro_rules! text_of {
-    ($folder:literal, $name:literal) => {
-        include_str!(concat!("../../scenarios/", $folder, $name, ".yaml"))
-    };
-}
-
+/// `harness/engine/scenarios` links to `scenarios/`, so the files are part of the package too.
 macro_rules! scenario {
     ($minutes:literal, $name:literal, $question:literal) => {
         Shipped {
@@ -37,7 +30,7 @@ macro_rules! scenario {
             question: $question,
             minutes: $minutes,
             in_suite: false,
-            file: text_of!("", $name),
+            file: include_str!(concat!("../../scenarios/", $name, ".yaml")),
         }
     };
 }
@@ -280,45 +273,6 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
     ),
 ];
 
-pub(super) static TOPOLOGIES: FileKind = FileKind {
-    what: "topology",
-    folder: "topologies",
-    most_bytes: MAX_BYTES,
-    shipped: &[
-        ("external-etcd", text_of!("topologies/", "external-etcd")),
-        ("single", text_of!("topologies/", "single")),
-        ("stacked-3", text_of!("topologies/", "stacked-3")),
-        (
-            "stacked-3-readyz",
-            text_of!("topologies/", "stacked-3-readyz"),
-        ),
-        (
-            "stacked-3-local-balancers",
-            text_of!("topologies/", "stacked-3-local-balancers"),
-        ),
-        ("stacked-3-vip", text_of!("topologies/", "stacked-3-vip")),
-        (
-            "stacked-3-vip-on-masters",
-            text_of!("topologies/", "stacked-3-vip-on-masters"),
-        ),
-        (
-            "stacked-3-workers",
-            text_of!("topologies/", "stacked-3-workers"),
-        ),
-        ("stacked-5", text_of!("topologies/", "stacked-5")),
-    ],
-};
-
-pub(super) static WORKLOADS: FileKind = FileKind {
-    what: "manifest",
-    folder: "workloads",
-    most_bytes: MAX_MANIFEST_BYTES,
-    shipped: &[
-        ("sh-cgi", text_of!("workloads/", "sh-cgi")),
-        ("web", text_of!("workloads/", "web")),
-    ],
-};
-
 impl Shipped {
     const fn in_suite(self) -> Self {
         Self {
@@ -374,7 +328,7 @@ pub(super) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> 
     let Some(name) = name else {
         return shipped
             .map(Shipped::source)
-            .or_else(|| crate::syntax::file::read(path, problems));
+            .or_else(|| quorate_syntax::file::read(path, problems));
     };
     // The user may mean one of these. It does not matter if it is a copy.
     let files = [

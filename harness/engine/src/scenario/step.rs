@@ -3,15 +3,17 @@
 use std::fmt;
 use std::sync::LazyLock;
 
-use serde_json::{Value as Json, json};
-
-use super::{Action, Load, Procedure, Step, format_duration, format_size, procedure, upgrade};
-use crate::check::registry as check;
-use crate::fault;
-use crate::model::Target;
-use crate::syntax::{
+use quorate_model::Target;
+use quorate_model::text::format_duration;
+use quorate_steps::check::registry as check;
+use quorate_steps::procedure::Procedure;
+use quorate_steps::{fault, procedure, upgrade};
+use quorate_syntax::{
     Choice, Field, Node, Problems, Scope, Table, at_most, duration, known_failure, list,
 };
+use serde_json::{Value as Json, json};
+
+use super::{Action, Step};
 
 const MOST_STEPS: usize = 1000;
 
@@ -167,24 +169,6 @@ pub(super) fn schema() -> Json {
 
 pub(super) fn finally_schema() -> Json {
     json!({ "type": "array", "items": LAST.schema() })
-}
-
-impl fmt::Display for Load {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let writes = self
-            .writes
-            .map(|writes| format!("{writes} writes to the API per second"));
-        let database = self
-            .database
-            .map(|size| format!("a database of {}", format_size(size)));
-        f.write_str(
-            &writes
-                .into_iter()
-                .chain(database)
-                .collect::<Vec<_>>()
-                .join(", "),
-        )
-    }
 }
 
 impl Step {

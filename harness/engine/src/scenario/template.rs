@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_model::source::Source;
+use quorate_syntax::{Node, Problems, Value, finish, yaml};
 use serde::{Deserialize, Serialize};
 
 use super::{Scenario, shipped};
-use crate::syntax::{Node, Problems, Source, Value, finish, yaml};
 
 /// Everything in a scenario file but its name, its description, and its steps from the first fault
 /// on.

@@ -3,21 +3,22 @@
 
 use std::path::Path;
 
+use quorate_cluster::topology::workload;
+use quorate_steps::check::registry as check;
+use quorate_steps::fault;
+use quorate_steps::fault::{Changes, VerbExt};
+use quorate_syntax::{duration, name, share, size, target};
 use serde_json::Value as Json;
 
 use super::{SCENARIOS, Shipped};
-use crate::check::registry as check;
-use crate::fault::VerbExt;
-use crate::fault::{self, Changes};
-use crate::syntax::{duration, name, share, size, target};
 
 const END: &str = "<!-- end -->";
 
 /// The mappings whose keys make up one table.
 fn mappings(table: &str) -> Vec<Json> {
     let scenario = super::SCENARIO.schema();
-    let mut topology = super::topology_schema();
-    let cluster = super::CLUSTER.schema();
+    let mut topology = quorate_cluster::topology::schema();
+    let cluster = quorate_cluster::topology::attached::CLUSTER.schema();
     // The required keys of a topology without `extends`.
     topology["required"] = topology["else"]["required"].clone();
     let steps = scenario["properties"]["steps"]["items"]["oneOf"]
@@ -34,14 +35,10 @@ fn mappings(table: &str) -> Vec<Json> {
         "scenario" => vec![scenario.clone()],
         "topology" => vec![topology],
         "steps" => steps.clone(),
-        "upgrade" => vec![super::upgrade::UPGRADE.schema()],
-        "workload" => [
-            super::workload::APPLY,
-            super::workload::CHART,
-            super::workload::COMMAND,
-        ]
-        .map(|table| table.schema())
-        .to_vec(),
+        "upgrade" => vec![quorate_steps::upgrade::UPGRADE.schema()],
+        "workload" => [&workload::APPLY, &workload::CHART, &workload::COMMAND]
+            .map(|table| table.schema())
+            .to_vec(),
         "checks" => always.last().unwrap()["oneOf"].as_array().unwrap().clone(),
         "machines" => {
             vec![topology["else"]["properties"]["machines"]["additionalProperties"].clone()]
@@ -213,7 +210,14 @@ fn scenarios(group: &str) -> String {
 /// What faults change. Those that change the same share a row.
 fn changes(_: &str) -> String {
     let mut rows: Vec<(Vec<String>, Changes)> = Vec::new();
-    for verb in fault::tests::all() {
+    for key in fault::KEYS {
+        let text = format!(
+            "name: a\ntopology: stacked-3\nsteps:\n  - {}",
+            key.field.example
+        );
+        let here = Path::new(".");
+        let loaded = super::load_text(&text, here, here, &Default::default()).unwrap();
+        let verb = &loaded.scenario.steps[0].fault().unwrap().verb;
         let Some(changes) = verb.spec().changes else {
             continue;
         };

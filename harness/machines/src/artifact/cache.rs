@@ -9,14 +9,14 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_model::paths;
+use quorate_model::text::gib;
 use semver::Version;
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
 use super::error::{ArtifactError, Result};
 use super::parse_version;
-use crate::paths;
-use crate::text::gib;
 
 const LOCK_RETRY: Duration = Duration::from_millis(200);
 const ORIGIN: &str = "origin";

@@ -6,18 +6,17 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
+use quorate_model::CalicoRelease;
 use tokio_util::sync::CancellationToken;
 
-use super::cache;
 use super::context::Context;
-use super::download::{self, checksums};
+use super::download::checksums;
 use super::error::{ArtifactError, Result};
 use super::images::archive;
 use super::kubernetes::Kubernetes;
-use super::parse_version;
 use super::release::{Programs, Remote};
 use super::source::{Component, SoftwareSource, upstream_url, user_folder};
-use crate::model::CalicoRelease;
+use super::{cache, download, parse_version};
 
 const UPSTREAM: &str = "https://github.com/projectcalico/calico/releases/download";
 

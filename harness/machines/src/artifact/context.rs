@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, OnceLock};
 
+use quorate_model::event::{Phase, Verdict};
+use quorate_model::record::{Recorder, Span};
 use tokio_util::sync::CancellationToken;
 
 use super::cache::Cache;
 use super::error::{ArtifactError, Result};
-use crate::event::{Phase, Verdict};
-use crate::record::{Recorder, Span};
 
 /// What downloads and builds need.
 #[derive(Debug, Clone)]

@@ -2,21 +2,21 @@
 //! release of the first source that can be used. These are the project's own site, conda-forge and
 //! Debian.
 
+use quorate_model::record::Recorder;
+use quorate_model::{KubernetesVersion, Release};
 use schemars::JsonSchema;
 use semver::Version;
 use serde::{Serialize, Serializer};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
-use super::cache::{self, Cache};
+use super::cache::Cache;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 use super::kubernetes::{Kubernetes, UPSTREAM, debian, release};
 use super::programs::{ETCD, Needed};
 use super::source::{SoftwareSource, obtain, upstream_url};
-use super::{conda, download};
-use crate::model::{KubernetesVersion, Release};
-use crate::record::Recorder;
+use super::{cache, conda, download};
 
 /// The default version of Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]

@@ -10,6 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
+use request::{Attempt, get, refused, unanswered, with_retries};
 use tokio_util::sync::CancellationToken;
 use ureq::http::header::{CONTENT_RANGE, RANGE};
 use ureq::http::uri::Scheme;
@@ -18,7 +19,6 @@ use ureq::http::{StatusCode, Uri};
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 use crate::process::Command;
-use request::{Attempt, get, refused, unanswered, with_retries};
 
 const CHUNK: usize = 256 << 10;
 /// The maximum size of a text file.

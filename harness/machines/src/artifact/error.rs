@@ -3,9 +3,10 @@
 use std::fmt::Display;
 use std::path::Path;
 
-use crate::problem::Problem;
+use quorate_model::problem::Problem;
+use quorate_model::source::Place;
+
 use crate::process::ProcessError;
-use crate::source::Place;
 
 pub(crate) type Result<T, E = ArtifactError> = std::result::Result<T, E>;
 

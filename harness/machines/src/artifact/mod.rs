@@ -24,29 +24,27 @@ pub(crate) mod vagrant;
 
 use std::path::PathBuf;
 
+use quorate_model::event::{Artifact, What};
+use quorate_model::record::Recorder;
+use quorate_model::{CalicoRelease, ImageName, KubernetesVersion, WrittenVersions};
 use semver::Version;
 use tokio_util::sync::CancellationToken;
 
 use self::apt::Apt;
 use self::cache::Cache;
+pub use self::calico::{Calico, CalicoImage};
 use self::context::Context;
-use self::error::Result;
-use self::programs::Needed;
-use self::source::{Miss, obtain, obtain_if_available};
-use crate::event::{Artifact, What};
-use crate::model::{CalicoRelease, ImageName, KubernetesVersion, WrittenVersions};
-use crate::record::Recorder;
-
-pub use self::calico::Calico;
-pub(crate) use self::calico::CalicoImage;
 pub(crate) use self::default::DefaultKubernetes;
 pub use self::download::is_safe;
 pub(crate) use self::error::ArtifactError;
+use self::error::Result;
 pub use self::kubernetes::Kubernetes;
 pub(crate) use self::node::BOX;
 pub use self::node::Form;
+use self::programs::Needed;
 pub use self::release::Programs;
 pub use self::source::SoftwareSource;
+use self::source::{Miss, obtain, obtain_if_available};
 pub use self::upgrade::Upgrade;
 
 /// The default sources for a certain version of Kubernetes.

@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 use semver::Version;
 use tokio_util::sync::CancellationToken;
 
-use super::cache;
 use super::context::Context;
-use super::download::{self, architecture, checksums};
+use super::download::{architecture, checksums};
 use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
 use super::release::{Programs, Remote};
@@ -17,7 +16,7 @@ use super::source::{
     Component, Miss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
     upstream_url, user_folder,
 };
-use super::{conda, or_default, parse_version};
+use super::{cache, conda, download, or_default, parse_version};
 use crate::process::Command;
 
 /// The space that a release needs while it is unpacked, rounded up.

@@ -22,10 +22,11 @@ use std::str::FromStr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use quorate_model::problem::Problem;
+
 use super::context::Context;
 use super::download;
 use super::error::{ArtifactError, Result};
-use crate::problem::Problem;
 
 /// A source of Kubernetes, or of other software of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -238,12 +239,12 @@ pub(super) fn user_folder(path: &Path) -> Result<(PathBuf, String)> {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use quorate_model::record::Recorder;
     use tokio_util::sync::CancellationToken;
 
     use super::*;
     use crate::artifact::cache::Cache;
     use crate::artifact::kubernetes::tests::{fake_programs, wanted};
-    use crate::record::Recorder;
 
     pub(in crate::artifact) fn context(cache: &Cache) -> Context {
         Context::new(

@@ -1,6 +1,7 @@
 //! The software of a cluster before and after an upgrade. containerd and CoreDNS suit the new
 //! Kubernetes from the start.
 
+use quorate_model::{KubernetesVersion, RELEASES, Release};
 use semver::Version;
 
 use super::context::Context;
@@ -8,7 +9,6 @@ use super::error::{ArtifactError, Result};
 use super::programs::Needed;
 use super::source::try_all;
 use super::{Programs, Software, SoftwareRequest, SoftwareSource, or_default};
-use crate::model::{KubernetesVersion, RELEASES, Release};
 
 /// Older members cannot be upgraded to etcd 3.6: <https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/>.
 const BEFORE_ETCD_3_6: Version = Version::new(3, 5, 24);

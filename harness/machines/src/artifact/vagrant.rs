@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use quorate_model::record::Recorder;
 use tokio_util::sync::CancellationToken;
 
 use super::cache::{Cache, create_folder};
@@ -9,7 +10,6 @@ use super::context::Context;
 use super::download;
 use super::error::Result;
 use super::source::upstream_url;
-use crate::record::Recorder;
 
 const UPSTREAM: &str = "https://releases.hashicorp.com/vagrant";
 /// The version that is downloaded.

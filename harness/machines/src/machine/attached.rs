@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use quorate_model::problem::Problem;
+use quorate_model::{Attachment, Handle, Login, MachineName, State};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
-use super::MachineError;
 use super::capability::Capability;
 use super::commands::Commands;
-use super::power::{Power, State};
+use super::power::Power;
 use super::ssh::HostKeys;
-use super::{interruptible, providers, vagrant};
-use crate::model::{Attachment, Handle, Login, MachineName};
-use crate::problem::Problem;
+use super::{MachineError, interruptible, providers, vagrant};
 use crate::process::Command;
 
 /// The machines of a cluster that somebody else built.

@@ -2,12 +2,12 @@
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
+use quorate_model::problem::Problem;
+use quorate_model::{PowerCommands, State};
 
 use super::MachineError;
 use super::capability::Capability;
-use super::power::{Link, MachineState, Power, State, Switch};
-use crate::model::PowerCommands;
-use crate::problem::Problem;
+use super::power::{Link, MachineState, Power, Switch};
 use crate::process::Command;
 
 /// Commands that switch a machine. Without them, the machine cannot be switched.

@@ -28,7 +28,7 @@ impl Disk {
     }
 
     /// The disk for etcd's data.
-    pub(crate) fn of_etcd() -> Self {
+    pub fn of_etcd() -> Self {
         Self {
             name: "etcd".to_owned(),
             folder: "/var/lib/etcd".to_owned(),

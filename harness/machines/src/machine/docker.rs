@@ -11,22 +11,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use cable::Interface;
 use ipnet::Ipv4Net;
+use quorate_model::problem::Problem;
+use quorate_model::{Machine, State, Topology};
 use tokio_util::sync::CancellationToken;
 
 use super::capability::Capability;
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Link, MachineState, Power, State, Switch, Together};
+use super::power::{Link, MachineState, Power, Switch, Together};
 use super::provider::{Objects, Provider};
 use super::site::Site;
 use super::vagrant::Vagrant;
 use super::{MachineError, cannot, network};
 use crate::artifact::Form;
-use crate::model::{Machine, Topology};
-use crate::problem::Problem;
 use crate::process::Command;
-use cable::Interface;
 
 /// The label of all containers (see Vagrantfile.tmpl) and networks of a run. Its value is the run's
 /// prefix.

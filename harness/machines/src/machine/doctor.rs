@@ -3,17 +3,15 @@
 
 use std::fmt;
 
+use quorate_model::Topology;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::MachineError;
 use super::finding::{Finding, Status};
 use super::host::Host;
-use super::network;
 use super::provider::Provider;
-use super::{providers, tools};
+use super::{MachineError, network, providers, tools};
 use crate::artifact::DefaultKubernetes;
-use crate::model::Topology;
 
 /// The version of the JSON format.
 pub const FORMAT: u32 = 2;

@@ -4,11 +4,11 @@
 
 use std::fmt;
 
+use quorate_model::problem::Problem;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::artifact::ArtifactError;
-use crate::problem::Problem;
 
 /// The state of one part of a host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]

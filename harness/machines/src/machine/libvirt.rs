@@ -4,13 +4,13 @@
 pub(super) mod findings;
 
 use async_trait::async_trait;
+use quorate_model::Topology;
 
 use super::finding::Finding;
 use super::host::Host;
 use super::power::{MachineState, Switch};
 use super::provider::Objects;
 use super::vm::{Hypervisor, observed, value};
-use crate::model::Topology;
 use crate::process::Command;
 
 /// The address of libvirt. Vagrant uses the same one.
@@ -131,7 +131,8 @@ fn virsh<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
 
 #[cfg(test)]
 mod tests {
-    use super::super::power::State;
+    use quorate_model::State;
+
     use super::*;
 
     #[test]

@@ -1,9 +1,10 @@
 //! Whether a host has enough memory for the machines of a topology.
 
+use quorate_model::Topology;
+use quorate_model::text::gib;
+
 use super::finding::{Finding, Status};
 use super::host::Host;
-use crate::model::Topology;
-use crate::text::gib;
 
 /// Compares the free memory of a host with what the machines may use. `shortage` is the status if
 /// there is too little: virtual machines soon use all of their memory, but containers do not.

@@ -35,25 +35,26 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use jiff::Timestamp;
-use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
-use tokio_util::sync::CancellationToken;
-
-use crate::event::What;
-use crate::model::{Login, Machine, MachineName, Topology};
-use crate::problem::Problem;
-use crate::process::{Command, ProcessError, slowness};
-use crate::record::Recorder;
 use attached::Attached;
 use capability::Capability;
 use clock::Clock;
 use finding::Finding;
-use power::{Link, MachineState, Power, State, Switch, Together};
+use jiff::Timestamp;
+use power::{Link, MachineState, Power, Switch, Together};
 use provider::Provider;
+use quorate_model::event::What;
+use quorate_model::problem::Problem;
+use quorate_model::record::Recorder;
+use quorate_model::slowness::slowness;
+use quorate_model::{Login, Machine, MachineName, State, Topology};
 use site::Site;
 use ssh::{HostKeys, Ssh, UNKNOWN_HOST_KEY};
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tokio_util::sync::CancellationToken;
 use vagrant::Vagrant;
+
+use crate::process::{Command, ProcessError};
 
 /// How long a running machine may take to accept ssh connections.
 const LOGIN: Duration = Duration::from_secs(120);

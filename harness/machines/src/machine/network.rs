@@ -5,14 +5,14 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
 use ipnet::Ipv4Net;
+use quorate_model::problem::Error;
+use quorate_model::{DEFAULT_NETWORK, Topology};
 use serde::Deserialize;
 
 use super::MachineError;
 use super::finding::{Finding, Status};
 use super::host::Host;
 use super::provider::Provider;
-use crate::model::{DEFAULT_NETWORK, Topology};
-use crate::problem::Error;
 
 #[derive(Debug, Deserialize)]
 struct HostRoute {
@@ -166,9 +166,11 @@ fn overlap(one: Ipv4Net, other: Ipv4Net) -> bool {
 mod tests {
     use std::os::unix::fs::PermissionsExt;
 
+    use quorate_cluster::topology::LoadOptions;
+    use quorate_engine::scenario::load_topology;
+
     use super::*;
     use crate::machine::providers::by_name;
-    use quorate_engine::scenario::{LoadOptions, load_topology};
 
     fn install(folder: &std::path::Path, program: &str, script: &str) {
         let path = folder.join(program);

@@ -3,12 +3,12 @@
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
+use quorate_model::State;
+use quorate_model::problem::Problem;
 use tokio_util::task::task_tracker::{TaskTracker, TaskTrackerToken};
 
 use super::MachineError;
 use super::capability::Capability;
-pub use crate::model::State;
-use crate::problem::Problem;
 
 /// Controls machines from outside. Quorate may not have created them.
 ///

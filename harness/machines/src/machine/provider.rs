@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
+use quorate_model::{Machine, Topology};
 use tokio_util::sync::CancellationToken;
 
 use super::MachineError;
@@ -13,7 +14,6 @@ use super::power::{Power, Switch, Together};
 use super::site::Site;
 use super::vagrant::Vagrant;
 use crate::artifact::Form;
-use crate::model::{Machine, Topology};
 use crate::process::{Command, ProcessError, is_on_path};
 
 /// Creates and removes machines. Vagrant does most of the work; a provider does what Vagrant has no

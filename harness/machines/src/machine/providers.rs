@@ -1,15 +1,14 @@
 //! Lists all providers, and chooses one for a run.
 
+use quorate_model::Topology;
 use tokio_util::sync::CancellationToken;
 
-use super::MachineError;
 use super::finding::{Finding, Status};
 use super::host::Host;
 use super::provider::Provider;
 use super::vm::Vms;
-use super::{docker, libvirt, network, site, tools, vagrant, virtualbox};
+use super::{MachineError, docker, libvirt, network, site, tools, vagrant, virtualbox};
 use crate::artifact::BOX;
-use crate::model::Topology;
 
 /// All providers, the preferred ones first.
 pub fn all() -> Vec<Box<dyn Provider>> {

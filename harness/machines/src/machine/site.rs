@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use ipnet::Ipv4Net;
+use quorate_model::MachineName;
 
 use crate::artifact::NodeImage;
-use crate::model::MachineName;
 
 /// The files and names that belong to the machines of a run.
 #[derive(Debug, Clone)]

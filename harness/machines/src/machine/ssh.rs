@@ -4,9 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use quorate_model::slowness::slowness;
 use tokio_util::sync::CancellationToken;
 
-use crate::process::{Command, ProcessError, slowness};
+use crate::process::{Command, ProcessError};
 
 /// Options for Quorate's own connections. `quorate ssh` uses the same configuration file, but not
 /// these options.
@@ -62,7 +63,7 @@ impl Ssh {
     }
 
     /// Whether [`Self::configure`] has written the configuration, maybe in an earlier process.
-    pub(crate) fn is_configured(&self) -> bool {
+    pub fn is_configured(&self) -> bool {
         self.config.exists()
     }
 
@@ -126,7 +127,7 @@ impl Ssh {
 
     /// Forwards a port on the loopback interface of the machine to a socket on this host, until the
     /// command ends. It has a connection of its own, so that large transfers delay no command.
-    pub(crate) fn forward(&self, port: u16, socket: &Path) -> Command {
+    pub fn forward(&self, port: u16, socket: &Path) -> Command {
         // After a restart, the machine answers the next of these probes with a reset.
         let options = [
             "ControlPath=none".to_owned(),

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use minijinja::{Environment, UndefinedBehavior, context};
+use quorate_model::slowness::slowness;
+use quorate_model::{Machine, MachineName, Topology, paths};
 use tokio_util::sync::CancellationToken;
 
 use super::MachineError;
 use super::site::{Site, VmBox};
 use crate::artifact::cache;
-use crate::model::{Machine, MachineName, Topology};
-use crate::paths;
-use crate::process::{Command, ProcessError, slowness};
+use crate::process::{Command, ProcessError};
 
 const TEMPLATE: &str = include_str!("../../Vagrantfile.tmpl");
 

@@ -5,13 +5,13 @@ mod networks;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
+use quorate_model::Topology;
 
 use super::finding::Finding;
 use super::host::Host;
 use super::power::{MachineState, Switch};
 use super::provider::Objects;
 use super::vm::{Hypervisor, observed, value};
-use crate::model::Topology;
 use crate::process::Command;
 
 /// The tool VBoxManage.
@@ -111,7 +111,8 @@ fn manage<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
 
 #[cfg(test)]
 mod tests {
-    use super::super::power::State;
+    use quorate_model::State;
+
     use super::super::vm::{ABSENT, BUSY, says};
     use super::*;
 

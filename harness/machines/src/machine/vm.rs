@@ -7,20 +7,18 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
+use quorate_model::{Machine, State, Topology};
 use tokio_util::sync::CancellationToken;
 
-use super::MachineError;
 use super::finding::Finding;
 use super::host::Host;
-use super::network;
-use super::power::{Link, MachineState, Power, State, Switch};
+use super::power::{Link, MachineState, Power, Switch};
 use super::provider::{Objects, Provider};
 use super::site::Site;
-use super::tools;
-use super::vagrant::{self, Vagrant};
+use super::vagrant::Vagrant;
+use super::{MachineError, network, tools, vagrant};
 use crate::artifact::Form;
 use crate::artifact::tools::BOX;
-use crate::model::{Machine, Topology};
 use crate::process::{Command, Output, ProcessError};
 
 /// The command lines of a hypervisor's tool, and how to parse their output.

@@ -46,7 +46,7 @@ pub enum ProcessError {
         command: String,
     },
     /// Its output could not be read or written.
-    #[error("cannot save the output of `{command}`: {}", crate::paths::explain(.source))]
+    #[error("cannot save the output of `{command}`: {}", quorate_model::paths::explain(.source))]
     Output {
         /// The command line.
         command: String,

@@ -1,7 +1,8 @@
 //! Collects the output of a program, and passes it on line by line.
 
 use std::fs::File;
-use std::io::{self, PipeWriter, Write};
+use std::io;
+use std::io::{PipeWriter, Write};
 
 use jiff::Timestamp;
 use quorate_model::secret;

@@ -11,16 +11,14 @@ use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
+pub use result::{InvariantOutcome, InvariantResult, LeftOut, Measurement, Unit, Window};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::comparison::Comparison;
-use crate::model::Verb;
-use crate::model::named::named;
-use crate::model::{Adaptation, Doubt, Judgement};
-use crate::model::{MachineName, Part, Service, State};
-pub use result::{InvariantOutcome, InvariantResult, LeftOut, Measurement, Unit, Window};
+use crate::named::named;
+use crate::{Adaptation, Doubt, Judgement, MachineName, Part, Service, State, Verb};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::named::named;
+use crate::named::named;
 use crate::text::{format_duration, time};
 
 /// The time that invariants and numbers cover, in seconds since the run started.

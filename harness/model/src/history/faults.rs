@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{History, Periods};
 use crate::event::{Event, What};
-use crate::model::{Machine, State, Topology, Verb};
+use crate::{Machine, State, Topology, Verb};
 
 /// A fault that a step injected. Times are in seconds since the start of the run.
 #[derive(Debug, Clone)]

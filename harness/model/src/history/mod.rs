@@ -10,18 +10,16 @@ mod periods;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
+pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
+pub(crate) use faults::ActiveFault;
 use jiff::{SignedDuration, Timestamp};
+pub use log::Log;
+pub use periods::Periods;
 
 use crate::event::{
     Etcd, EtcdHash, Event, Exit, Pod, Ready, Readyz, Silence, StreamState, Test, What, WritesAudit,
 };
-use crate::model::Doubt;
-use crate::model::Verb;
-use crate::model::{App, Judgement, Peers, State};
-pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
-pub(crate) use faults::ActiveFault;
-pub use log::Log;
-pub use periods::Periods;
+use crate::{App, Doubt, Judgement, Peers, State, Verb};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);

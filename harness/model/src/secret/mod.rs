@@ -11,11 +11,10 @@ mod tests;
 use std::ops::Range;
 use std::sync::LazyLock;
 
+pub use known::{learn, make_public, remember};
 use regex::{Captures, Regex};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-
-pub use known::{learn, make_public, remember};
 pub use shapes::is_name;
 
 /// What stands in the place of a secret.

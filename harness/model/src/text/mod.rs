@@ -6,7 +6,6 @@ pub mod unit;
 use std::time::Duration;
 
 use jiff::fmt::friendly::{Spacing, SpanPrinter};
-
 use unit::Units;
 
 /// The units of sizes, in bytes.

@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use indexmap::IndexMap;
+use quorate_model::comparison::Difference;
+use quorate_model::event::Verdict;
+use quorate_model::problem::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
+use super::figure;
 pub use super::figure::{Allow, BaselineEntry, Worse};
-use super::{Difference, figure};
-use crate::event::Verdict;
-use crate::problem::Problem;
 use crate::report::Summary;
 
 /// Version of the format. Increase it if older readers would misread the file.

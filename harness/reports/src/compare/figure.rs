@@ -2,11 +2,11 @@
 //! worse.
 
 use indexmap::IndexMap;
+use quorate_model::comparison::Unit;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
-use super::Unit;
 use crate::report::Summary;
 use crate::report::numbers::Name;
 use crate::report::requests::App;

@@ -1,9 +1,10 @@
 //! Compares two sets of runs figure by figure, and decides which changes are regressions.
 
+use quorate_model::comparison::{Comparison, Conclusion, FigureResult, Side, Spread};
+use quorate_model::problem::Problem;
+
 use super::baseline::{Baseline, BaselineEntry, Worse};
 use super::permutation::{lowest_p_value, p_values};
-use super::{Comparison, Conclusion, FigureResult, Side, Spread};
-use crate::problem::Problem;
 
 /// Highest accepted probability that a comparison reports a change where there is none.
 pub(crate) const ALPHA: f64 = 0.02;

@@ -12,7 +12,3 @@ pub(crate) mod permutation;
 
 #[cfg(test)]
 mod testing;
-
-pub use quorate_model::comparison::{
-    Comparison, Conclusion, Difference, FigureResult, Side, Spread, Unit,
-};

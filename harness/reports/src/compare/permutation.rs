@@ -10,11 +10,12 @@
 //! hide a large change of another one.
 
 use indexmap::IndexMap;
+use quorate_model::comparison::Spread;
+use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rand::{SeedableRng, seq::index};
+use rand::seq::index;
 use serde_saphyr::FlowSeq;
 
-use super::Spread;
 use super::baseline::BaselineEntry;
 
 /// If there are more picks than this, we try this many random ones. That is exact to about 0.001 at
@@ -175,8 +176,9 @@ fn binomial(all: usize, some: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::comparison::Unit;
+
     use super::*;
-    use crate::compare::Unit;
     use crate::compare::baseline::{Allow, Worse};
 
     fn column(values: &[f64]) -> Vec<Option<f64>> {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quorate_model::comparison::Unit;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_saphyr::FlowSeq;
 
-use super::Unit;
 use super::baseline::{Allow, Baseline, BaselineEntry, FORMAT, Worse};
 
 /// Runs with these times for `bring-up`. `series` is a prefix for their ids.

@@ -1,12 +1,12 @@
 //! What the clients of the user's applications have written, and what became of it.
 
+use quorate_model::event::{Loss, rounded};
+use quorate_model::history::{History, Request, between};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::observed::last_audit;
 use super::requests::{App, Requests};
-use crate::event::{Loss, rounded};
-use crate::history::{History, Request, between};
 
 /// Acknowledgements that are further apart than this many seconds do not show that the server
 /// accepted writes in between.
@@ -69,7 +69,7 @@ pub(super) fn applications(
     steps_ended: f64,
 ) -> Vec<Application> {
     let application = |name: &str| {
-        let client = |client: &crate::model::App| {
+        let client = |client: &quorate_model::App| {
             Some(App {
                 name: client.to_string(),
                 requests: Requests::across(
@@ -153,9 +153,10 @@ fn overlap(one: &Term<'_>, other: &Term<'_>) -> Option<SplitBrain> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::MachineName;
+    use quorate_model::event::{What, WriteOutcome};
+
     use super::*;
-    use crate::event::{What, WriteOutcome};
-    use crate::model::MachineName;
     use crate::report::testing::LogBuilder;
 
     /// The split brains of clients that write once a second. A letter names the primary that has

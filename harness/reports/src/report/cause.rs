@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
+use quorate_model::Service;
+use quorate_model::event::{Crash, Event, Verdict, What, names};
+use quorate_model::history::History;
 
 use super::span::Fault;
 use super::summary::Summary;
-use crate::event::{Crash, Event, Verdict, What, names};
-use crate::history::History;
-use crate::model::Service;
 
 /// How many crashes are shown besides the cause.
 const CRASHES: usize = 2;

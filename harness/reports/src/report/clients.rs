@@ -1,10 +1,12 @@
 //! What clients felt, in a sentence for each: the lines under the verdict.
 
-use super::Summary;
+use quorate_model::App;
+use quorate_model::text::time;
+
 use super::applications::Application;
-use super::requests::{self, NOTABLE, Requests, Spell};
-use super::words::{outage, time};
-use crate::model::App;
+use super::requests::{NOTABLE, Requests, Spell};
+use super::words::outage;
+use super::{Summary, requests};
 
 /// Writes and the reused connection suffer with the API. They get their own line if their outage is
 /// this many seconds longer.
@@ -193,8 +195,9 @@ fn share(spell: &Spell) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::history::History;
+
     use super::*;
-    use crate::history::History;
     use crate::report::testing::LogBuilder;
 
     /// What a client felt whose requests are answered (`.`) or fail (`x`), four a second.

@@ -4,18 +4,18 @@
 use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};
 
+use quorate_model::Judgement;
+use quorate_model::event::{
+    Etcd, EtcdHash, Event, Provider, Ready, Readyz, Silence, StreamState, Test, What, WritesAudit,
+};
+use quorate_model::history::History;
+use quorate_model::output::without_number;
+use quorate_model::text::{member, time};
 use serde::Serialize;
 
 use super::span::{Outcome, title};
 use super::summary::Summary;
-use super::words::{label, time};
-use crate::check::Judgement;
-use crate::event::{
-    Etcd, EtcdHash, Event, Provider, Ready, Readyz, Silence, StreamState, Test, What, WritesAudit,
-};
-use crate::history::History;
-use crate::output::without_number;
-use quorate_model::text::member;
+use super::words::label;
 
 /// How many events before a failure are highlights.
 const LAST: usize = 8;
@@ -381,9 +381,11 @@ pub(super) fn shorten(error: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::event::Verdict;
+
     use super::*;
-    use crate::event::Verdict;
-    use crate::report::testing::{self, LogBuilder};
+    use crate::report::testing;
+    use crate::report::testing::LogBuilder;
 
     fn texts(lines: Vec<EventLine>) -> Vec<String> {
         lines

@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::slice;
 
+use quorate_model::event::{CHECK_SETTINGS, Event, FileRole, Phase, Verdict, What, rounded};
+use quorate_model::{Adaptation, paths};
+
 use super::cause::{Cause, Symptom, machines_in};
 use super::describe::shorten;
 use super::span::{Fault, Outcome, Span, Step};
 use super::summary::{Always, Failure, Run, Summary, Violation};
 use super::words::{command, first_line, label};
 use super::{clients, regression};
-use crate::event::{CHECK_SETTINGS, Event, FileRole, Phase, Verdict, What, rounded};
-use crate::model::Adaptation;
-use crate::paths;
 
 /// How many problems that Kubernetes reported are shown.
 const WARNINGS: usize = 5;
@@ -369,9 +369,11 @@ fn machine(events: &[Event], message: &str, active: &[&Fault], all: &[Fault]) ->
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::event::Crash;
+
     use super::*;
-    use crate::event::Crash;
-    use crate::report::testing::{self, LogBuilder, Work, work};
+    use crate::report::testing;
+    use crate::report::testing::{LogBuilder, Work, work};
 
     fn failure(events: &[Event]) -> Failure {
         Summary::of(events).failure.unwrap()

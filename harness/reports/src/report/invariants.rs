@@ -1,8 +1,9 @@
 //! The result of each invariant, in words. All numbers are the engine's.
 
+use quorate_model::event::{InvariantOutcome, LeftOut};
+use quorate_model::text::time;
+
 use super::summary::{Always, Summary};
-use super::words::time;
-use crate::event::{InvariantOutcome, LeftOut};
 
 impl Always {
     /// Its outcome, as reports label it.
@@ -80,9 +81,10 @@ impl Summary {
 mod tests {
     use std::path::Path;
 
+    use quorate_model::event::{InvariantResult, Measurement, Unit, What};
+    use quorate_model::history::Log;
+
     use super::*;
-    use crate::event::{InvariantResult, Measurement, Unit, What};
-    use crate::history::Log;
     use crate::report::{html, junit, markdown, testing, text};
 
     #[test]

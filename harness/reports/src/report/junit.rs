@@ -5,12 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
+use quorate_model::event::Verdict;
 
 use super::span::{Outcome, Step};
 use super::text::verdict;
 use super::words::label;
 use super::{Summary, regression};
-use crate::event::Verdict;
 
 /// Writes runs. Each comes with its folder.
 pub fn write(runs: &[(&Summary, &Path)], to: impl Write) -> Result<(), SerializeError> {

@@ -3,9 +3,10 @@
 //! The verdict is about the cluster, and stays what it is. A known failure changes only what the
 //! run counts as: for the exit code, for a test, and in JUnit.
 
+use quorate_model::event::{Event, InvariantOutcome, Marked, Phase, Verdict, What};
+
 use super::span::{Outcome, Span};
 use super::summary::{KnownFailure, Reproduction, Summary};
-use crate::event::{Event, InvariantOutcome, Marked, Phase, Verdict, What};
 
 /// The known failure that matters most to the result, if the scenario has any.
 pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
@@ -135,9 +136,9 @@ mod tests {
     use std::path::Path;
 
     use console::strip_ansi_codes;
+    use quorate_model::history::Log;
 
     use super::*;
-    use crate::history::Log;
     use crate::report::{html, json, junit, markdown, testing, text};
 
     const LINK: &str = "https://example.com/issues/1";

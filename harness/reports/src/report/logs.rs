@@ -11,10 +11,10 @@ use std::path::Path;
 
 use flate2::read::GzDecoder;
 use jiff::Timestamp;
+use quorate_model::history::Log;
+use quorate_model::problem::Problem;
 
 use super::describe::story;
-use crate::history::Log;
-use crate::problem::Problem;
 use crate::report::Summary;
 
 /// A line of a log.

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use quorate_model::event::Verdict;
+use quorate_model::history::Log;
+
 use super::failure::{explanation, next_steps};
 use super::table::block;
 use super::text::details;
-use crate::event::Verdict;
-use crate::history::Log;
 use crate::report::Summary;
 
 /// The report of a run. `evidence` is its folder.

@@ -1,12 +1,12 @@
 //! Durations that are worth comparing between runs.
 
+use quorate_model::event::{CHECK_INVARIANTS, Phase, Ready, rounded};
+use quorate_model::history::{History, percentile};
+use quorate_model::named::named;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::span::{Fault, Outcome, Span, leaders};
-use crate::event::{CHECK_INVARIANTS, Phase, Ready, rounded};
-use crate::history::{History, percentile};
-use crate::model::named::named;
 
 /// A duration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -200,8 +200,9 @@ fn lease_renewal(history: &History) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::event::{Verdict, What};
+
     use super::*;
-    use crate::event::{Verdict, What};
     use crate::report::Summary;
     use crate::report::testing::{LogBuilder, Work, work};
 
@@ -264,7 +265,7 @@ mod tests {
         let mut log = LogBuilder::new("together");
         for (machine, killed) in [("master1", 10.0), ("master2", 11.0)] {
             log.node(1.0, machine, Ready::True);
-            log.fault(killed, crate::fault::Verb::Kill, machine);
+            log.fault(killed, quorate_model::Verb::Kill, machine);
             log.node(50.0, machine, Ready::Unknown);
         }
         let numbers = Summary::of(&log.finish()).numbers;

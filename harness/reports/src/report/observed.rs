@@ -1,11 +1,11 @@
 //! Writes to the API, the long watch of these writes, and elections of etcd leaders.
 
+use quorate_model::event::{WritesAudit, rounded};
+use quorate_model::history::{History, Request};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::requests::{Latency, Requests};
-use crate::event::{WritesAudit, rounded};
-use crate::history::{History, Request};
 
 /// What Quorate observed during the steps of the scenario, besides requests to the API.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -135,9 +135,10 @@ pub(super) fn watch(history: &History, from: f64, to: f64) -> Watch {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::event::StreamState::{Cut, Delivers};
+    use quorate_model::event::{Etcd, What, WritesAudit};
+
     use super::*;
-    use crate::event::StreamState::{Cut, Delivers};
-    use crate::event::{Etcd, What, WritesAudit};
     use crate::report::testing::LogBuilder;
 
     #[test]

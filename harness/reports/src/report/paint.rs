@@ -1,4 +1,4 @@
-//! Colors for terminals. [`crate::output`] removes them if the output is no terminal.
+//! Colors for terminals. [`quorate_model::output`] removes them if the output is no terminal.
 
 use anstyle::{AnsiColor, Style};
 

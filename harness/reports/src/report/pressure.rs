@@ -1,7 +1,8 @@
 //! A starved host makes a sound cluster miss its time limits, so the report must say so.
 
+use quorate_model::event::{Event, PRESSURE_INTERVAL, Verdict, What};
+
 use super::Summary;
-use crate::event::{Event, PRESSURE_INTERVAL, Verdict, What};
 
 /// From this pressure on, in percent, the host is starved.
 const STARVED: usize = 80;

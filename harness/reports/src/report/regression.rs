@@ -1,7 +1,8 @@
 //! A comparison with a baseline, as text and as Markdown.
 
+use quorate_model::comparison::{Comparison, Conclusion, FigureResult, Spread, Unit};
+
 use super::table::{aligned, block};
-use crate::compare::{Comparison, Conclusion, FigureResult, Spread, Unit};
 
 const HEAD: [&str; 7] = [
     "FIGURE", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT",

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use quorate_model::event::rounded;
+use quorate_model::history::{Outage, Periods, Request, between, percentile};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::event::rounded;
-use crate::history::{Outage, Periods, Request, between, percentile};
 
 /// Failures that are at most this many seconds apart belong together.
 const SAME_SPELL: f64 = 5.0;
@@ -163,9 +162,10 @@ fn latency(good: &[&Request]) -> Option<Latency> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::event::What;
+    use quorate_model::history::History;
+
     use super::*;
-    use crate::event::What;
-    use crate::history::History;
     use crate::report::testing::LogBuilder;
 
     fn api(log: LogBuilder, from: f64, to: f64) -> Option<Requests> {

@@ -1,13 +1,13 @@
 //! The phases of upgrades and other procedures: which service was restarted where, and what clients
 //! saw meanwhile.
 
+use quorate_model::event::{Event, What};
+use quorate_model::history::{History, Request};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::observed::{watch, writes};
 use super::requests::Requests;
-use crate::event::{Event, What};
-use crate::history::{History, Request};
 
 /// The restart of a service by a `run` or `upgrade` step. Times are seconds since the start of the
 /// run.
@@ -99,8 +99,9 @@ pub(super) fn restarts(events: &[Event], history: &History, from: f64, to: f64) 
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::Service::{Etcd, KubeApiserver, Kubelet};
+
     use super::*;
-    use crate::model::Service::{Etcd, KubeApiserver, Kubelet};
     use crate::report::testing::LogBuilder;
 
     #[test]

@@ -1,13 +1,15 @@
 //! Facts and numbers of a run as rows of tables.
 
+use quorate_model::Service;
+use quorate_model::text::time;
+
 use super::applications::Application;
 use super::numbers::{Name, Number};
 use super::observed::{Watch, Writes};
 use super::requests::Requests;
 use super::span::Fault;
 use super::summary::Summary;
-use super::words::{label, outage, time};
-use crate::model::Service;
+use super::words::{label, outage};
 
 /// The run itself: a name and a value in each row.
 pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {

@@ -2,18 +2,17 @@
 //! HTML page shows these titles beside each step.
 
 use jiff::Timestamp;
+use quorate_model::event::{Event, Phase, SpanId, Verdict, What};
+use quorate_model::history::History;
+use quorate_model::named::named;
+use quorate_model::{Service, Verb};
+use quorate_steps::fault;
+use quorate_steps::fault::VerbExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::requests::Requests;
 use super::restarts::Restart;
-use crate::event::{Event, Phase, SpanId, Verdict, What};
-use crate::fault;
-use crate::fault::Verb;
-use crate::fault::VerbExt;
-use crate::history::History;
-use crate::model::Service;
-use crate::model::named::named;
 
 named! {
     /// The outcome of a piece of work or a step.

@@ -1,5 +1,11 @@
 //! Computes the summary of a run from its events.
 
+use quorate_model::event::{
+    CHECK_INVARIANTS, Event, InvariantOutcome, InvariantResult, Phase, Verdict, What, rounded,
+};
+use quorate_model::history::{History, Request};
+use quorate_model::text::time;
+
 use super::applications::applications;
 use super::numbers::numbers;
 use super::observed::observed;
@@ -7,12 +13,7 @@ use super::requests::{App, Requests};
 use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
-use super::words::time;
 use super::{known_failure, pressure, versions};
-use crate::event::{
-    CHECK_INVARIANTS, Event, InvariantOutcome, InvariantResult, Phase, Verdict, What, rounded,
-};
-use crate::history::{History, Request};
 
 impl Summary {
     /// Summarizes the events of a run, which may be incomplete.
@@ -318,7 +319,8 @@ fn recorded_caveats(events: &[Event]) -> std::collections::BTreeSet<String> {
 mod tests {
     use super::*;
     use crate::report::numbers::Name;
-    use crate::report::testing::{self, LogBuilder};
+    use crate::report::testing;
+    use crate::report::testing::LogBuilder;
 
     #[test]
     fn a_passed_run_has_all_its_numbers() {

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use quorate_model::Adaptation;
+use quorate_model::comparison::Comparison;
+use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -12,9 +15,6 @@ use super::observed::Observed;
 use super::requests::{App, Requests};
 use super::span::{Fault, Span, Step};
 use super::words::first_line;
-use crate::compare::Comparison;
-use crate::event::{Artifact, InvariantResult, Provider, Verdict, Window};
-use crate::model::Adaptation;
 
 /// A run in numbers and messages. All times are seconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]

@@ -6,15 +6,15 @@ use std::path::Path;
 
 use flate2::read::GzDecoder;
 use jiff::{SignedDuration, Timestamp};
-
-use crate::compare::{Comparison, Conclusion, Difference, FigureResult, Side, Spread, Unit};
-use crate::event::{
+use quorate_model::comparison::{
+    Comparison, Conclusion, Difference, FigureResult, Side, Spread, Unit,
+};
+use quorate_model::event::{
     Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, What, rounded,
 };
-use crate::fault;
-use crate::fault::Verb;
-use crate::history::log;
-use crate::model::State;
+use quorate_model::history::log;
+use quorate_model::{State, Verb};
+use quorate_steps::fault;
 
 /// Builds an event log. Events can be added in any order.
 pub(crate) struct LogBuilder {

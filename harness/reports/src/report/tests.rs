@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use jiff::Timestamp;
+use quorate_model::event::Verdict;
+use quorate_model::history::log::{Log, parse};
 use serde_json::{Value, json};
 
-use crate::event::Verdict;
-use crate::history::log::{Log, parse};
 use crate::report::{Summary, html, json, junit, markdown, testing, text};
 
 fn parsed(text: &[u8]) -> Result<Log, String> {

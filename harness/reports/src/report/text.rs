@@ -3,17 +3,17 @@
 use std::path::Path;
 
 use console::truncate_str;
+use quorate_model::Adaptation;
+use quorate_model::event::Event;
+use quorate_model::history::Log;
+use quorate_model::text::time;
 
 use super::describe::highlights;
 use super::failure::{KNOWN_BUG, explanation, next_steps};
 use super::rows::{about, numbers, restarts};
 use super::table::aligned;
 use super::words::moment;
-pub use super::words::time;
 use super::{Summary, paint, regression};
-use crate::event::Event;
-use crate::history::Log;
-use crate::model::Adaptation;
 
 /// The whole report of a run, with colors. `evidence` is its folder. Lines longer than `width` are
 /// wrapped or cut.

@@ -17,8 +17,9 @@ pub(crate) fn note(summary: &Summary) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::event::{Artifact, Verdict, What};
+
     use super::*;
-    use crate::event::{Artifact, Verdict, What};
     use crate::report::testing::LogBuilder;
 
     #[test]

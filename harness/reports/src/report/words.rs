@@ -1,9 +1,8 @@
 //! How reports write times, outcomes and names.
 
 use jiff::{SignedDuration, Timestamp};
-
-use crate::event::Phase;
-pub use quorate_model::text::time;
+use quorate_model::event::Phase;
+use quorate_model::text::time;
 
 /// How long an outage lasted. One that was cut short would have lasted longer.
 pub(super) fn outage(seconds: f64, is_cut_short: bool) -> String {

@@ -3,25 +3,29 @@
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use quorate_engine::run::store::EVENTS;
+use quorate_model::event::Event;
+use quorate_model::history::{History, log};
+use quorate_model::record::EVENTS;
 
 use super::picture::Picture;
-use super::weakness::{self, Sign};
-use crate::event::Event;
-use crate::history::{History, log};
+use super::weakness;
+use super::weakness::Sign;
 use crate::report::Summary;
 
 /// A run that has ended.
 #[derive(Debug)]
-pub(super) struct Finished {
-    pub(super) folder: PathBuf,
-    pub(super) summary: Summary,
+pub struct Finished {
+    /// Its folder.
+    pub folder: PathBuf,
+    /// Its verdict and its numbers.
+    pub summary: Summary,
     pub(super) picture: Picture,
     pub(super) signs: Vec<Sign>,
 }
 
 impl Finished {
-    pub(super) fn read(folder: &Path) -> Result<Self, Box<dyn Error>> {
+    /// Reads the events in the folder of a run.
+    pub fn read(folder: &Path) -> Result<Self, Box<dyn Error>> {
         Ok(Self::of(folder, &log::read(&folder.join(EVENTS))?.events))
     }
 

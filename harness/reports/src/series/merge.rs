@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use quorate_engine::run::store::EVENTS;
+use quorate_model::problem::Problem;
+use quorate_model::record::EVENTS;
 
 use super::finished::Finished;
+use super::ledger::{LEDGER, Ledger};
 use super::page::Page;
 use super::plan::{Done, Goal, Plan, Task};
-use super::store::{LEDGER, Ledger};
-use crate::problem::Problem;
 
 /// How deep below a folder runs and series are found.
 const DEPTH: usize = 6;

@@ -1,10 +1,10 @@
 //! What clients felt during a run, as bars over time.
 
+use quorate_model::event::rounded;
+use quorate_model::history::History;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::event::rounded;
-use crate::history::History;
 use crate::report::Summary;
 use crate::report::requests::{NOTABLE, Requests};
 

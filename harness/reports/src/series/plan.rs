@@ -54,9 +54,11 @@ pub enum Task {
 
 /// A task, and the run that has carried it out.
 #[derive(Debug)]
-pub(super) struct Done {
-    pub(super) task: Task,
-    pub(super) run: Finished,
+pub struct Done {
+    /// What the plan asked for.
+    pub task: Task,
+    /// How it went.
+    pub run: Finished,
 }
 
 impl Plan {
@@ -81,12 +83,12 @@ impl Plan {
     }
 
     /// A hash that is the same for equal plans.
-    pub(super) fn digest(&self) -> String {
+    pub fn digest(&self) -> String {
         format!("{:.16x}", Sha256::digest(format!("{self:?}")))
     }
 
     /// The number of its runs, if that does not depend on their results.
-    pub(super) fn runs(&self) -> Option<usize> {
+    pub fn runs(&self) -> Option<usize> {
         match &self.goal {
             Goal::List(names) => Some(names.len()),
             Goal::Variants(variants) => Some(variants.count? * variants.names.len()),
@@ -118,12 +120,12 @@ impl Plan {
     }
 
     /// Whether it has more than one run, on this host or on others.
-    pub(super) fn has_several_runs(&self) -> bool {
+    pub fn has_several_runs(&self) -> bool {
         self.partition.of > 1 || self.runs() != Some(1)
     }
 
     /// A task in words.
-    pub(super) fn describe(&self, task: &Task) -> String {
+    pub fn describe(&self, task: &Task) -> String {
         let names = match &self.goal {
             Goal::List(names) | Goal::Variants(Variants { names, .. }) => &names[..],
             Goal::Explore(_) => &[],
@@ -137,7 +139,7 @@ impl Plan {
     }
 
     /// The next task, unless the series has reached its goal.
-    pub(super) fn next(&self, seed: u64, done: &[Done]) -> Option<Task> {
+    pub fn next(&self, seed: u64, done: &[Done]) -> Option<Task> {
         match &self.goal {
             Goal::List(names) => (0..names.len())
                 .map(Task::Listed)

@@ -1,12 +1,16 @@
 //! Tests pages with the logs of real runs.
 
+use std::path::Path;
+
 use console::strip_ansi_codes;
+use quorate_model::event::{Event, What};
+use quorate_model::record::EVENTS;
 use serde_json::json;
 
 use super::weakness::Kind;
 use super::*;
-use crate::event::Event;
-use crate::report::testing::{self, recorded};
+use crate::report::testing::recorded;
+use crate::report::{Summary, testing};
 
 fn kinds(events: &[Event]) -> Vec<Kind> {
     let signs = Finished::of(Path::new("/"), events).signs;
@@ -57,7 +61,7 @@ fn lost_writes_of_an_application_come_before_everything_else() {
     let end = lossy.len() - 1;
     let write =
         json!({ "kind": "client-write", "of": "db", "outcome": "acknowledged", "latency-ms": 1.0 });
-    let audit = What::WritesAudit(crate::event::WritesAudit {
+    let audit = What::WritesAudit(quorate_model::event::WritesAudit {
         of: Some("db".to_owned()),
         acknowledged: 9,
         lost: 2,
@@ -140,7 +144,7 @@ fn host(folder: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
     }
     let series = folder.join("series").join(id);
     std::fs::create_dir_all(&series).unwrap();
-    std::fs::write(series.join(store::LEDGER), json!(ledger).to_string()).unwrap();
+    std::fs::write(series.join(LEDGER), json!(ledger).to_string()).unwrap();
 }
 
 #[test]
@@ -238,20 +242,11 @@ fn runs_without_a_series_are_merged_too() {
 #[test]
 fn the_worst_run_decides() {
     let conclusion = |logs: &[Vec<Event>]| {
-        let plan = Plan::new(Goal::List(vec![String::new()]));
-        let ledger = Ledger {
-            digest: String::new(),
-            plan,
-            seed: 1,
-            runs: Vec::new(),
-            resumed: 0,
-        };
         let done = logs.iter().map(|log| Done {
             task: Task::Listed(0),
             run: Finished::of(Path::new("/"), log),
         });
-        let mut series = Series::new(ledger, None, done.collect());
-        series.report(Mode::Json, None, None).unwrap().exit_code()
+        Conclusion::of(&done.collect::<Vec<_>>(), None).exit_code()
     };
     let logs = [
         testing::passed(),

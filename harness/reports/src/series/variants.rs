@@ -2,12 +2,13 @@
 //! `docs/explanation/statistics.md` explains the method.
 
 use indexmap::IndexMap;
+use quorate_model::comparison::{Spread, Unit};
+use quorate_model::event::Verdict;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::compare::baseline::Baseline;
-use crate::compare::{Spread, Unit, figure, judge, permutation};
-use crate::event::Verdict;
+use crate::compare::{figure, judge, permutation};
 use crate::report::Summary;
 use crate::report::numbers::Name;
 use crate::report::regression::value;

@@ -5,17 +5,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_model::event::{Event, Verdict};
+use quorate_model::history::{History, Outage, Request, between};
+use quorate_model::text::time;
+use quorate_model::{Role, Service};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::event::{Event, Verdict};
-use crate::history::{History, Outage, Request, between};
-use crate::model::{Role, Service};
 use crate::report::Summary;
 use crate::report::numbers::Name;
 use crate::report::requests::Requests;
 use crate::report::span::Fault;
-use crate::report::text::time;
 
 /// The most weaknesses on a page.
 const MOST: usize = 5;

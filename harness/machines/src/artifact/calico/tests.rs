@@ -1,5 +1,6 @@
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use quorate_model::ImageName;
 use sha2::{Digest, Sha256};
 
 use super::*;
@@ -7,7 +8,6 @@ use crate::artifact::cache::{Cache, create_folder};
 use crate::artifact::download::testing::Site;
 use crate::artifact::kubernetes::tests::kubernetes;
 use crate::artifact::source::tests::{obtain_from, refusal};
-use crate::model::ImageName;
 
 const VERSION: &str = "3.32.1";
 const MANIFEST_TEXT: &str = "kind: DaemonSet\nspec:\n  - image: quay.io/calico/cni:v3.32.1\n    image: \"quay.io/calico/node:v3.32.1\"\n  - image: quay.io/calico/cni:v3.32.1\n";

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek};
+use std::io;
+use std::io::{BufReader, Read, Seek};
 use std::path::Path;
 
+use quorate_model::ImageName;
+use quorate_model::problem::Problem;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-
-use crate::model::ImageName;
-use crate::problem::Problem;
 
 const SAVE: &str = "write it with `docker save --output FILE NAME:TAG`, and do not compress it";
 /// The name of an image in an OCI archive. Many programs write only the tag there.

@@ -1,5 +1,5 @@
 //! The container images that pods use. They come from registries, from Docker on this host, or
-//! from archives, and each is copied into the cache once. [`crate::registry`] serves them.
+//! from archives, and each is copied into the cache once. The crate `cluster` serves them.
 
 pub mod archive;
 mod skopeo;
@@ -11,18 +11,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
+use quorate_model::event::{Artifact, What};
+use quorate_model::record::Recorder;
+use quorate_model::source::{Place, Placed};
+use quorate_model::{ImageName, LocalImage, digits_of};
+use skopeo::Origin;
+use store::Store;
 use tokio_util::sync::CancellationToken;
 
 use super::cache::Cache;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
-use crate::event::{Artifact, What};
-use crate::model::{ImageName, LocalImage, digits_of};
 use crate::process::Command;
-use crate::record::Recorder;
-use crate::source::{Place, Placed};
-use skopeo::Origin;
-use store::Store;
 
 /// How long a registry may take to say whether a tag in the cache has moved.
 const RECHECK: Duration = Duration::from_secs(5);
@@ -59,7 +59,7 @@ impl Images {
     pub fn new(recorder: &Recorder) -> Self {
         let mirror = std::env::var(skopeo::MIRROR).ok();
         let mirror = mirror.filter(|mirror| !mirror.is_empty());
-        Self::at(crate::paths::cache(), mirror, recorder)
+        Self::at(quorate_model::paths::cache(), mirror, recorder)
     }
 
     /// The same with another cache and another mirror.
@@ -130,18 +130,14 @@ impl Images {
     }
 
     /// The digest of an image that a machine asks for. Downloads the image if necessary.
-    pub(crate) async fn pull(
-        &self,
-        name: &ImageName,
-        cancel: &CancellationToken,
-    ) -> Result<String> {
+    pub async fn pull(&self, name: &ImageName, cancel: &CancellationToken) -> Result<String> {
         let context = self.context(cancel)?;
         self.resolve(name, &context, |message| self.recorder.notice(message))
             .await
     }
 
     /// The digest in a name, if it is that of an image in use or of a part of one.
-    pub(crate) fn part(&self, name: &ImageName) -> Option<String> {
+    pub fn part(&self, name: &ImageName) -> Option<String> {
         let file = self.file(&name.reference)?;
         let is_beside =
             |digest: &str| digits_of(digest).is_some_and(|it| file.with_file_name(it).exists());
@@ -150,7 +146,7 @@ impl Images {
     }
 
     /// The file of a manifest or a layer, if the cache has it.
-    pub(crate) fn file(&self, digest: &str) -> Option<PathBuf> {
+    pub fn file(&self, digest: &str) -> Option<PathBuf> {
         Store::new(&Cache::in_folder(&self.cache).ok()?).file(digest)
     }
 

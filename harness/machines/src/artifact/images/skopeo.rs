@@ -5,6 +5,8 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_model::problem::Problem;
+use quorate_model::{ImageName, digits_of};
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
@@ -12,8 +14,6 @@ use super::archive::Position;
 use super::store::Entry;
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::tools;
-use crate::model::{ImageName, digits_of};
-use crate::problem::Problem;
 use crate::process::{Command, ProcessError};
 
 /// The variable with the address of a registry that takes the place of all others.

@@ -7,12 +7,13 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use quorate_model::digits_of;
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use crate::artifact::cache::{self, Cache, IMAGES};
+use crate::artifact::cache;
+use crate::artifact::cache::{Cache, IMAGES};
 use crate::artifact::error::{ArtifactError, Result};
-use crate::model::digits_of;
 
 /// All images in the cache.
 #[derive(Debug, Clone)]

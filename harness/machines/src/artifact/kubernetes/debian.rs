@@ -12,8 +12,8 @@ use crate::artifact::apt::Apt;
 use crate::artifact::cache::lock;
 use crate::artifact::context::Context;
 use crate::artifact::error::{ArtifactError, Result};
-use crate::artifact::script::{self, as_user};
-use crate::artifact::tools;
+use crate::artifact::script::as_user;
+use crate::artifact::{script, tools};
 use crate::process::Command;
 
 /// The script that builds the package.

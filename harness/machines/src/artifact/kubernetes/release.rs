@@ -4,16 +4,16 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_model::Release;
 use semver::Version;
 use tokio_util::sync::CancellationToken;
 
 use super::{PROGRAMS, Wanted, require_files};
 use crate::artifact::context::Context;
-use crate::artifact::download::{self, architecture};
+use crate::artifact::download::architecture;
 use crate::artifact::error::{ArtifactError, Result};
-use crate::artifact::parse_version;
 use crate::artifact::release::Remote;
-use crate::model::Release;
+use crate::artifact::{download, parse_version};
 
 /// The space that a release needs, rounded up.
 const SPACE: u64 = 1 << 30;

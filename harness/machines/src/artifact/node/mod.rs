@@ -13,12 +13,12 @@ use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
-use super::apt::{self, Apt};
+use super::apt::Apt;
 use super::cache::{Cache, NODE, require_space};
 use super::context::Context;
 use super::error::ArtifactError;
-use super::script::{self, as_root};
-use super::{Software, tools};
+use super::script::as_root;
+use super::{Software, apt, script, tools};
 use crate::process::{Command, ProcessError};
 
 /// The space that the Debian tree and its packages need, rounded up.

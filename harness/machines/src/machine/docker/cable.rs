@@ -8,7 +8,8 @@ use ipnet::Ipv4Net;
 use serde::Deserialize;
 
 use super::docker;
-use crate::machine::{MachineError, power::Link};
+use crate::machine::MachineError;
+use crate::machine::power::Link;
 use crate::process::Command;
 
 // The states of a bridge's port, see bridge(8).

@@ -1,6 +1,7 @@
 //! Checks whether Docker can be used on a host (daemon, control groups, memory), and which faults
 //! containers do not support.
 
+use quorate_model::Topology;
 use semver::Version;
 
 use super::kernel;
@@ -9,7 +10,6 @@ use crate::machine::capability::Capability;
 use crate::machine::finding::{Finding, Status};
 use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
-use crate::model::Topology;
 use crate::process::ROOT_IMAGE;
 
 /// The first Docker with `--cgroupns`.

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use quorate_model::problem::Problem;
+
 use crate::machine::capability::Capability;
 use crate::machine::host::Host;
-use crate::problem::Problem;
 use crate::process::Command;
 
 /// Exists once br_netfilter is loaded.

@@ -8,13 +8,13 @@ use std::fs::File;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use quorate_model::paths;
+use quorate_model::problem::Error;
 use tokio_util::sync::CancellationToken;
 
 use super::objects;
 use crate::artifact::{ArtifactError, cache};
 use crate::machine::{MachineError, site};
-use crate::paths;
-use crate::problem::Error;
 use crate::process::Command;
 
 /// The number of inotify instances that a user can have. All machines share this limit. Each needs

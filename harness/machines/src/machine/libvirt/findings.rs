@@ -1,12 +1,13 @@
 //! Whether libvirt can be used on a host: its tool and daemon, the storage pool, Vagrant's plugin,
 //! KVM and memory.
 
+use quorate_model::Topology;
+
 use super::URI;
 use crate::artifact::tools::LIBVIRT;
 use crate::machine::finding::{Finding, Status};
 use crate::machine::host::Host;
 use crate::machine::{memory, tools};
-use crate::model::Topology;
 
 const PLUGIN: &str = crate::artifact::tools::PLUGIN.name;
 const INSTALL: &str = "install it with `quorate setup --provider libvirt`";

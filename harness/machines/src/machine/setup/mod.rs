@@ -14,14 +14,15 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
+use quorate_model::problem::Problem;
+
 pub use self::group::{User, enter_new_groups};
 use super::docker::findings::Daemon;
 use super::host::Host;
 use super::libvirt::findings::has_plugin;
 use super::tools::VAGRANT_SITE;
-use crate::artifact::tools::{self, Tool};
-use crate::artifact::vagrant;
-use crate::problem::Problem;
+use crate::artifact::tools::Tool;
+use crate::artifact::{tools, vagrant};
 
 /// Exists as long as a Docker daemon runs that `quorate setup` has started.
 const STARTED_DOCKER: &str = "/run/quorate-docker";

@@ -1,13 +1,13 @@
 //! Whether VirtualBox can be used on a host: versions, kernel modules, processor, host-only network
 //! and memory.
 
+use quorate_model::Topology;
 use semver::Version;
 
 use super::networks;
 use crate::machine::finding::{Finding, Status};
 use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
-use crate::model::Topology;
 
 /// The oldest and newest versions of VirtualBox that Quorate knows.
 const KNOWN: (Version, Version) = (Version::new(6, 1, 0), Version::new(7, 2, u64::MAX));

@@ -1,7 +1,8 @@
 //! Comparisons raise few false alarms, detect real changes, and decide nothing from too few runs.
 
+use quorate_model::comparison::Unit;
+
 use super::*;
-use crate::compare::Unit;
 use crate::compare::testing::{Noise, baseline, of_rows};
 
 const IDS: [&str; 10] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];

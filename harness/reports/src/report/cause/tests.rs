@@ -1,8 +1,8 @@
 //! Timelines of runs that fail after 100 s, and the cause that the report names.
 
-use crate::event::{Crash, Phase, Verdict, What};
-use crate::fault::Verb;
-use crate::model::{Service, State};
+use quorate_model::event::{Crash, Phase, Verdict, What};
+use quorate_model::{Service, State, Verb};
+
 use crate::report::Summary;
 use crate::report::summary::Failure;
 use crate::report::testing::{LogBuilder, Work, wall, work};

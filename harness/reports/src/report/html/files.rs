@@ -1,8 +1,8 @@
 //! The files that a run left next to its report.
 
+use quorate_model::event::{Event, FileRole, What};
 use serde::Serialize;
 
-use crate::event::{Event, FileRole, What};
 use crate::report::summary::Failure;
 
 /// A log or a configuration.

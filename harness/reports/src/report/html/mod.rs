@@ -15,6 +15,10 @@ use jiff::Timestamp;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, UndefinedBehavior, Value, context};
+use quorate_model::Adaptation;
+use quorate_model::event::What;
+use quorate_model::history::{History, Log};
+use quorate_model::text::time;
 use serde::Serialize;
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -24,11 +28,11 @@ use super::failure::{explanation, next_steps};
 use super::regression;
 use super::rows::{about, numbers, restarts};
 use super::table::aligned;
-use super::words::{moment, time, wall};
-use crate::event::What;
-use crate::history::{History, Log};
-use crate::model::Adaptation;
+use super::words::{moment, wall};
 use crate::report::Summary;
+
+/// The page, in the folder of a run or a series.
+pub const PAGE: &str = "report.html";
 
 /// Longer lists of events omit changes that Quorate only observed.
 const MAX_LINES: usize = 1500;

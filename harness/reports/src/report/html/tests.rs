@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use quorate_model::event::{Artifact, Event, FileRole, Phase, Provider, Verdict};
+use quorate_model::history::log;
+use quorate_model::{State, Verb};
+
 use super::*;
-use crate::event::{Artifact, Event, FileRole, Phase, Provider, Verdict};
-use crate::fault::Verb;
-use crate::history::log;
-use crate::model::State;
-use crate::report::testing::{self, LogBuilder};
+use crate::report::testing;
+use crate::report::testing::LogBuilder;
 
 fn page(events: Vec<Event>) -> String {
     html(&Log { events }).unwrap()

@@ -2,20 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_model::event::{Event, Pod, Ready, Silence, What};
+use quorate_model::history::History;
+use quorate_model::text::time;
+use quorate_model::{State, Verb};
+use quorate_steps::fault;
 use serde::Serialize;
 
-use crate::event::{Event, Pod, Ready, Silence, What};
-use crate::fault;
-use crate::fault::Verb;
-use crate::history::History;
-use crate::model::State;
 use crate::report::Summary;
 use crate::report::applications::Application;
 use crate::report::describe::shorten;
 use crate::report::requests::Requests;
 use crate::report::span::Span;
 use crate::report::summary::Violation;
-use crate::report::words::time;
 
 /// The CSS classes of the rows of a machine, in display order.
 const ORDER: [&str; 6] = ["machine", "node", "etcd", "api-server", "lease", "pod"];
@@ -499,9 +498,11 @@ fn stack(name: &str, class: &'static str, bars: impl IntoIterator<Item = Bar>) -
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::event::Phase;
+
     use super::*;
-    use crate::event::Phase;
-    use crate::report::testing::{self, LogBuilder};
+    use crate::report::testing;
+    use crate::report::testing::LogBuilder;
 
     /// The bars of all rows of a machine: row, start, end, label.
     fn bars(events: &[Event], machine: &str) -> Vec<(String, f64, f64, String)> {
@@ -563,7 +564,7 @@ mod tests {
                     },
                 );
             }
-            log.end(10.0, crate::event::Verdict::Passed, "");
+            log.end(10.0, quorate_model::event::Verdict::Passed, "");
             log
         };
         expect(
@@ -592,7 +593,7 @@ mod tests {
         log.fault(4.0, Verb::Restore, "m1");
         log.fault(5.0, Verb::Isolate, "m1");
         log.machine(6.0, "m1", State::Stopped);
-        log.end(9.0, crate::event::Verdict::Passed, "");
+        log.end(9.0, quorate_model::event::Verdict::Passed, "");
         let states = [
             (1.0, 2.0, "running"),
             (2.0, 4.0, "isolated"),
@@ -660,7 +661,7 @@ mod tests {
                 }),
             );
         }
-        log.end(9.0, crate::event::Verdict::Passed, "");
+        log.end(9.0, quorate_model::event::Verdict::Passed, "");
         expect(
             log,
             "m1",

@@ -4,11 +4,12 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use quorate_model::Verb;
+use quorate_model::event::Ready;
 
 use super::*;
-use crate::event::Ready;
-use crate::fault::Verb;
-use crate::report::testing::{self, LogBuilder};
+use crate::report::testing;
+use crate::report::testing::LogBuilder;
 
 const JOURNAL: &str = "\
 -- Journal begins at Mon 2026-11-23 06:01:30 UTC. --

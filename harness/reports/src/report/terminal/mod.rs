@@ -12,14 +12,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::Duration;
 
+use progress::Progress;
+use quorate_model::event::{Event, What};
+use quorate_model::output;
 use quorate_model::record::Recorder;
 use tokio::task::JoinHandle;
 
 use super::Summary;
 use super::text::verdict;
-use crate::event::{Event, What};
-use crate::output;
-use progress::Progress;
 
 /// How much to show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,11 +5,12 @@ use std::io::{Result, Write};
 use std::time::Duration;
 
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
+use quorate_model::event::{Event, Phase, SpanId, Verdict, What};
+use quorate_model::text::time;
 
-use crate::event::{Event, Phase, SpanId, Verdict, What};
 use crate::report::describe::Describer;
 use crate::report::paint::{bold, dim, mark};
-use crate::report::words::{first_line, label, phase, time};
+use crate::report::words::{first_line, label, phase};
 
 /// Without a terminal, work that takes longer than this is announced, and then again when its
 /// progress changes.

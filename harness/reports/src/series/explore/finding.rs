@@ -1,11 +1,11 @@
 //! What to do about a schedule that has failed: repeat it until its frequency is known, and shrink
 //! it until every fault is needed.
 
+use quorate_model::event::Verdict;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::schedule::Schedule;
-use crate::event::Verdict;
 use crate::report::Summary;
 
 /// A schedule that always fails is run this often. Any other is run twice as often.

@@ -6,18 +6,17 @@ mod schedule;
 #[cfg(test)]
 mod tests;
 
+pub use finding::Finding;
+pub(super) use finding::Tried;
+use finding::{Investigation, Outcome, Tally};
 use quorate_engine::scenario::{Scenario, Template};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
-pub use finding::Finding;
-pub(super) use finding::Tried;
-use finding::{Investigation, Outcome, Tally};
 pub use schedule::Schedule;
 use schedule::{Aim, Hit, Kind, LONG, SHORT, Shape};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 /// The seconds that faults can last in random schedules.
 const DURATIONS: [u32; 4] = [5, SHORT, LONG, 60];

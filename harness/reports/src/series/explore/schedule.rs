@@ -3,10 +3,9 @@
 use std::fmt;
 
 use quorate_engine::scenario::Scenario;
+use quorate_model::{Keeper, Role, Service};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-
-use crate::model::{Keeper, Role, Service};
 
 /// The seconds between a repair and the next fault. A balancer needs four to use a master again.
 const PAUSE: u32 = 5;

@@ -1,7 +1,9 @@
 use std::path::Path;
 
+use quorate_cluster::topology::LoadOptions;
 use quorate_engine::plan;
-use quorate_engine::scenario::{LoadOptions, Rendering, load_text};
+use quorate_engine::scenario::load_text;
+use quorate_syntax::Rendering;
 
 use super::*;
 

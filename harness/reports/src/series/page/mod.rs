@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Component, Path, PathBuf};
 
-use quorate_engine::run::store::PAGE;
+use quorate_model::comparison::Spread;
+use quorate_model::event::Verdict;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -17,10 +18,10 @@ use super::explore::Coverage;
 use super::picture::Picture;
 use super::plan::{Done, Goal, Plan, Task, by_variant, tried};
 use super::variants::Answer;
-use super::weakness::{self, Weakness};
-use crate::compare::Spread;
+use super::weakness;
+use super::weakness::Weakness;
 use crate::compare::baseline::Baseline;
-use crate::event::Verdict;
+use crate::report::html::PAGE;
 use crate::report::{Summary, regression};
 
 /// The version of the format. It changes if readers of the old version would misread the new one.
@@ -82,7 +83,7 @@ pub struct Row {
 
 impl Page {
     /// `base` is the folder that links start from.
-    pub(super) fn of(plan: &Plan, done: &[Done], base: &Path) -> Self {
+    pub fn of(plan: &Plan, done: &[Done], base: &Path) -> Self {
         let plan = &quorate_model::secret::masked(plan);
         let mut rows: Vec<Row> = done.iter().map(|it| Row::of(plan, it, base)).collect();
         rows.sort_by_key(|row| {
@@ -142,7 +143,7 @@ impl Page {
     }
 
     /// Deletes the scenarios that an earlier page of the same series had. They may have shrunk.
-    pub(super) fn forget_findings(folder: &Path) -> std::io::Result<()> {
+    pub fn forget_findings(folder: &Path) -> std::io::Result<()> {
         match std::fs::remove_dir_all(folder.join(FOUND)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),

@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use console::truncate_str;
+use quorate_model::event::Verdict;
+use quorate_model::text::time;
 
 use super::{Page, Row, file_of};
-use crate::event::Verdict;
 use crate::report::paint;
 use crate::report::table::{aligned, block};
-use crate::report::text::{time, wrapped};
+use crate::report::text::wrapped;
 use crate::series::explore::Finding;
 use crate::series::picture::{Lane, Picture};
 use crate::series::variants::{Answer, Sample};

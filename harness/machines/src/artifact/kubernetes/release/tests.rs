@@ -1,5 +1,6 @@
 use std::net::TcpListener;
 
+use quorate_model::KubernetesVersion;
 use sha2::{Digest, Sha256};
 
 use super::*;
@@ -8,7 +9,6 @@ use crate::artifact::download::testing::Site;
 use crate::artifact::kubernetes::tests::{fake_program, wanted};
 use crate::artifact::source::tests::context;
 use crate::artifact::source::{Component, SoftwareSource};
-use crate::model::KubernetesVersion;
 
 fn with_release(version: &str) -> Site {
     let mut site = Site::default();

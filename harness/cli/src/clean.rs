@@ -1,0 +1,140 @@
+//! `quorate clean`: removes what runs left behind, and old files.
+
+use std::io::Write;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use quorate_model::output;
+use quorate_model::problem::Problem;
+use quorate_runner::run::retention;
+use quorate_runner::run::retention::Retention;
+use quorate_runner::run::store::{Folder, Owner, StoreError};
+use tokio_util::sync::CancellationToken;
+
+use crate::{Exit, fail};
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Revert faults and remove machines that runs left behind, and delete old files
+///
+/// Without options, this only cleans up after runs that were killed. Reports and logs stay.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Remove the machines of these runs, even if they were kept
+    #[arg(value_name = "RUN")]
+    runs: Vec<String>,
+    /// Remove the machines of all runs, including those of --keep and --reuse
+    #[arg(long, conflicts_with = "runs")]
+    kept: bool,
+    /// Delete the reports and logs of runs older than this, such as 30d
+    #[arg(long, value_name = "AGE", value_parser = retention::age)]
+    older_than: Option<Duration>,
+    /// Delete the oldest reports and logs until the rest fit into this size, such as 2GiB
+    #[arg(long, value_name = "SIZE", value_parser = retention::size)]
+    keep_size: Option<u64>,
+    /// Remove cached files and images not used for this long, such as 30d
+    #[arg(long, value_name = "AGE", value_parser = unused_for)]
+    unused_for: Option<Duration>,
+}
+
+/// Continues after errors of single runs and files, and reports them in the exit code.
+pub(crate) async fn run(args: Args) -> Exit {
+    let folders = Folder::all()?;
+    if let Some(unknown) = args
+        .runs
+        .iter()
+        .find(|run| !folders.iter().any(|folder| folder.run() == *run))
+    {
+        let fix = "`quorate ls` lists the runs that left something behind";
+        return Err(Problem::new(format!("no run `{unknown}`"), fix).into());
+    }
+    let mut out = output::stdout();
+    let mut code = ExitCode::SUCCESS;
+    let mut is_clean = true;
+    for folder in &folders {
+        match remove_machines(&args, folder, &mut out).await {
+            Ok(removed) => is_clean &= !removed,
+            Err(error) => (is_clean, code) = (false, fail(error)),
+        }
+    }
+    if is_clean {
+        let _ = writeln!(out, "no machines to remove");
+    }
+    if args.older_than.is_some() || args.keep_size.is_some() {
+        let retention = Retention {
+            age: args.older_than.unwrap_or(Duration::MAX),
+            size: args.keep_size.unwrap_or(u64::MAX),
+        };
+        for deleted in retention.apply(&[])? {
+            let _ = writeln!(out, "{deleted}");
+        }
+        quorate_runner::series::tidy()?;
+    }
+    if let Some(idle) = args.unused_for {
+        for removal in
+            quorate_machines::unused::remove_unused(idle, &CancellationToken::new()).await?
+        {
+            match removal {
+                Ok(removed) => drop(writeln!(out, "{removed}")),
+                Err(error) => code = fail(error),
+            }
+        }
+    }
+    Ok(code)
+}
+
+/// Removes the machines of a run if it has any and the arguments select it. Returns whether it did.
+async fn remove_machines(
+    args: &Args,
+    folder: &Folder,
+    out: &mut impl Write,
+) -> Result<bool, StoreError> {
+    let named = args.runs.iter().any(|run| run == folder.run());
+    if !named && !args.runs.is_empty() {
+        return Ok(false);
+    }
+    let remove = match folder.owner()? {
+        Owner::Nothing => false,
+        Owner::Orphaned => true,
+        Owner::Kept | Owner::Left => named || args.kept,
+        // The removal below fails, and its error says why.
+        Owner::Alive | Owner::Elsewhere if named => true,
+        Owner::Alive => false,
+        Owner::Elsewhere => {
+            let _ = writeln!(
+                out,
+                "skipping run {}: {}",
+                folder.run(),
+                folder.remains().await?.join(", ")
+            );
+            false
+        }
+    };
+    if remove {
+        let _ = writeln!(out, "cleaning up after run {}", folder.run());
+        for note in folder.remove_orphan().await? {
+            let _ = writeln!(out, "  {note}");
+        }
+    }
+    Ok(remove)
+}
+
+fn unused_for(text: &str) -> Result<Duration, &'static str> {
+    let age = retention::age(text)?;
+    if age < DAY {
+        Err("write `1d` or more: a run may still need recently used files")
+    } else {
+        Ok(age)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_used_within_a_day_are_never_unused() {
+        assert_eq!(unused_for("1d"), Ok(DAY));
+        assert!(unused_for("23h").unwrap_err().contains("`1d` or more"));
+    }
+}

@@ -1,0 +1,68 @@
+//! `quorate compare`: compares runs with a baseline or with other runs.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use quorate_reports::compare::baseline::Baseline;
+use quorate_reports::compare::judge;
+use quorate_reports::report::regression;
+use quorate_reports::series::REGRESSED;
+
+use crate::{Exit, which};
+
+/// Compare runs with a baseline or with other runs
+///
+/// Only runs that passed are compared.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Exit codes:
+  0  no regression, or too few runs to tell
+  2  the runs cannot be compared
+  3  regression")]
+pub(crate) struct Args {
+    /// Baseline file (.yaml), or earlier runs separated by commas
+    #[arg(value_name = "BASELINE")]
+    before: String,
+    /// New runs, separated by commas: ids or their beginnings, `last`, or folders
+    #[arg(value_name = "RUN", required = true, value_delimiter = ',')]
+    after: Vec<String>,
+    /// Print the result in this format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+enum Format {
+    /// For terminals
+    #[default]
+    Text,
+    /// For the summary page of a CI job
+    Markdown,
+    /// For programs
+    Json,
+}
+
+pub(crate) fn run(args: &Args) -> Exit {
+    let path = Path::new(&args.before);
+    let is_file = path.is_file() && which::find(&args.before).is_err()
+        || path
+            .extension()
+            .is_some_and(|end| end == "yaml" || end == "yml");
+    let (before, file) = if is_file {
+        (Baseline::read(path)?, Some(args.before.clone()))
+    } else {
+        (which::baseline(args.before.split(','))?, None)
+    };
+    let after = which::baseline(args.after.iter().map(String::as_str))?;
+    let comparison = judge::compare(&before, file, &after)?;
+    let printed = crate::print_text(&match args.format {
+        Format::Text => regression::lines(&comparison).join("\n") + "\n",
+        Format::Markdown => regression::markdown(&comparison),
+        Format::Json => serde_json::to_string_pretty(&comparison)? + "\n",
+    })?;
+    Ok(if comparison.regressed() {
+        ExitCode::from(REGRESSED)
+    } else {
+        printed
+    })
+}

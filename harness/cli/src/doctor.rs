@@ -1,0 +1,85 @@
+//! `quorate doctor`: checks whether this host can run scenarios.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use ipnet::Ipv4Net;
+use quorate_engine::scenario;
+use quorate_machines::artifact::SoftwareRequest;
+use quorate_machines::machine::doctor;
+use quorate_machines::machine::finding::Finding;
+use quorate_machines::machine::host::Host;
+use quorate_runner::run::store::{Folder, Owner};
+use tokio_util::sync::CancellationToken;
+
+use crate::Exit;
+use crate::software::SoftwareArgs;
+
+/// Check whether this host can run scenarios
+///
+/// Shows what is missing for each provider, and how to fix it. Changes nothing.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Exit codes:
+  0  a run can start
+  1  no provider works, or the one that you chose does not
+  2  the input is invalid")]
+pub(crate) struct Args {
+    /// Check the host for this scenario or topology: a name from `quorate scenarios`, or a file
+    /// [default: three masters and a balancer]
+    #[arg(value_name = "SCENARIO")]
+    file: Option<PathBuf>,
+    /// Check only this provider: docker, libvirt or virtualbox
+    #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", value_parser = crate::provider)]
+    provider: Option<String>,
+    /// Check whether the machines can use this network, such as 172.27.12.0/24
+    #[arg(long, env = "QUORATE_NETWORK", value_name = "CIDR", value_parser = crate::network)]
+    network: Option<Ipv4Net>,
+    /// Print JSON, which `quorate schema doctor` describes
+    #[arg(long)]
+    json: bool,
+    #[command(flatten, next_help_heading = "Software")]
+    software: SoftwareArgs,
+}
+
+pub(crate) async fn run(args: Args) -> Exit {
+    let topology = scenario::load_topology(
+        args.file.as_deref(),
+        &args.software.load_options(args.network),
+    )?;
+    let mut examination =
+        doctor::examine(&Host::here(), args.provider.as_deref(), &topology).await?;
+    examination.host.extend(killed_runs());
+    let kubernetes = topology.recipe().map(|recipe| recipe.kubernetes.clone());
+    let request = SoftwareRequest {
+        version: kubernetes
+            .as_ref()
+            .and_then(|kubernetes| kubernetes.first_choice(false)),
+        calico: kubernetes.and_then(|kubernetes| kubernetes.network_plugin.into_calico()),
+        sources: args.software.sources(),
+        ..SoftwareRequest::default()
+    };
+    match request.default_kubernetes(&CancellationToken::new()).await {
+        Ok(kubernetes) => examination.kubernetes = kubernetes,
+        Err(error) => {
+            examination.host.push(Finding::downloads(&error));
+            examination.takes = None;
+        }
+    }
+    let printed = crate::print(&examination, args.json);
+    if examination.takes.is_none() {
+        Ok(ExitCode::from(1))
+    } else {
+        printed
+    }
+}
+
+/// Machines of killed runs still use memory and networks.
+fn killed_runs() -> Option<Finding> {
+    let folders = Folder::all().ok()?;
+    let killed = folders
+        .iter()
+        .filter(|folder| matches!(folder.owner(), Ok(Owner::Orphaned) | Err(_)));
+    let killed: Vec<&str> = killed.map(Folder::run).collect();
+    (!killed.is_empty()).then(|| Finding::earlier_runs(&killed))
+}

@@ -1,0 +1,80 @@
+//! `quorate generate`: makes shell completions and manual pages from the command line's definition.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{CommandFactory, Subcommand};
+use clap_complete::Shell;
+
+use crate::{Cli, Exit};
+
+/// Generate shell completions or manual pages
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    what: What,
+}
+
+#[derive(Debug, Subcommand)]
+enum What {
+    /// Print the completions for a shell
+    Completions {
+        /// Your shell
+        shell: Shell,
+    },
+    /// Write a manual page for each command
+    Manual {
+        /// The folder for the pages, such as ~/.local/share/man/man1
+        folder: PathBuf,
+    },
+}
+
+pub(crate) fn run(args: &Args) -> Exit {
+    match &args.what {
+        What::Completions { shell } => print_completions(*shell),
+        What::Manual { folder } => write_manual(folder),
+    }
+}
+
+fn print_completions(shell: Shell) -> Exit {
+    // clap_complete panics if it cannot write, for example to a closed pipe.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "quorate", &mut script);
+    crate::print_text(&String::from_utf8(script)?)
+}
+
+fn write_manual(folder: &Path) -> Exit {
+    // clap_mangen would leave out the description of every option that `-h` hides.
+    let cli = Cli::command()
+        .mut_subcommands(|command| command.mut_args(|arg| arg.hide_short_help(false)));
+    std::fs::create_dir_all(folder)
+        .and_then(|()| clap_mangen::generate_to(cli, folder))
+        .map_err(|error| format!("cannot write to {}: {error}", folder.display()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_describes_every_command_and_its_rare_options() {
+        let folder = tempfile::tempdir().unwrap();
+        let pages = folder.path().join("man1");
+        write_manual(&pages).unwrap();
+        let overview = std::fs::read_to_string(pages.join("quorate.1")).unwrap();
+        assert!(overview.contains("survives failures"), "{overview}");
+        for command in Cli::command().get_subcommands() {
+            let page = format!("quorate-{}.1", command.get_name());
+            assert!(pages.join(&page).exists(), "{page} is missing");
+        }
+        let run = std::fs::read_to_string(pages.join("quorate-run.1")).unwrap();
+        assert!(run.contains("delete runs older than this"), "{run}");
+    }
+
+    #[test]
+    fn a_folder_that_cannot_be_created_is_named() {
+        let error = write_manual(Path::new("/dev/null/man1")).unwrap_err();
+        assert!(error.to_string().contains("/dev/null/man1"), "{error}");
+    }
+}

@@ -1,0 +1,76 @@
+//! `quorate logs`: shows the logs of a machine around a step.
+
+use std::io::Write;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use quorate_model::history::log;
+use quorate_model::output;
+use quorate_model::problem::Problem;
+use quorate_model::record::EVENTS;
+use quorate_reports::report::Summary;
+use quorate_reports::report::logs::{Around, read, window};
+use quorate_syntax::duration::parse_duration;
+
+use crate::{Exit, which};
+
+/// Show the logs of a machine around a step
+///
+/// Merges the journal of the machine, the logs of its pods, and the events of the run by time.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Machine, such as master2
+    machine: String,
+    /// Run: its id or the beginning of it, `last`, the name of its scenario, its folder, or its
+    /// events.jsonl
+    #[arg(long, value_name = "RUN", default_value = "last")]
+    run: String,
+    /// Moment to show: a step number from `quorate report`, or a time since the start of the run,
+    /// such as 81.2s [default: where the failure probably began]
+    #[arg(long, value_name = "STEP")]
+    around: Option<Around>,
+    /// Show this much time before and after it
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_duration)]
+    margin: Duration,
+}
+
+pub(crate) fn run(args: &Args) -> Exit {
+    let folder = which::find(&args.run)?;
+    let log = log::read(&folder.join(EVENTS))?;
+    let failure = || {
+        Summary::of(&log.events)
+            .failure
+            .map(|failure| Around::At(failure.logs_from))
+    };
+    let around = args.around.or_else(failure).ok_or_else(|| {
+        Problem::new(
+            "the run did not fail, so which moment?",
+            "name a step, for example with `--around 4`",
+        )
+    })?;
+    let window = window(&log, around, args.margin.as_secs_f64())?;
+    let lines = read(&log, &folder, &args.machine, &window)?;
+    let mut out = output::stdout();
+    if lines.is_empty() {
+        writeln!(
+            out,
+            "no logs from {:.1} s to {:.1} s",
+            window.start(),
+            window.end()
+        )?;
+    }
+    let width = lines
+        .iter()
+        .map(|line| line.source.len())
+        .max()
+        .unwrap_or(0)
+        .min(36);
+    for line in &lines {
+        writeln!(
+            out,
+            "{:>9.3} s  {:<width$}  {}",
+            line.at, line.source, line.text
+        )?;
+    }
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,60 @@
+//! `quorate ls`: lists the machines that runs use or left behind.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use jiff::Timestamp;
+use quorate_machines::machine::providers;
+use quorate_model::{output, text};
+use quorate_runner::run::store::{Folder, Owner};
+
+use crate::Exit;
+
+/// List machines and active faults, including those that runs left behind
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {}
+
+/// Lists all runs with machines. Errors of one run do not hide the others.
+pub(crate) async fn run(_args: Args) -> Exit {
+    let mut out = output::stdout();
+    let mut empty = true;
+    let mut code = ExitCode::SUCCESS;
+    for folder in Folder::all()? {
+        let owner = folder.owner();
+        if matches!(owner, Ok(Owner::Nothing)) {
+            continue;
+        }
+        empty = false;
+        let state = owner
+            .as_ref()
+            .map_or_else(|_| "unknown".to_owned(), Owner::to_string);
+        let age = Timestamp::now().duration_since(folder.started().unwrap_or_else(Timestamp::now));
+        let scenario = folder.scenario().unwrap_or("unknown scenario".to_owned());
+        let age = text::time(age.as_secs_f64());
+        let _ = writeln!(
+            out,
+            "{}  {state:<9} {scenario}, started {age} ago",
+            folder.run()
+        );
+        let remains = match owner {
+            Ok(_) => folder.remains().await,
+            Err(error) => Err(error),
+        };
+        match remains {
+            Ok(remains) => remains
+                .iter()
+                .for_each(|item| drop(writeln!(out, "    {item}"))),
+            Err(error) => code = crate::fail(error),
+        }
+    }
+    for provider in providers::all() {
+        if let Some(unrestored) = provider.unrestored().await {
+            empty = false;
+            let _ = writeln!(out, "{unrestored}");
+        }
+    }
+    if empty {
+        let _ = writeln!(out, "nothing: no run has machines on this host");
+    }
+    Ok(code)
+}

@@ -1,0 +1,406 @@
+//! `quorate run`: runs scenarios, or one scenario on several variants of a cluster.
+
+use std::error::Error;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use quorate_cluster::topology::{LoadOptions, Override};
+use quorate_engine::plan;
+use quorate_engine::scenario::{Scenario, Shipped};
+use quorate_model::event::Verdict;
+use quorate_model::problem::Problem;
+use quorate_model::{KubernetesVersion, output};
+use quorate_reports::series::{Goal, Plan, Task, Variants};
+use quorate_runner::run::{Ending, Options, can_share_cluster};
+use quorate_runner::series::Reference;
+use quorate_runner::support::unsupported;
+use quorate_syntax::Problems;
+use tokio_util::sync::CancellationToken;
+
+use crate::driver::{CLUSTER, SERIES};
+use crate::{Exit, driver, print_problems};
+
+/// How long variants are compared if the user does not say.
+const COMPARISON: Duration = Duration::from_secs(2 * 60 * 60);
+
+/// Run scenarios on a real cluster
+///
+/// Quorate builds a cluster, runs the steps of the scenario, and removes the cluster again. With
+/// `--cluster`, it uses your own cluster instead, and never removes its machines. Several scenarios
+/// share a cluster if they need the same one. Several runs end with one page for all of them.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Examples:
+  quorate run kill-master2                                     # cut the power to a master
+  quorate run --keep kill-master2                              # keep the machines, to look around
+  quorate run -n 10 kill-master2                               # how often does it fail?
+  quorate run --suite --topology cluster.yaml                  # what should I fix first?
+  quorate run stop-etcd --vary load-balancer.check=tcp,readyz  # which is better?
+
+Exit codes:
+  0    all runs passed
+  1    a run failed: the cluster misbehaved
+  2    a run was broken: Quorate or the host could not do its job, or the input is invalid
+  3    all runs passed, but they are worse than the baseline allows
+  130  interrupted")]
+pub(crate) struct Args {
+    /// Names from `quorate scenarios`, or files
+    #[arg(value_name = "SCENARIO", conflicts_with = "suite")]
+    scenarios: Vec<PathBuf>,
+    /// Run the suite: one scenario for each common failure, in about half an hour
+    #[arg(long)]
+    suite: bool,
+    /// Repeat the random choices of an earlier run: its report shows the seed
+    #[arg(long, value_name = "NUMBER")]
+    seed: Option<u64>,
+
+    /// Run each scenario or variant N times
+    ///
+    /// Default: once. With --baseline, as often as it takes to detect a regression. With variants,
+    /// until the answer is clear.
+    #[arg(short = 'n', long, value_name = "N", alias = "repeat", value_parser = count, help_heading = SERIES)]
+    count: Option<usize>,
+    /// Compare the runs with this baseline, which `quorate baseline` creates
+    #[arg(long, value_name = "FILE", conflicts_with = "partition", help_heading = SERIES)]
+    baseline: Option<PathBuf>,
+    /// Compare variants that differ in one value of the topology, such as load-balancer.fall=3,1
+    #[arg(long, value_name = "KEY=A,B", conflicts_with = "cluster", help_heading = SERIES)]
+    vary: Option<Override>,
+    /// Stop comparing variants after this time. Default: 2h
+    #[arg(long = "for", value_name = "TIME", value_parser = crate::time, help_heading = SERIES)]
+    limit: Option<Duration>,
+
+    /// Use this topology instead of the scenario's: a name or a file
+    ///
+    /// Give it several times to compare topologies as variants.
+    #[arg(long, value_name = "TOPOLOGY", help_heading = CLUSTER)]
+    topology: Vec<PathBuf>,
+    /// Change a value of the topology, such as load-balancer.check=readyz
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "cluster", help_heading = CLUSTER)]
+    set: Vec<Override>,
+    /// Keep the machines after the run, until `quorate clean RUN` removes them
+    #[arg(long, conflicts_with_all = ["count", "fresh", "cluster"], help_heading = CLUSTER)]
+    keep: bool,
+    /// Use the cluster that the last run with --reuse left running, and leave it running again
+    ///
+    /// Quorate builds a new cluster if there is none, or if it is unhealthy or differs from what
+    /// the scenario needs. `quorate clean RUN` removes it.
+    #[arg(long, conflicts_with_all = ["keep", "fresh", "cluster"], help_heading = CLUSTER)]
+    reuse: bool,
+    /// Build a new cluster for every run (the default when there is only one scenario)
+    #[arg(long, conflicts_with = "cluster", help_heading = CLUSTER)]
+    fresh: bool,
+
+    /// Start an upgrade from this Kubernetes version, instead of the minor release before --to
+    #[arg(
+        long,
+        value_name = "VERSION",
+        conflicts_with = "cluster",
+        help_heading = "Software"
+    )]
+    from: Option<KubernetesVersion>,
+    /// Upgrade to this Kubernetes version (the same as --kubernetes-version)
+    #[arg(
+        long,
+        value_name = "VERSION",
+        conflicts_with = "cluster",
+        help_heading = "Software"
+    )]
+    to: Option<KubernetesVersion>,
+
+    #[command(flatten)]
+    common: driver::Args,
+}
+
+/// A cluster that scenarios run on.
+struct Variant {
+    name: String,
+    load: LoadOptions,
+}
+
+impl Args {
+    /// The clusters that the command line names. Usually there is one.
+    fn variants(&self) -> Result<Vec<Variant>, Problem> {
+        let load = |topology: Option<&PathBuf>| LoadOptions {
+            upgraded_from: self.from.clone(),
+            overrides: self.set.clone(),
+            ..self.common.load_options(topology.map(PathBuf::as_path))
+        };
+        let mut variants = Vec::new();
+        match (&self.vary, &self.topology[..]) {
+            (None, []) => variants.push((String::new(), load(None))),
+            (None, topologies) => {
+                let each = topologies.iter();
+                variants.extend(each.map(|it| (it.display().to_string(), load(Some(it)))));
+            }
+            (Some(Override { key, value }), [] | [_]) if value.contains(',') => {
+                for value in value.split(',') {
+                    let mut load = load(self.topology.first());
+                    load.overrides.push(Override {
+                        key: key.clone(),
+                        value: value.to_owned(),
+                    });
+                    let last = key.rsplit('.').next().unwrap_or(key);
+                    variants.push((format!("{last}={value}"), load));
+                }
+            }
+            (Some(_), _) => {
+                return Err(Problem::new(
+                    "`--vary` needs two or more values, and at most one topology",
+                    "write it as `--vary load-balancer.check=tcp,readyz`",
+                ));
+            }
+        }
+        let mut named: Vec<Variant> = Vec::new();
+        for (mut name, load) in variants {
+            check_overrides(&load)?;
+            if named.iter().any(|it| it.name == name) {
+                name = format!("{name} ({})", named.len() + 1);
+            }
+            named.push(Variant { name, load });
+        }
+        Ok(named)
+    }
+
+    fn options(&self, load: &LoadOptions, ending: Ending) -> Options {
+        Options {
+            reuse: self.reuse,
+            seed: self.seed,
+            ..self.common.options(load, ending)
+        }
+    }
+}
+
+/// Fails if an option would override a value that the command line sets, so that it has no effect.
+fn check_overrides(load: &LoadOptions) -> Result<(), Problem> {
+    let options = [
+        (
+            "kubernetes.version",
+            load.kubernetes_version.is_some(),
+            "--kubernetes-version",
+        ),
+        (
+            "kubernetes.network-plugin",
+            load.network_plugin.is_some(),
+            "--network-plugin",
+        ),
+    ];
+    for (key, is_given, option) in options {
+        if is_given && load.overrides.iter().any(|it| it.key == key) {
+            let variable = format!("QUORATE{}", option[1..].replace('-', "_").to_uppercase());
+            return Err(Problem::new(
+                format!("{option} overrides `{key}`"),
+                format!("leave out that option, and unset {variable}"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn count(text: &str) -> Result<usize, &'static str> {
+    text.parse()
+        .ok()
+        .filter(|count| (1..=10_000).contains(count))
+        .ok_or("write a whole number, at least 1")
+}
+
+pub(crate) async fn run(mut args: Args) -> Exit {
+    if args.suite {
+        args.scenarios = Shipped::all()
+            .filter(|scenario| scenario.in_suite)
+            .map(Shipped::path)
+            .collect();
+    }
+    if args.scenarios.is_empty() {
+        let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
+        return Err(Problem::new("which scenario?", fix).into());
+    }
+    let version = &mut args.common.software.kubernetes_version;
+    *version = args.to.take().or(version.take());
+    let variants = args.variants()?;
+    args.common.clean_up().await?;
+    match &variants[..] {
+        [only] => run_list(&args, &only.load).await,
+        variants => run_variants(&args, variants).await,
+    }
+}
+
+/// Runs the scenarios in order, and passes the cluster on to the next run where possible.
+async fn run_list(args: &Args, options: &LoadOptions) -> Exit {
+    if args.limit.is_some() {
+        let fix = "leave it out, or name variants with `--vary`";
+        return Err(Problem::new("`--for` only limits a comparison of variants", fix).into());
+    }
+    let (files, skipped) = fitting(args, options).await?;
+    let Some(scenarios) = load_all(files.iter().map(|file| (file, options))) else {
+        return Ok(ExitCode::from(Verdict::Broken.exit_code()));
+    };
+    scenarios[0].may_break_cluster()?;
+    if scenarios.len() > 1 && (args.keep || args.baseline.is_some()) {
+        return Err(Problem::new(
+            "`--keep` and `--baseline` work with one scenario only",
+            "name one scenario",
+        )
+        .into());
+    }
+    let reference = Reference::read(&scenarios[0], args.baseline.as_deref())?;
+    let count = match args.count {
+        Some(count) => count,
+        None if args.keep => 1,
+        None => reference.default_count()?,
+    };
+    let partition = args.common.partition.unwrap_or_default();
+    let scenarios = group_by_cluster(scenarios);
+    let all = scenarios.iter().flat_map(|it| vec![it; count]).enumerate();
+    let own = all.filter(|(index, _)| partition.includes(*index));
+    let runs: Vec<&Scenario> = own.map(|(_, scenario)| scenario).collect();
+    if runs.is_empty() {
+        let problem = format!("part {partition} has no runs");
+        return Err(Problem::new(problem, "use fewer parts than runs").into());
+    }
+    let plan = Plan {
+        goal: Goal::List(runs.iter().map(|it| it.name.clone()).collect()),
+        partition,
+        options: args.common.written(options),
+        fingerprint: Plan::fingerprint(&scenarios),
+        skipped,
+    };
+    let mut series = args.common.open(plan, None)?;
+    series.reference = reference;
+    let share = args.reuse || scenarios.len() > 1 && !args.fresh;
+    let prepare = |task: &Task| {
+        let &Task::Listed(index) = task else {
+            return Err("bug: the task is not in the list".into());
+        };
+        let next = runs.get(index + 1);
+        let ending = if args.keep {
+            Ending::Keep
+        } else if share && next.map_or(args.reuse, |next| can_share_cluster(runs[index], next)) {
+            Ending::Leave
+        } else {
+            Ending::Remove
+        };
+        Ok((runs[index].clone(), args.options(options, ending)))
+    };
+    args.common.drive(series, prepare).await
+}
+
+/// Runs one scenario on each variant in turn, every time on a new cluster.
+async fn run_variants(args: &Args, variants: &[Variant]) -> Exit {
+    let is_plain = !args.keep && !args.reuse && args.baseline.is_none();
+    let ([file], true) = (&args.scenarios[..], is_plain) else {
+        return Err(Problem::new(
+            "variants are compared with one scenario, on new clusters",
+            "name one scenario, and leave out `--keep`, `--reuse` and `--baseline`",
+        )
+        .into());
+    };
+    let Some(scenarios) = load_all(variants.iter().map(|it| (file, &it.load))) else {
+        return Ok(ExitCode::from(Verdict::Broken.exit_code()));
+    };
+    let written = variants.iter().map(|it| args.common.written(&it.load));
+    let plan = Plan {
+        goal: Goal::Variants(Variants {
+            scenario: scenarios[0].name.clone(),
+            names: variants.iter().map(|it| it.name.clone()).collect(),
+            count: args.count,
+        }),
+        partition: args.common.partition.unwrap_or_default(),
+        options: written.flatten().collect(),
+        fingerprint: Plan::fingerprint(&scenarios),
+        skipped: Vec::new(),
+    };
+    let mut series = args.common.open(plan, None)?;
+    series.limit = args.limit.or(args.count.is_none().then_some(COMPARISON));
+    let prepare = |task: &Task| {
+        let &Task::Variant(index) = task else {
+            return Err("bug: the task is not a variant".into());
+        };
+        let options = args.options(&variants[index].load, Ending::Remove);
+        Ok((scenarios[index].clone(), options))
+    };
+    args.common.drive(series, prepare).await
+}
+
+/// Loads all files before giving up, to report all problems at once.
+fn load_all<'a>(
+    files: impl Iterator<Item = (&'a PathBuf, &'a LoadOptions)>,
+) -> Option<Vec<Scenario>> {
+    let scenarios: Vec<_> = files.map(|(file, options)| load(file, options)).collect();
+    scenarios.into_iter().collect()
+}
+
+/// Loads a scenario, and prints all problems.
+pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
+    let (loaded, mut problems) = prepare(file, options);
+    if let (None, Some(cluster)) = (&loaded, &options.cluster)
+        && Shipped::all()
+            .any(|scenario| [scenario.path().as_path(), Path::new(scenario.name)].contains(&file))
+    {
+        problems.option_error("this scenario does not fit your cluster").fix(format!(
+            "run `kill-one-master`, which fits every cluster, or all that fit: `quorate run --suite --cluster {}`",
+            cluster.display()
+        ));
+    }
+    print_problems(&problems);
+    loaded
+}
+
+/// The scenario if it is valid, and all problems with it.
+fn prepare(file: &Path, options: &LoadOptions) -> (Option<Scenario>, Problems) {
+    match plan::load(file, options) {
+        Ok(loaded) => (Some(loaded.scenario), loaded.warnings),
+        Err(problems) => (None, problems),
+    }
+}
+
+/// The scenarios to run, and why those of the suite that do not fit the user's cluster or topology
+/// are skipped.
+async fn fitting(
+    args: &Args,
+    options: &LoadOptions,
+) -> Result<(Vec<PathBuf>, Vec<String>), Box<dyn Error>> {
+    let mut fitting = Vec::new();
+    let mut skipped = Vec::new();
+    if args.suite && (options.cluster.is_some() || options.topology.is_some()) {
+        for file in &args.scenarios {
+            match obstacle(file, options).await? {
+                None => fitting.push(file.clone()),
+                Some(reason) => {
+                    let name = file.file_stem().unwrap_or_default().display();
+                    let _ = writeln!(output::stderr(), "skipped {name}: {reason}");
+                    skipped.push(format!("{name}: {reason}"));
+                }
+            }
+        }
+    }
+    // If none fits, all of them report why.
+    if fitting.is_empty() {
+        fitting.clone_from(&args.scenarios);
+    }
+    Ok((fitting, skipped))
+}
+
+/// Why a scenario cannot run on the user's cluster or topology, if it cannot.
+async fn obstacle(file: &Path, options: &LoadOptions) -> Result<Option<String>, Box<dyn Error>> {
+    let (loaded, mut problems) = prepare(file, options);
+    if let Some(scenario) = &loaded {
+        let unsupported = unsupported(scenario, None, &CancellationToken::new()).await;
+        problems = unsupported.map_err(|error| error.to_string())?;
+    }
+    Ok(problems.first_error())
+}
+
+/// Moves scenarios that can share a cluster next to each other.
+fn group_by_cluster(scenarios: Vec<Scenario>) -> Vec<Scenario> {
+    let mut grouped: Vec<Scenario> = Vec::new();
+    for scenario in scenarios {
+        let last = grouped
+            .iter()
+            .rposition(|other| can_share_cluster(other, &scenario));
+        grouped.insert(last.map_or(grouped.len(), |last| last + 1), scenario);
+    }
+    grouped
+}

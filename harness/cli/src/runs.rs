@@ -1,0 +1,116 @@
+//! `quorate runs`: lists past runs.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use quorate_model::comparison::Comparison;
+use quorate_model::event::Verdict;
+use quorate_model::history::log;
+use quorate_model::record::EVENTS;
+use quorate_model::{output, text};
+use quorate_reports::report::Summary;
+
+use crate::{Exit, which};
+
+/// List past runs
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// List at most this many runs, newest first
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 20)]
+    limit: usize,
+}
+
+pub(crate) fn run(Args { limit }: &Args) -> Exit {
+    let runs = which::all()?;
+    let mut out = output::stdout();
+    if runs.is_empty() {
+        writeln!(out, "no runs yet")?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let width = console::Term::stdout()
+        .size_checked()
+        .map_or(usize::MAX, |(_, columns)| columns.into());
+    let cut = |line: String| console::truncate_str(&line, width, "…").into_owned();
+    writeln!(
+        out,
+        "{}",
+        line("RUN", "VERDICT", "TIME", "OUTAGE", "SCENARIO")
+    )?;
+    for folder in runs.iter().take(*limit) {
+        match log::read(&folder.path().join(EVENTS)) {
+            Ok(log) => writeln!(out, "{}", cut(row(folder.run(), &Summary::of(&log.events))))?,
+            Err(error) => writeln!(
+                out,
+                "{}",
+                cut(line(
+                    folder.run(),
+                    "unreadable",
+                    "-",
+                    "-",
+                    &error.to_string()
+                ))
+            )?,
+        }
+    }
+    if runs.len() > *limit {
+        writeln!(out, "and {} older runs", runs.len() - limit)?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// A run with its longest outage, and with the first line of the reason if it did not pass.
+fn row(run: &str, summary: &Summary) -> String {
+    let regressed = summary
+        .comparisons
+        .last()
+        .is_some_and(Comparison::regressed);
+    let verdict = if regressed {
+        "regressed".to_owned()
+    } else {
+        summary.headline().to_owned()
+    };
+    let outage = summary
+        .api
+        .as_ref()
+        .map_or("-".to_owned(), |api| text::time(api.longest_outage));
+    let mut scenario = summary.run.scenario.clone();
+    if summary.verdict != Verdict::Passed {
+        scenario = format!("{scenario}: {}", summary.why());
+    }
+    line(
+        run,
+        &verdict,
+        &text::time(summary.run.seconds),
+        &outage,
+        &scenario,
+    )
+}
+
+fn line(run: &str, verdict: &str, time: &str, outage: &str, scenario: &str) -> String {
+    format!("{run:<20}  {verdict:<15}  {time:>8}  {outage:>8}  {scenario}")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::io::BufReader;
+    use std::path::Path;
+
+    use flate2::read::GzDecoder;
+
+    use super::*;
+
+    fn recorded(name: &str) -> Summary {
+        let path = Path::new("../reports/src/report/recorded").join(format!("{name}.jsonl.gz"));
+        let text = BufReader::new(GzDecoder::new(File::open(&path).unwrap()));
+        Summary::of(&log::parse(text, &path).unwrap().events)
+    }
+
+    #[test]
+    fn only_runs_that_did_not_pass_have_a_reason() {
+        let why = "impatient: the etcd member on master2 is unhealthy";
+        assert!(row("r", &recorded("failed")).contains(why));
+        let summary = recorded("passed");
+        assert!(row("r", &summary).ends_with(&summary.run.scenario));
+    }
+}

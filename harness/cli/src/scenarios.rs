@@ -1,0 +1,57 @@
+//! `quorate scenarios`: lists the scenarios that ship with Quorate, and prints their files.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use quorate_engine::scenario::{SCENARIOS, Shipped};
+use quorate_model::output;
+use quorate_syntax::Problems;
+
+use crate::Exit;
+
+/// List the scenarios that come with Quorate, or print one
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Scenario to print, for example to copy and change it
+    #[arg(value_name = "NAME")]
+    name: Option<String>,
+}
+
+pub(crate) fn run(args: &Args) -> Exit {
+    let Some(name) = &args.name else {
+        return list();
+    };
+    let mut problems = Problems::default();
+    match Shipped::named(name, &mut problems) {
+        Some(scenario) => crate::print_text(scenario.text()),
+        None => Err(problems.into()),
+    }
+}
+
+fn list() -> Exit {
+    let mut out = output::stdout();
+    for (title, scenarios) in &SCENARIOS {
+        writeln!(out, "{title}")?;
+        for Shipped {
+            name,
+            question,
+            minutes,
+            in_suite,
+            ..
+        } in *scenarios
+        {
+            let mark = if *in_suite { '*' } else { ' ' };
+            writeln!(out, "{mark} {name:<22}  {minutes} min  {question}")?;
+        }
+        writeln!(out)?;
+    }
+    write!(
+        out,
+        "\
+quorate run NAME                    run a scenario
+quorate run --suite                 run those with a *, in about half an hour
+quorate scenarios NAME > FILE.yaml  copy a scenario, to change it
+"
+    )?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,97 @@
+//! `quorate setup`: installs what this host lacks.
+
+use std::io::{IsTerminal, Write};
+use std::process::ExitCode;
+
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario;
+use quorate_machines::machine::doctor::examine;
+use quorate_machines::machine::host::Host;
+use quorate_machines::machine::setup;
+use quorate_machines::machine::setup::{Engine, Plan, User};
+use quorate_machines::process::Command;
+use quorate_model::output;
+use quorate_model::problem::Problem;
+
+use crate::Exit;
+
+/// Install what this host needs to build clusters
+///
+/// Lists what is missing, asks, and then installs it with `sudo` and starts Docker. On systems other
+/// than Debian and Ubuntu, it only lists the packages. You do not need this to test a cluster that
+/// you already have.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Exit codes:
+  0  this host is ready
+  1  everything is installed, but `quorate doctor` finds a problem
+  2  something could not be installed, or you did not agree")]
+pub(crate) struct Args {
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+    /// Prepare for this provider: docker or libvirt
+    #[arg(long, value_name = "NAME", default_value = "docker", value_parser = engine)]
+    provider: Engine,
+    /// Stop the Docker daemon if this command has started it, and install nothing
+    #[arg(long, conflicts_with = "provider")]
+    stop: bool,
+}
+
+/// Reads `--provider`.
+fn engine(name: &str) -> Result<Engine, &'static str> {
+    let mut engines = [Engine::Docker, Engine::Libvirt].into_iter();
+    engines
+        .find(|engine| engine.name() == name)
+        .ok_or("write docker or libvirt. For VirtualBox, `quorate doctor` says what to install")
+}
+
+pub(crate) async fn run(args: Args) -> Exit {
+    if args.stop {
+        return crate::print_text(if setup::stop_docker()? {
+            "stopped the Docker daemon\n"
+        } else {
+            "nothing to stop: `quorate setup` has not started a Docker daemon\n"
+        });
+    }
+    let plan = Plan::new(&Host::here(), args.provider, User::current().as_ref()).await?;
+    if plan.is_empty() {
+        return confirm(args.provider).await;
+    }
+    write!(output::stderr(), "This will change your system:\n{plan}")?;
+    if !args.yes {
+        ask()?;
+    }
+    plan.carry_out().await?;
+    // A new process, because only that can have a group that the user has just joined.
+    let doctor = Command::new(std::env::current_exe()?);
+    let doctor = doctor.args(["doctor", "--provider", args.provider.name()]);
+    Err(doctor.exec().into())
+}
+
+/// Says whether a host that has everything can run a scenario.
+async fn confirm(engine: Engine) -> Exit {
+    let topology = scenario::load_topology(None, &LoadOptions::default())?;
+    let examination = examine(&Host::here(), Some(engine.name()), &topology).await?;
+    if examination.takes.is_some() {
+        return crate::print_text("this host is ready\n");
+    }
+    crate::print(&examination, false)?;
+    Ok(ExitCode::from(1))
+}
+
+/// Fails unless the user agrees.
+fn ask() -> Result<(), Box<dyn std::error::Error>> {
+    let refusal = |why| Problem::new(why, "run `quorate setup --yes` to allow the changes");
+    if !std::io::stdin().is_terminal() {
+        return Err(refusal("nothing was changed: there is no terminal to ask you").into());
+    }
+    write!(output::stderr(), "Continue? [y/N] ")?;
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer)?;
+    if answer.starts_with(['y', 'Y']) {
+        Ok(())
+    } else {
+        Err("nothing was changed".into())
+    }
+}

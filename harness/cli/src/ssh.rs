@@ -1,0 +1,63 @@
+//! `quorate ssh`: opens a shell on a machine of a run.
+
+use quorate_machines::process::Command;
+use quorate_model::problem::Problem;
+use quorate_runner::run::store::{Folder, Owner};
+
+use crate::Exit;
+
+/// Open a shell on a machine of a run
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Machine, such as master1
+    #[arg(value_name = "MACHINE")]
+    machine: String,
+    /// Use this run instead of the newest one with machines
+    #[arg(long, value_name = "RUN")]
+    run: Option<String>,
+    /// Run this command instead of a shell
+    #[arg(
+        trailing_var_arg = true,
+        allow_hyphen_values = true,
+        value_name = "COMMAND"
+    )]
+    command: Vec<String>,
+}
+
+pub(crate) fn run(args: &Args) -> Exit {
+    let is_meant = |folder: &Folder| match &args.run {
+        Some(run) => run == folder.run(),
+        None => !folder.logins().is_empty(),
+    };
+    // `quorate ls` reports runs that cannot be read.
+    let has_machines = |folder: &Folder| folder.owner().is_ok_and(|owner| owner != Owner::Nothing);
+    let mut folders = Folder::all()?.into_iter().rev();
+    let folder = folders
+        .find(|folder| is_meant(folder) && has_machines(folder))
+        .ok_or_else(|| {
+            Problem::new(
+                "there are no machines to log in to",
+                "`quorate run --keep SCENARIO` keeps those of a run; `quorate ls` lists them",
+            )
+        })?;
+    let config = folder
+        .path()
+        .join("ssh")
+        .join(format!("{}.conf", args.machine));
+    if !config.is_file() {
+        let machine = &args.machine;
+        let run = folder.run();
+        let known = folder.logins().join(", ");
+        return Err(Problem::new(
+            format!("run {run} has no machine `{machine}`"),
+            format!("use one of these: {known}"),
+        )
+        .into());
+    }
+    let ssh = Command::new("ssh")
+        .arg("-F")
+        .arg(config)
+        .arg(&args.machine)
+        .args(&args.command);
+    Err(format!("cannot start ssh: {}", ssh.exec()).into())
+}

@@ -1,0 +1,335 @@
+//! Small files that would need huge amounts of memory or time. Each ends with a short message that
+//! has a position and a fix.
+
+use std::fs;
+
+/// What a command prints about the first of these files. With its limits, a bomb that goes off
+/// harms nobody else.
+fn printed(command: &str, files: &[(&str, &str)]) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, text) in files {
+        fs::write(folder.path().join(name), text).unwrap();
+    }
+    let limits = ["--data=500000000", "--cpu=20", "--core=0"];
+    let quorate = [env!("CARGO_BIN_EXE_quorate"), command, files[0].0];
+    let output = duct::cmd("prlimit", [limits, quorate].concat())
+        .env("TOKIO_WORKER_THREADS", "1")
+        .dir(folder.path())
+        .stdin_null()
+        .stdout_capture()
+        .stderr_capture()
+        .unchecked()
+        .run()
+        .unwrap();
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(
+        matches!(output.status.code(), Some(0 | 2)),
+        "{}: {printed:.500}",
+        output.status
+    );
+    assert!(printed.len() < 1 << 20, "{} bytes of output", printed.len());
+    printed
+}
+
+#[track_caller]
+fn assert_reports(files: &[(&str, &str)], problem: &str) {
+    let printed = printed("validate", files);
+    assert!(
+        printed.contains(problem),
+        "`{problem}` is missing in {printed:.2000}"
+    );
+    let has_position = files
+        .iter()
+        .any(|(name, _)| printed.contains(&format!("{name}:")));
+    assert!(has_position && printed.contains("fix: "), "{printed:.2000}");
+}
+
+#[track_caller]
+fn assert_refused(scenario: &str, problem: &str) {
+    assert_reports(&[("x.yaml", scenario)], problem);
+}
+
+const WITH_HAPROXY: &str = "name: x\ntopology: { extends: stacked-3, load-balancer: { haproxy: x.cfg } }\nsteps: [{ hold: 1s }]\n";
+const WITH_WORKLOAD: &str =
+    "name: x\ntopology: { extends: stacked-3, workload: ./web.yaml }\nsteps:\n";
+const LISTEN: &str = "listen api\n  bind *:6443\n  server a 10.0.0.1:6443 check\n";
+
+#[track_caller]
+fn assert_haproxy_refused(text: &str, problem: &str) {
+    assert_reports(&[("x.yaml", WITH_HAPROXY), ("x.cfg", text)], problem);
+}
+
+fn assert_haproxy_accepted(text: &str) {
+    assert_eq!(
+        printed("validate", &[("x.yaml", WITH_HAPROXY), ("x.cfg", text)]),
+        "x.yaml: ok\n"
+    );
+}
+
+fn numbered(count: usize, text: impl Fn(usize) -> String) -> String {
+    (0..count).map(text).collect()
+}
+
+fn scenario(steps: &str) -> String {
+    format!("name: x\ntopology: stacked-3\nsteps:\n{steps}")
+}
+
+#[test]
+fn aliases_cannot_multiply_a_long_text() {
+    let bomb = format!(
+        "a: &a {}\nb: [{}]\n",
+        "x".repeat(500_000),
+        "*a,".repeat(90_000)
+    );
+    assert_refused(&bomb, "x.yaml:2:23: aliases make the YAML too large");
+    assert_reports(
+        &[("x.yaml", WITH_WORKLOAD), ("web.yaml", &bomb)],
+        "aliases make the YAML too large",
+    );
+}
+
+#[test]
+fn aliases_cannot_nest_values_without_limit() {
+    let level = |at| {
+        format!(
+            "a{}: &a{} {}*a{at}{}\n",
+            at + 1,
+            at + 1,
+            "[".repeat(200),
+            "]".repeat(200)
+        )
+    };
+    assert_refused(
+        &format!("a0: &a0 x\n{}", numbered(20, level)),
+        "too deeply nested",
+    );
+}
+
+#[test]
+fn only_the_first_hundred_errors_are_shown() {
+    let problem = "100 errors, and more that are not shown";
+    assert_refused(&numbered(45_000, |at| format!("key-{at}: 1\n")), problem);
+    assert_refused(&"a: 1\n".repeat(45_000), problem);
+    assert_refused(
+        &scenario(&format!("- kill: [{}]\n", "x,".repeat(90_000))),
+        problem,
+    );
+}
+
+#[test]
+fn many_warnings_do_not_hide_an_error() {
+    let unknown = "---\n{ apiVersion: a/v1, kind: A, metadata: { name: a } }\n";
+    let files = [
+        ("x.yaml", WITH_WORKLOAD),
+        ("web.yaml", &unknown.repeat(5_000)),
+    ];
+    assert_reports(&files, "1 error, 100 warnings, and more that are not shown");
+}
+
+#[test]
+fn a_long_line_next_to_an_error_is_not_shown() {
+    assert_refused(
+        &format!("# {}\nsteps: [{}]\n", "x".repeat(900_000), "a,".repeat(90)),
+        "expected a step",
+    );
+}
+
+#[test]
+fn long_names_are_not_searched_for_typos() {
+    let workload = format!(
+        "apiVersion: apps/v1\nkind: Deployment\nmetadata: {{ name: {} }}\n",
+        "a".repeat(100_000)
+    );
+    let scenario = format!("{WITH_WORKLOAD}- kill: worker-of {}\n", "b".repeat(100_000));
+    assert_reports(
+        &[("x.yaml", &scenario), ("web.yaml", &workload)],
+        "the workload has no Deployment",
+    );
+}
+
+#[test]
+fn a_script_that_many_steps_run_is_read_once() {
+    let steps = numbered(900, |at| {
+        format!(
+            "- run: {{ command: {}x.sh, within: 1s }}\n",
+            "./".repeat(at + 1)
+        )
+    });
+    let files = [
+        ("x.yaml", &*scenario(&steps)),
+        ("x.sh", &"1".repeat(1 << 20)),
+    ];
+    assert_eq!(printed("validate", &files), "x.yaml: ok\n");
+}
+
+fn with_workers(count: usize) -> String {
+    let worker =
+        |at| format!("    w{at}: {{ role: worker, ip: 172.27.{at}.2, memory: 1GiB, cpus: 1 }}\n");
+    format!(
+        "name: x\ntopology:\n  extends: stacked-3\n  network: 172.27.0.0/16\n  machines:\n{}",
+        numbered(count, worker)
+    )
+}
+
+#[test]
+fn steps_invariants_and_machines_are_limited() {
+    assert_refused(
+        &scenario(&"- hold: 1s\n".repeat(1001)),
+        "there are more than 1000 steps",
+    );
+    let always = format!("- hold: 1s\nalways:\n{}", "- nodes: ready\n".repeat(101));
+    assert_refused(&scenario(&always), "there are more than 100 invariants");
+    assert_refused(&with_workers(250), "there are more than 250 machines");
+}
+
+#[test]
+fn active_faults_are_limited() {
+    let steps = numbered(1000, |at| {
+        format!("- stop-unit: {{ on: workers, unit: u{at} }}\n")
+    });
+    assert_refused(
+        &format!("{}steps:\n{steps}", with_workers(200)),
+        "more than 500 faults would be active",
+    );
+}
+
+#[test]
+fn a_chain_of_topologies_is_limited() {
+    let chain: Vec<_> = (0..20)
+        .map(|at| (format!("{at}.yaml"), format!("extends: {}.yaml\n", at + 1)))
+        .collect();
+    let files: Vec<_> = chain
+        .iter()
+        .map(|(name, text)| (name.as_str(), text.as_str()))
+        .collect();
+    assert_reports(&files, "more than 10 topologies extend each other");
+}
+
+#[test]
+fn a_device_is_not_read() {
+    for scenario in [
+        WITH_HAPROXY.replace("x.cfg", "/dev/zero"),
+        WITH_WORKLOAD.replace("./web.yaml", "/dev/zero"),
+    ] {
+        assert_refused(&scenario, "cannot read the");
+    }
+    assert!(printed("validate", &[("/dev/zero", "")]).contains("there is no file with this path"));
+}
+
+#[test]
+fn haproxy_sections_share_their_defaults() {
+    let text = format!(
+        "defaults\n{}{}{LISTEN}",
+        "a\n".repeat(50_000),
+        "global\n".repeat(50_000)
+    );
+    assert_haproxy_accepted(&text);
+}
+
+#[test]
+fn files_of_nginx_and_keepalived_have_a_largest_size_and_depth() {
+    for key in ["nginx", "keepalived"] {
+        let scenario = WITH_HAPROXY.replace("haproxy", key).replace("-3", "-3-vip");
+        for (count, problem) in [(30_000, "nested too deeply"), (100_000, "larger than")] {
+            let text = "a {\n".repeat(count);
+            assert_reports(&[("x.yaml", &scenario), ("x.cfg", &text)], problem);
+        }
+    }
+}
+
+#[test]
+fn many_haproxy_rules_are_read_in_one_pass() {
+    assert_haproxy_accepted(&format!(
+        "{LISTEN}{}",
+        "tcp-request a reject\ntcp-request a accept\n".repeat(5000)
+    ));
+}
+
+#[test]
+fn huge_haproxy_intervals_do_not_overflow() {
+    let text = LISTEN.replace("check", "check inter 7000000d fall 4000000000");
+    assert!(
+        printed("plan", &[("x.yaml", WITH_HAPROXY), ("x.cfg", &text)]).contains("fall 4000000000")
+    );
+}
+
+#[test]
+fn tags_cannot_make_a_huge_file() {
+    let repeated = |text: &str| {
+        let ten_times = "{% for _ in '0123456789' %}";
+        format!("{}{text}{}", ten_times.repeat(3), "{% endfor %}".repeat(3))
+    };
+    assert_haproxy_refused(
+        &repeated(&"a\n".repeat(1000)),
+        "the tags make this file larger than 1MiB",
+    );
+    assert_haproxy_refused(
+        &repeated(&"a".repeat(100)),
+        "this line is longer than 16KiB",
+    );
+    assert_haproxy_refused(
+        &repeated(&"a".repeat(100_000)),
+        "the tags need too much time or memory",
+    );
+}
+
+#[test]
+fn long_tags_do_not_overflow_the_stack() {
+    for (start, link, end) in [
+        ("{{ port", "-1", " }}"),
+        ("{{ ", "not ", "1 }}"),
+        ("{{ ", "- ", "1 }}"),
+        ("{% if 0 %}", "{% elif 0 %}", "{% endif %}"),
+    ] {
+        assert_haproxy_refused(
+            &format!("{start}{}{end}", link.repeat(50_000)),
+            "more than 1000 words and symbols",
+        );
+    }
+    assert_haproxy_accepted(&format!("{LISTEN}# {{{{ {}port }}}}", "- ".repeat(990)));
+}
+
+#[test]
+fn tags_cannot_build_huge_values() {
+    let doubled = format!(
+        "{{% set x = 1 %}}{}{{{{ x }}}}",
+        "{% set x = [x, x] %}".repeat(45)
+    );
+    let long_string = format!("{{{{ '{}' }}}}", "a".repeat(201));
+    for (text, problem) in [
+        (doubled.as_str(), "does not support `set`"),
+        ("{% macro m() %}{% endmacro %}", "does not support `macro`"),
+        (
+            "{{ (masters * 30000000) ~ '' }}",
+            "does not support `+` and `*`",
+        ),
+        ("{{ masters + masters }}", "does not support `+` and `*`"),
+        (
+            "{% for x in [masters] %}{% endfor %}",
+            "can contain only numbers and strings",
+        ),
+        (
+            "{{ (masters, masters) }}",
+            "can contain only numbers and strings",
+        ),
+        (
+            "{{ (masters or 1, 1) }}",
+            "can contain only numbers and strings",
+        ),
+        ("{{ { 1: masters } }}", "does not support mappings"),
+        ("{{ namespace(x=1) }}", "unknown function"),
+        ("{{ range(99999) | last }}", "unknown function"),
+        ("{{ masters | batch(9) }}", "unknown filter"),
+        (&long_string, "longer than 200 bytes"),
+        ("{{ 'a' 'a' }}", "this string follows another one"),
+    ] {
+        assert_haproxy_refused(text, problem);
+    }
+}
+
+#[test]
+fn ordinary_tags_work() {
+    let tags = "{% if check in ['tcp', 'readyz'] %}# {{ fall - 1 }} {{ masters[0].ip | replace('.', '-') }}{% endif %}\
+                {% for master in masters[1:] | reverse %} {{ loop.index }} {{ master.name | upper }}{% endfor %}";
+    assert_haproxy_accepted(&format!("{LISTEN}{tags}"));
+}

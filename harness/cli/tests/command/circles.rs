@@ -1,0 +1,302 @@
+//! No modules of a crate import each other in a circle. Cargo already forbids that for crates.
+//!
+//! The test compares modules that have the same parent, each with everything inside it. It follows
+//! re-exports to where an item is defined, and ignores tests. A module and its own submodules may
+//! use each other: `check` lists all checks, and each of them builds a `Check`.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs;
+use std::path::Path;
+
+use syn::punctuated::Punctuated;
+use syn::visit::{self, Visit};
+use syn::{Attribute, Expr, Item, Token, UseTree};
+
+/// The segments of a path. The path of a module starts below the root of its crate.
+type Segments = Vec<String>;
+
+/// What a module says about names.
+#[derive(Default)]
+struct Module {
+    /// The names of its own items.
+    items: BTreeSet<String>,
+    /// The paths that it imports, by the name that they get.
+    imports: BTreeMap<String, Segments>,
+    /// The modules from which it imports everything.
+    globs: Vec<Segments>,
+    /// The paths in its code.
+    paths: BTreeSet<Segments>,
+}
+
+impl Module {
+    fn import(&mut self, mut path: Segments, tree: &UseTree) {
+        let (ident, name) = match tree {
+            UseTree::Path(tree) => {
+                path.push(tree.ident.to_string());
+                return self.import(path, &tree.tree);
+            }
+            UseTree::Group(group) => {
+                for tree in &group.items {
+                    self.import(path.clone(), tree);
+                }
+                return;
+            }
+            UseTree::Glob(_) => return self.globs.push(path),
+            UseTree::Name(tree) => (&tree.ident, None),
+            UseTree::Rename(tree) => (&tree.ident, Some(tree.rename.to_string())),
+        };
+        if ident != "self" {
+            path.push(ident.to_string());
+        }
+        let name = name.unwrap_or_else(|| path.last().unwrap().clone());
+        self.paths.insert(path.clone());
+        self.imports.insert(name, path);
+    }
+}
+
+impl Visit<'_> for Module {
+    fn visit_item_use(&mut self, item: &syn::ItemUse) {
+        self.import(Vec::new(), &item.tree);
+    }
+
+    fn visit_path(&mut self, path: &syn::Path) {
+        // A single name is local, or its import has been counted.
+        if path.segments.len() > 1 {
+            let segments = path.segments.iter().map(|part| part.ident.to_string());
+            self.paths.insert(segments.collect());
+        }
+        visit::visit_path(self, path);
+    }
+
+    fn visit_macro(&mut self, call: &syn::Macro) {
+        let arguments = call.parse_body_with(Punctuated::<Expr, Token![,]>::parse_terminated);
+        for argument in arguments.iter().flatten() {
+            self.visit_expr(argument);
+        }
+    }
+}
+
+/// The modules of a crate.
+#[derive(Default)]
+struct Crate(BTreeMap<Segments, Module>);
+
+/// Where a path leads.
+enum Found {
+    Module(Segments),
+    ItemOf(Segments),
+}
+
+impl Crate {
+    /// Reads the library in a folder such as `harness/model/src`.
+    fn read(source: &Path) -> Self {
+        let mut modules = Self::default();
+        modules.add(source, Vec::new(), &parse(&source.join("lib.rs")));
+        modules
+    }
+
+    fn add(&mut self, folder: &Path, path: Segments, items: &[Item]) {
+        let mut module = Module::default();
+        for item in items {
+            let Item::Mod(child) = item else {
+                module.items.extend(name_of(item));
+                module.visit_item(item);
+                continue;
+            };
+            if child.attrs.iter().any(is_for_tests) {
+                continue;
+            }
+            let name = child.ident.to_string();
+            let folder = folder.join(&name);
+            let file = folder.with_extension("rs");
+            let items = match &child.content {
+                Some((_, items)) => items.clone(),
+                None if file.exists() => parse(&file),
+                None => parse(&folder.join("mod.rs")),
+            };
+            self.add(&folder, [path.clone(), vec![name]].concat(), &items);
+        }
+        self.0.insert(path, module);
+    }
+
+    /// Follows a path that is written in the module `from`. None if it leaves the crate.
+    fn follow(&self, from: &[String], path: &[String]) -> Option<Found> {
+        let Some((name, rest)) = path.split_first() else {
+            return Some(Found::Module(from.to_vec()));
+        };
+        let next = match name.as_str() {
+            "crate" => Found::Module(Vec::new()),
+            "self" => Found::Module(from.to_vec()),
+            "super" => Found::Module(from.split_last()?.1.to_vec()),
+            _ => self.look_up(from, name)?,
+        };
+        match next {
+            Found::Module(module) => self.follow(&module, rest),
+            item => Some(item),
+        }
+    }
+
+    fn look_up(&self, place: &[String], name: &str) -> Option<Found> {
+        let child = [place, &[name.to_owned()]].concat();
+        let module = &self.0[place];
+        if self.0.contains_key(&child) {
+            return Some(Found::Module(child));
+        }
+        if module.items.contains(name) {
+            return Some(Found::ItemOf(place.to_vec()));
+        }
+        if let Some(path) = module.imports.get(name) {
+            // `use name::name` imports from another crate.
+            return (path[0] != name).then(|| self.follow(place, path))?;
+        }
+        // Other globs import the variants of an enum.
+        let children = module.globs.iter().map(|glob| [place, glob].concat());
+        children
+            .filter(|child| self.0.contains_key(child))
+            .find(|child| self.0[child].items.contains(name))
+            .map(Found::ItemOf)
+    }
+
+    /// Which modules use which of their siblings, each with an example.
+    fn uses(&self) -> Uses {
+        let mut uses = Uses::new();
+        for (from, module) in &self.0 {
+            for path in module.paths.iter().chain(&module.globs) {
+                let (Some(Found::ItemOf(to)) | Some(Found::Module(to))) = self.follow(from, path)
+                else {
+                    continue;
+                };
+                // Without a difference, one of the modules is inside the other.
+                let Some(depth) = from.iter().zip(&to).position(|(one, other)| one != other) else {
+                    continue;
+                };
+                let example = format!("{} uses {}", from.join("::"), path.join("::"));
+                let used = uses.entry(from[..=depth].join("::")).or_default();
+                used.entry(to[..=depth].join("::")).or_insert(example);
+            }
+        }
+        uses
+    }
+
+    /// The shortest circle through each module that is in one.
+    fn circles(&self) -> BTreeSet<String> {
+        let uses = self.uses();
+        let circles = uses.keys().filter_map(|start| circle(&uses, start));
+        circles.map(|circle| describe(&uses, circle)).collect()
+    }
+}
+
+type Uses = BTreeMap<String, BTreeMap<String, String>>;
+
+/// The modules on the shortest way from `start` back to it.
+fn circle<'a>(uses: &'a Uses, start: &'a str) -> Option<Vec<&'a str>> {
+    let mut seen = BTreeSet::new();
+    let mut ways = VecDeque::from([vec![start]]);
+    while let Some(way) = ways.pop_front() {
+        for next in uses.get(*way.last()?).into_iter().flat_map(BTreeMap::keys) {
+            if next == start {
+                return Some(way);
+            }
+            if seen.insert(next) {
+                ways.push_back([&way[..], &[next]].concat());
+            }
+        }
+    }
+    None
+}
+
+/// A circle with an example of each import. The text is the same wherever the circle starts.
+fn describe(uses: &Uses, mut circle: Vec<&str>) -> String {
+    let first = (0..circle.len()).min_by_key(|at| circle[*at]).unwrap();
+    circle.rotate_left(first);
+    circle.push(circle[0]);
+    let examples = circle.windows(2).map(|pair| &*uses[pair[0]][pair[1]]);
+    let examples = examples.collect::<Vec<_>>().join(", ");
+    format!("{} ({examples})", circle.join(" -> "))
+}
+
+fn parse(file: &Path) -> Vec<Item> {
+    let text = fs::read_to_string(file).unwrap();
+    syn::parse_file(&text).unwrap().items
+}
+
+fn is_for_tests(attribute: &Attribute) -> bool {
+    let condition = attribute.parse_args::<syn::Ident>();
+    attribute.path().is_ident("cfg") && condition.is_ok_and(|condition| condition == "test")
+}
+
+fn name_of(item: &Item) -> Option<String> {
+    let name = match item {
+        Item::Const(item) => &item.ident,
+        Item::Enum(item) => &item.ident,
+        Item::Fn(item) => &item.sig.ident,
+        Item::Static(item) => &item.ident,
+        Item::Struct(item) => &item.ident,
+        Item::Trait(item) => &item.ident,
+        Item::Type(item) => &item.ident,
+        _ => return None,
+    };
+    Some(name.to_string())
+}
+
+#[test]
+fn no_modules_import_each_other_in_a_circle() {
+    let mut found = Vec::new();
+    let mut modules = 0;
+    for entry in fs::read_dir("..").unwrap() {
+        let entry = entry.unwrap();
+        let library = Crate::read(&entry.path().join("src"));
+        modules += library.0.len();
+        let name = entry.file_name();
+        let circles = library.circles().into_iter();
+        found.extend(circles.map(|circle| format!("harness/{}: {circle}", name.display())));
+    }
+    assert!(modules > 200, "found only {modules} modules");
+    assert!(
+        found.is_empty(),
+        "modules import each other in a circle; move what they share into a module of its own:\n{}",
+        found.join("\n")
+    );
+}
+
+fn circles_in(library: &str) -> Vec<String> {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("lib.rs"), library).unwrap();
+    Crate::read(folder.path()).circles().into_iter().collect()
+}
+
+#[test]
+fn a_circle_is_named_with_its_imports() {
+    let library = r#"
+        mod a { use crate::b::{self, B}; pub struct A; }
+        mod b { mod inner { fn f() { println!("{}", crate::c::C); } } pub struct B; }
+        mod c { pub const C: super::a::A = todo!(); }
+    "#;
+    let examples = "a uses crate::b, b::inner uses crate::c::C, c uses super::a::A";
+    assert_eq!(
+        circles_in(library),
+        [format!("a -> b -> c -> a ({examples})")]
+    );
+}
+
+#[test]
+fn a_re_export_does_not_hide_a_circle() {
+    let library = "
+        pub use a::A as Renamed;
+        pub use b::*;
+        mod a { use super::B; pub struct A; }
+        mod b { use super::Renamed; pub struct B; }
+    ";
+    assert_eq!(
+        circles_in(library),
+        ["a -> b -> a (a uses super::B, b uses super::Renamed)"]
+    );
+}
+
+#[test]
+fn tests_and_submodules_may_use_anything() {
+    let library = "
+        mod a { use crate::b::B; use inner::Inner; pub struct A; mod inner { use super::A; } }
+        mod b { pub struct B; #[cfg(test)] mod tests { use crate::a::A; } }
+    ";
+    assert!(circles_in(library).is_empty());
+}

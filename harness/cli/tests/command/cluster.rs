@@ -1,0 +1,136 @@
+//! Tests `quorate plan --cluster`, which finds out what cannot work on a cluster before anything is
+//! touched.
+
+use crate::common;
+
+/// Plans one step on a cluster of a distribution, whose machines are reached by ssh. Returns the
+/// exit code and the output.
+fn plan(distribution: &str, topology: &str, step: &str) -> (Option<i32>, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let machines: String = [
+        (1, "power: { off: 'true', on: 'true', state: echo on }, "),
+        (2, ""),
+        (3, ""),
+    ]
+    .map(|(n, power)| {
+        format!("  m{n}: {{ role: master, ip: 10.0.0.{n}, {power}ssh: root@10.0.0.{n} }}\n")
+    })
+    .concat();
+    let cluster = format!(
+        "name: theirs\nmay-be-broken: false\ndistribution: {distribution}\napi: https://10.0.0.9:6443\nnetwork: 10.0.0.0/24\n\
+         machines:\n{machines}"
+    );
+    let scenario = format!("name: planned\ntopology: {topology}\nsteps:\n  - {step}\n");
+    std::fs::write(folder.path().join("cluster.yaml"), cluster).unwrap();
+    std::fs::write(folder.path().join("planned.yaml"), scenario).unwrap();
+    let command = ["plan", "planned.yaml", "--cluster", "cluster.yaml"];
+    // This is for clusters that Quorate builds, and many users have set it.
+    let output = common::command(command)
+        .env("QUORATE_PROVIDER", "docker")
+        .dir(folder.path())
+        .run()
+        .unwrap();
+    (
+        output.status.code(),
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+    )
+}
+
+#[test]
+fn a_supported_fault_is_planned_with_the_step_that_reverts_it() {
+    for (distribution, step, expected) in [
+        (
+            "kubeadm",
+            "kill: m1",
+            "kill m1 (line 4, at most 6m, reverted by `start`)",
+        ),
+        (
+            "kubespray",
+            "stop-service: { service: etcd, on: m2 }",
+            "reverted by `start-service`",
+        ),
+        (
+            "k3s",
+            "partition: { on: one-master, from: others }",
+            "reverted by `restore`",
+        ),
+    ] {
+        let (code, printed) = plan(distribution, "stacked-3", step);
+        assert!(code == Some(0) && printed.contains(expected), "{printed}");
+    }
+}
+
+#[test]
+fn what_a_cluster_cannot_do_is_refused_with_line_reason_and_alternative() {
+    for (distribution, topology, step, problem, fix) in [
+        (
+            "k3s",
+            "stacked-3",
+            "stop-service: { service: etcd, on: m2 }",
+            "k3s runs etcd as a part of `k3s`",
+            "ports: [2380]",
+        ),
+        (
+            "rke2",
+            "stacked-3",
+            "restart-service: { service: kubelet, on: m2 }",
+            "part of `rke2-server`",
+            "kill-process",
+        ),
+        (
+            "rke2",
+            "stacked-3",
+            "wipe: m2",
+            "works only with kubeadm, not with rke2",
+            "`partition`",
+        ),
+        (
+            "kubeadm",
+            "stacked-3",
+            "kill: m2",
+            "cannot switch a machine off and on (m2)",
+            "add commands",
+        ),
+        (
+            "kubeadm",
+            "stacked-3",
+            "isolate: m1",
+            "Quorate cannot take this machine off its network",
+            "`partition`",
+        ),
+        (
+            "kubeadm",
+            "stacked-3",
+            "block: { on: m1, ports: [22] }",
+            "this would cut off Quorate",
+            "other ports",
+        ),
+        (
+            "kubeadm",
+            "stacked-3",
+            "kill: master2",
+            "unknown machine `master2`",
+            "m1",
+        ),
+        (
+            "kubeadm",
+            "stacked-5",
+            "kill: m1",
+            "needs 5 masters, but the cluster has 3",
+            "a smaller topology",
+        ),
+        (
+            "kubeadm",
+            "stacked-3-workers",
+            "kill: m1",
+            "needs 2 workers, but the cluster has 0",
+            "a smaller topology",
+        ),
+    ] {
+        let (code, printed) = plan(distribution, topology, step);
+        assert_eq!(code, Some(2), "{printed}");
+        for text in ["planned.yaml:", problem, fix] {
+            assert!(printed.contains(text), "`{text}` is missing in {printed}");
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! Tests the commands `baseline`, `compare`, `clean` and `report` with stored runs.
+
+use std::path::{Path, PathBuf};
+use std::process::Output;
+
+use tempfile::TempDir;
+
+use crate::common;
+
+/// A state folder with made-up runs.
+struct State(TempDir);
+
+impl State {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    /// Adds a run. `bring_up` is how many seconds the cluster took to start.
+    fn run(&self, id: &str, scenario: &str, bring_up: f64, verdict: &str) {
+        let folder = self.0.path().join("runs").join(id);
+        std::fs::create_dir_all(&folder).unwrap();
+        let day = &id[6..8];
+        let lines = [
+            (
+                0.0,
+                format!(
+                    r#""kind":"run-started","format":2,"run":"{id}","version":"0.1.0","scenario":"{scenario}","path":"k.yaml","text":"","seed":1"#
+                ),
+            ),
+            (0.0, r#""kind":"settings","settings":{"load-balancer.fall":"3"}"#.to_owned()),
+            (
+                1.0,
+                r#""kind":"span-started","span":1,"phase":"bring-up","title":"up","machine":null,"step":null"#
+                    .to_owned(),
+            ),
+            (
+                1.0 + bring_up,
+                format!(r#""kind":"span-ended","span":1,"verdict":"passed","took":{bring_up},"message":null"#),
+            ),
+            (2.0 + bring_up, format!(r#""kind":"run-ended","verdict":"{verdict}","reason":"as expected""#)),
+        ];
+        let log: String = lines
+            .map(|(at, rest)| {
+                format!("{{\"at\":{at},\"wall\":\"2026-01-{day}T00:00:00Z\",{rest}}}\n")
+            })
+            .concat();
+        std::fs::write(folder.join("events.jsonl"), log).unwrap();
+    }
+
+    fn runs(&self, month: &str, scenario: &str, bring_ups: &[f64]) -> Vec<String> {
+        let run = |(index, bring_up): (usize, &f64)| {
+            let id = format!("2026{month}{:02}-000000-0000", index + 1);
+            self.run(&id, scenario, *bring_up, "passed");
+            id
+        };
+        bring_ups.iter().enumerate().map(run).collect()
+    }
+
+    fn quorate(&self, args: &[&str]) -> Output {
+        common::command(args)
+            .env("QUORATE_STATE", self.0.path())
+            .dir(self.0.path())
+            .run()
+            .unwrap()
+    }
+
+    /// Runs a command, asserts its exit code, and returns everything that it printed.
+    fn output(&self, args: &[&str], exit_code: i32) -> String {
+        let output = self.quorate(args);
+        let text = format!(
+            "{}{}",
+            String::from_utf8_lossy(&output.stdout),
+            String::from_utf8_lossy(&output.stderr)
+        );
+        assert_eq!(output.status.code(), Some(exit_code), "{args:?}: {text}");
+        text
+    }
+
+    fn baseline(&self, runs: &[String]) -> PathBuf {
+        let args: Vec<&str> = ["baseline", "b.yaml"]
+            .into_iter()
+            .chain(runs.iter().map(String::as_str))
+            .collect();
+        self.output(&args, 0);
+        self.0.path().join("b.yaml")
+    }
+}
+
+const BEFORE: [f64; 5] = [60.0, 61.0, 62.5, 60.5, 61.5];
+
+#[test]
+fn only_a_regression_exits_with_three() {
+    let state = State::new();
+    let before = state.runs("01", "kill", &BEFORE);
+    let same = state.runs("02", "kill", &[60.2, 62.0, 61.2]);
+    let slower = state.runs("03", "kill", &[90.0, 91.0, 92.0]);
+    state.baseline(&before);
+    insta::assert_snapshot!(
+        "same",
+        state.output(&["compare", "b.yaml", &same.join(",")], 0)
+    );
+    insta::assert_snapshot!(
+        "slower",
+        state.output(&["compare", "b.yaml", &slower.join(",")], 3)
+    );
+    insta::assert_snapshot!(
+        "too-few",
+        state.output(&["compare", "b.yaml", &slower[0]], 0)
+    );
+    assert!(
+        state
+            .output(&["compare", &before.join(","), &slower.join(",")], 3)
+            .contains("REGRESSED  bring-up")
+    );
+    let json = state.quorate(&["compare", "--format", "json", "b.yaml", &slower.join(",")]);
+    let json: serde_json::Value = serde_json::from_slice(&json.stdout).unwrap();
+    assert_eq!(json["findings"][0]["judgement"], "regressed");
+}
+
+#[test]
+fn runs_that_cannot_be_compared_exit_with_two_and_a_reason() {
+    let state = State::new();
+    let before = state.runs("01", "kill", &BEFORE);
+    let other = state.runs("02", "other", &[60.0]);
+    state.run("20260301-000000-0000", "kill", 60.0, "failed");
+    state.baseline(&before);
+    for (args, message) in [
+        (
+            vec!["compare", "b.yaml", &other[0]],
+            "cannot compare scenario other with scenario kill",
+        ),
+        (
+            vec!["compare", "b.yaml", "20260301"],
+            "ignoring run 20260301-000000-0000, which did not pass: failed",
+        ),
+        (
+            vec!["compare", "nowhere.yaml", &before[0]],
+            "cannot use the baseline nowhere.yaml: No such file",
+        ),
+        (vec!["compare", &before[0], "zz"], "no run `zz`"),
+        (
+            vec!["baseline", "c.yaml", &before[0], &other[0]],
+            "scenario: kill → other",
+        ),
+    ] {
+        let text = state.output(&args, 2);
+        assert!(text.contains(message), "{args:?}: {text}");
+    }
+}
+
+#[test]
+fn edited_limits_apply_and_survive_a_new_baseline() {
+    let state = State::new();
+    let before = state.runs("01", "kill", &BEFORE);
+    let slower = state.runs("03", "kill", &[90.0, 91.0, 92.0]);
+    let file = state.baseline(&before);
+    let text = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(&file, text.replacen("percent: 25.0", "percent: 80.0", 1)).unwrap();
+    assert!(
+        state
+            .output(&["compare", "b.yaml", &slower.join(",")], 0)
+            .contains("  allowed")
+    );
+    state.baseline(&slower);
+    let text = std::fs::read_to_string(&file).unwrap();
+    assert!(
+        text.contains("percent: 80.0") && text.contains("samples: [90.0, 91.0, 92.0]"),
+        "{text}"
+    );
+}
+
+#[test]
+fn clean_deletes_old_runs_only_on_request() {
+    let state = State::new();
+    let runs = state.runs("01", "kill", &BEFORE);
+    state.output(&["clean"], 0);
+    assert!(state.output(&["runs"], 0).contains(&runs[0]));
+    let text = state.output(&["clean", "--older-than", "1d"], 0);
+    assert_eq!(text.matches("deleted run").count(), 4, "{text}");
+    let listed = state.output(&["runs"], 0);
+    assert!(
+        !listed.contains(&runs[0]) && listed.contains(&runs[4]),
+        "{listed}"
+    );
+    assert!(
+        state
+            .output(&["clean", "--older-than", "1"], 2)
+            .contains("write it as `30d`")
+    );
+}
+
+/// The test that `quorate init` writes relies on this. Without programs on the PATH, each run is
+/// broken at once.
+#[test]
+fn a_scenario_with_a_baseline_runs_often_enough_to_detect_a_regression() {
+    for (earlier, options, expected) in [(5, &[][..], 3), (5, &["-n", "1"], 1), (2, &[], 0)] {
+        let state = State::new();
+        state.baseline(&state.runs("01", "kill-one-master", &BEFORE[..earlier]));
+        let run = "run kill-one-master --provider docker --baseline b.yaml".split(' ');
+        let command = common::command(run.chain(options.iter().copied()))
+            .env("PATH", "/nowhere")
+            .env("QUORATE_STATE", state.0.path())
+            .dir(state.0.path());
+        let printed = String::from_utf8(command.run().unwrap().stderr).unwrap();
+        assert_eq!(
+            printed.matches("BROKEN  kill-one-master in").count(),
+            expected,
+            "{printed}"
+        );
+        assert_eq!(
+            printed.contains("the baseline has too few runs"),
+            expected == 0,
+            "{printed}"
+        );
+    }
+}
+
+#[test]
+fn a_run_with_a_bad_baseline_does_not_start() {
+    let state = State::new();
+    let runs = state.runs("01", "other", &BEFORE);
+    state.baseline(&runs);
+    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios/kill-master2.yaml");
+    let scenario = scenario.to_str().unwrap();
+    for (file, message) in [
+        ("b.yaml", "with scenario other"),
+        ("nowhere.yaml", "No such file"),
+    ] {
+        let text = state.output(&["run", "--baseline", file, scenario], 2);
+        assert!(text.contains(message), "{text}");
+    }
+    assert_eq!(
+        std::fs::read_dir(state.0.path().join("runs"))
+            .unwrap()
+            .count(),
+        runs.len()
+    );
+}

@@ -1,0 +1,629 @@
+//! `quorate doctor` on made-up hosts, each a folder with files and fake tools.
+//!
+//! The output of the fake tools follows the documentation and sources of the real ones. It is not
+//! recorded.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Output;
+
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::load_topology;
+use quorate_machines::machine::doctor::{Examination, examine};
+use quorate_machines::machine::finding::{Finding, Status};
+use quorate_machines::machine::host::Host;
+use quorate_machines::machine::providers;
+use quorate_model::Topology;
+use tempfile::TempDir;
+
+use crate::common;
+
+/// A made-up host.
+struct Fake(TempDir);
+
+impl Fake {
+    /// A host with the tools that all providers need.
+    fn new(vagrant: &str) -> Self {
+        let fake = Self(tempfile::tempdir().unwrap());
+        fake.tool(
+            "vagrant",
+            &format!("case $1 in --version) echo Vagrant {vagrant} ;; plugin) echo 'No plugins installed.' ;; esac"),
+        );
+        fake.tool("unshare", "exit 0");
+        for tool in [
+            "ssh",
+            "ssh-keygen",
+            "setpriv",
+            "apt-get",
+            "dpkg",
+            "flock",
+            "jq",
+            "skopeo",
+            "mke2fs",
+            "mmdebstrap",
+            "qemu-img",
+            "tar",
+        ] {
+            fake.tool(tool, "exit 1");
+        }
+        fake.tool(
+            "ip",
+            r#"echo '[{"dst":"default","dev":"eth0"},{"dst":"192.0.2.0/24","dev":"eth0"}]'"#,
+        );
+        fake.file(
+            "proc/meminfo",
+            "MemTotal: 16000000 kB\nMemAvailable: 8388608 kB\n",
+        );
+        fake.file(
+            "proc/cpuinfo",
+            "processor\t: 0\nflags\t\t: fpu vme sse2 vmx aes\n",
+        );
+        fake.file("proc/sys/kernel/osrelease", "6.1.0-38-amd64\n");
+        fake
+    }
+
+    /// A host on which VirtualBox works.
+    fn virtualbox(vagrant: &str, virtualbox: &str) -> Self {
+        let fake = Self::new(vagrant);
+        fake.vboxmanage(virtualbox, "");
+        for file in ["dev/vboxdrv", "dev/vboxnetctl"] {
+            fake.file(file, "");
+        }
+        fake.file("etc/vbox/networks.conf", "* 172.16.0.0/12\n");
+        fake
+    }
+
+    fn vboxmanage(&self, version: &str, more: &str) {
+        self.tool(
+            "VBoxManage",
+            &format!("case $1 in --version) echo {version} ;; {more} esac"),
+        );
+    }
+
+    /// A host on which libvirt works.
+    fn libvirt() -> Self {
+        let fake = Self::new("2.3.4");
+        fake.tool(
+            "vagrant",
+            "case $1 in --version) echo Vagrant 2.3.4 ;; plugin) echo 'vagrant-libvirt (0.11.2, system)' ;; esac",
+        );
+        fake.virsh(
+            "echo 'Running against daemon: 9.0.0'",
+            "echo 'Name: default'; echo 'State:          running'",
+        );
+        fake.file("dev/kvm", "");
+        fake
+    }
+
+    fn virsh(&self, version: &str, pool: &str) {
+        self.tool(
+            "virsh",
+            &format!("case $3 in version) {version} ;; pool-info) {pool} ;; esac"),
+        );
+    }
+
+    /// A host on which Docker works.
+    fn docker() -> Self {
+        let fake = Self::new("2.3.4");
+        fake.tool("docker", "echo 27.5.1");
+        fake.tool("bash", "exit 0");
+        fake.file("proc/sys/net/bridge", "");
+        fake.file(
+            "proc/cgroups",
+            "#subsys_name\thierarchy\tnum_cgroups\tenabled\ncpu\t0\t90\t1\nmemory\t0\t90\t1\n",
+        );
+        fake.file(
+            "sys/fs/cgroup/cgroup.controllers",
+            "cpuset cpu io memory pids\n",
+        );
+        fake.file("dev/loop-control", "");
+        fake
+    }
+
+    fn path(&self) -> PathBuf {
+        self.0.path().join("bin")
+    }
+
+    fn tool(&self, name: &str, script: &str) {
+        std::fs::create_dir_all(self.path()).unwrap();
+        let file = self.path().join(name);
+        std::fs::write(&file, format!("#!/bin/sh\n{script}\n")).unwrap();
+        std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    fn file(&self, path: &str, text: &str) {
+        let file = self.0.path().join(path);
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, text).unwrap();
+    }
+
+    fn remove(&self, path: &str) {
+        std::fs::remove_file(self.0.path().join(path)).unwrap();
+    }
+
+    fn host(&self) -> Host {
+        Host::at(self.0.path(), self.path())
+    }
+
+    async fn examine(&self, provider: Option<&str>) -> Examination {
+        examine(&self.host(), provider, &topology()).await.unwrap()
+    }
+
+    /// All problems with a provider.
+    async fn problems(&self, provider: &str) -> Vec<Finding> {
+        let examination = self.examine(Some(provider)).await;
+        let findings = examination
+            .host
+            .into_iter()
+            .chain(examination.providers.into_iter().flat_map(|it| it.findings));
+        findings
+            .filter(|finding| finding.status != Status::Ok)
+            .collect()
+    }
+
+    /// Asserts that `part` has the only problem, and that its fix contains `fix`.
+    async fn has_problem(&self, provider: &str, part: &str, status: Status, fix: &str) {
+        assert_problem(&self.problems(provider).await, part, status, fix);
+    }
+}
+
+fn assert_problem(problems: &[Finding], part: &str, status: Status, fix: &str) {
+    let [finding] = problems else {
+        panic!("expected only {part}, got {problems:#?}")
+    };
+    assert_eq!(
+        (finding.part.as_str(), finding.status),
+        (part, status),
+        "{finding:?}"
+    );
+    assert!(
+        finding.fix.as_deref().unwrap_or_default().contains(fix),
+        "expected {fix} in {finding:?}"
+    );
+}
+
+/// The part with the problem, its status, a part of the fix, and what causes the problem.
+type Case<'a> = (&'static str, Status, &'static str, &'a dyn Fn(&Fake));
+
+/// Its network is chosen, because runs on this host may have reserved others.
+fn topology() -> Topology {
+    let network = Some("172.27.11.0/24".parse().unwrap());
+    load_topology(
+        None,
+        &LoadOptions {
+            network,
+            ..LoadOptions::default()
+        },
+    )
+    .unwrap()
+}
+
+#[tokio::test]
+async fn a_provider_with_everything_it_needs_is_chosen() {
+    for (fake, provider) in [
+        (Fake::virtualbox("2.2.7", "6.1.50r161033"), "virtualbox"),
+        (Fake::virtualbox("2.3.4", "7.0.20r163906"), "virtualbox"),
+        (Fake::virtualbox("2.4.2", "7.1.4r165100"), "virtualbox"),
+        (Fake::virtualbox("2.4.9", "7.2.0r170228"), "virtualbox"),
+        (Fake::libvirt(), "libvirt"),
+    ] {
+        assert_eq!(fake.problems(provider).await, [], "{provider}");
+        assert_eq!(fake.examine(None).await.takes.as_deref(), Some(provider));
+    }
+    Fake::docker()
+        .has_problem("docker", "skew-clock", Status::Limited, "virtual machines")
+        .await;
+}
+
+#[tokio::test]
+async fn vagrant_must_support_the_version_of_virtualbox() {
+    for (vagrant, virtualbox, needed) in [
+        ("2.2.6", "6.1.28r147628", "2.2.7"),
+        ("2.3.1", "7.0.6r155176", "2.3.2"),
+        ("2.3.4", "7.1.0r164728", "2.4.2"),
+        ("2.4.1", "7.1.4_Ubuntur165100", "2.4.2"),
+        ("2.4.7", "7.2.0r170228", "2.4.9"),
+    ] {
+        let fake = Fake::virtualbox(vagrant, virtualbox);
+        fake.has_problem(
+            "virtualbox",
+            "Vagrant",
+            Status::TooOld,
+            &format!("install Vagrant {needed} or newer"),
+        )
+        .await;
+    }
+    Fake::virtualbox("2.4.9", "7.3.0r180000")
+        .has_problem(
+            "virtualbox",
+            "VirtualBox",
+            Status::Limited,
+            "newer version of Quorate",
+        )
+        .await;
+    Fake::virtualbox("2.4.9", "6.0.24r139119")
+        .has_problem("virtualbox", "VirtualBox", Status::TooOld, "6.1 or newer")
+        .await;
+}
+
+#[tokio::test]
+async fn doctor_finds_what_virtualbox_needs() {
+    let fake = || Fake::virtualbox("2.4.9", "7.0.20r163906");
+    let missing = Status::Missing;
+    let unusable = Status::Unusable;
+    let conflict = Status::Conflict;
+    let cases: [Case<'_>; 13] = [
+        ("build tools", Status::Limited, "qemu-utils", &|fake| {
+            fake.remove("bin/qemu-img");
+        }),
+        ("vagrant", missing, "quorate setup", &|fake| {
+            fake.remove("bin/vagrant");
+        }),
+        ("ssh", missing, "openssh-client", &|fake| {
+            fake.remove("bin/ssh");
+        }),
+        ("VirtualBox", missing, "virtualbox.org", &|fake| {
+            fake.remove("bin/VBoxManage");
+        }),
+        (
+            "VirtualBox",
+            unusable,
+            "install VirtualBox again",
+            &|fake| fake.vboxmanage("no version at all", ""),
+        ),
+        ("vboxdrv", unusable, "modprobe vboxdrv`", &|fake| {
+            fake.remove("dev/vboxdrv");
+        }),
+        ("vboxnetadp", unusable, "modprobe vboxnetadp`", &|fake| {
+            fake.remove("dev/vboxnetctl");
+        }),
+        (
+            "host-only network",
+            conflict,
+            "`* 172.27.11.0/24`",
+            &|fake| {
+                fake.file("etc/vbox/networks.conf", "* 10.0.0.0/8\n");
+            },
+        ),
+        ("memory", unusable, "`memory` in the topology", &|fake| {
+            fake.file("proc/meminfo", "MemAvailable: 4194304 kB\n");
+        }),
+        ("processor", missing, "VT-x", &|fake| {
+            fake.file("proc/cpuinfo", "flags\t\t: fpu sse2\n");
+        }),
+        ("processor", missing, "nested", &|fake| {
+            fake.file("proc/cpuinfo", "flags\t\t: fpu hypervisor\n");
+        }),
+        ("network", conflict, "--network", &|fake| {
+            fake.tool("ip", r#"echo '[{"dst":"172.16.0.0/12","dev":"tun0"}]'"#);
+        }),
+        ("network", unusable, "ip -json route", &|fake| {
+            fake.tool("ip", "echo what");
+        }),
+    ];
+    for (part, status, fix, cause) in cases {
+        let fake = fake();
+        cause(&fake);
+        fake.has_problem("virtualbox", part, status, fix).await;
+    }
+}
+
+#[tokio::test]
+async fn virtualbox_conflicts_with_kvm() {
+    let host = |kernel: &str, at_load: Option<&str>, users: &str, virtualbox: &str| {
+        let fake = Fake::virtualbox("2.4.9", virtualbox);
+        fake.file("proc/sys/kernel/osrelease", kernel);
+        fake.file("sys/module/kvm_amd/refcnt", users);
+        if let Some(set) = at_load {
+            fake.file("sys/module/kvm/parameters/enable_virt_at_load", set);
+        }
+        fake
+    };
+    for (fake, expected) in [
+        (host("6.1.0-38-amd64\n", None, "0\n", "7.0.20r1"), None),
+        (
+            host("6.1.0-38-amd64\n", None, "3\n", "7.0.20r1"),
+            Some("virsh list"),
+        ),
+        (
+            host("6.12.0-1-amd64\n", Some("Y\n"), "0\n", "7.1.4r1"),
+            Some("kvm.enable_virt_at_load=0"),
+        ),
+        (
+            host("6.12.0-1-amd64\n", None, "0\n", "7.1.4r1"),
+            Some("modprobe -r kvm_amd kvm"),
+        ),
+        (
+            host("6.12.0-1-amd64\n", Some("N\n"), "0\n", "7.1.4r1"),
+            None,
+        ),
+        (
+            host("6.16.0-1-amd64\n", Some("Y\n"), "0\n", "7.1.4r1"),
+            Some("modprobe -r kvm_amd kvm"),
+        ),
+        (
+            host("6.16.0-1-amd64\n", Some("Y\n"), "0\n", "7.2.0r1"),
+            None,
+        ),
+    ] {
+        match expected {
+            None => assert_eq!(fake.problems("virtualbox").await, []),
+            Some(fix) => {
+                fake.has_problem("virtualbox", "KVM", Status::Conflict, fix)
+                    .await;
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn doctor_finds_what_libvirt_needs() {
+    let missing = Status::Missing;
+    let unusable = Status::Unusable;
+    let version = "echo 'Using library: libvirt 9.0.0'";
+    let cases: [Case<'_>; 8] = [
+        ("libvirt", missing, "libvirt-daemon-system", &|fake| {
+            fake.remove("bin/virsh");
+        }),
+        ("libvirt", unusable, "systemctl start libvirtd", &|fake| {
+            fake.virsh("echo no socket >&2; exit 1", "true");
+        }),
+        ("libvirt", unusable, "-aG libvirt", &|fake| {
+            fake.virsh("echo Permission denied >&2; exit 1", "true");
+        }),
+        ("storage pool", unusable, "pool-start default", &|fake| {
+            fake.virsh(version, "echo 'State:  inactive'");
+        }),
+        ("KVM", unusable, "modprobe kvm_intel", &|fake| {
+            fake.remove("dev/kvm");
+        }),
+        ("KVM", unusable, "nested virtualization", &|fake| {
+            fake.file("proc/cpuinfo", "flags\t\t: fpu hypervisor\n");
+        }),
+        ("memory", unusable, "memory", &|fake| {
+            fake.file("proc/meminfo", "MemAvailable: 1024 kB\n");
+        }),
+        (
+            "vagrant-libvirt",
+            missing,
+            "vagrant plugin install",
+            &|fake| {
+                fake.tool("vagrant", "case $1 in --version) echo Vagrant 2.3.4 ;; *) echo 'No plugins installed.' ;; esac");
+            },
+        ),
+    ];
+    for (part, status, fix, cause) in cases {
+        let fake = Fake::libvirt();
+        cause(&fake);
+        fake.has_problem("libvirt", part, status, fix).await;
+    }
+}
+
+#[tokio::test]
+async fn doctor_finds_what_docker_needs() {
+    let missing = Status::Missing;
+    let unusable = Status::Unusable;
+    let limited = Status::Limited;
+    let cases: [Case<'_>; 16] = [
+        ("docker", unusable, "Docker Engine", &|fake| {
+            fake.tool("docker", "echo Operating System: Docker Desktop");
+        }),
+        ("docker", unusable, "Docker Engine", &|fake| {
+            fake.tool("docker", "echo '  rootless'");
+        }),
+        ("docker", unusable, "run Quorate there", &|fake| {
+            fake.tool("docker", "echo ssh://builder");
+        }),
+        ("docker", unusable, "docker.io", &|fake| {
+            fake.tool("docker", "echo Docker Root Dir: /var/snap/docker");
+        }),
+        ("test container", unusable, "libvirt", &|fake| {
+            fake.tool("bash", "echo a container cannot mount >&2; exit 1");
+        }),
+        ("br_netfilter", limited, "modules", &|fake| {
+            fake.remove("proc/sys/net/bridge");
+        }),
+        ("skopeo", limited, "1.6", &|fake| {
+            fake.tool("skopeo", "echo --all");
+        }),
+        ("docker", missing, "apt-get install", &|fake| {
+            fake.remove("bin/docker");
+        }),
+        ("docker", unusable, "start it", &|fake| {
+            fake.tool("docker", "echo Cannot connect >&2; exit 1");
+        }),
+        ("docker", unusable, "-aG docker", &|fake| {
+            fake.tool("docker", "echo dial unix: permission denied >&2; exit 1");
+        }),
+        ("docker", Status::TooOld, "20.10 or newer", &|fake| {
+            fake.tool("docker", "echo 19.03.15");
+        }),
+        ("control groups", missing, "cgroup_enable=memory", &|fake| {
+            fake.remove("proc/cgroups");
+            fake.file("sys/fs/cgroup/cgroup.controllers", "cpuset cpu io pids\n");
+        }),
+        ("memory", limited, "`quorate ls`", &|fake| {
+            fake.file("proc/meminfo", "MemAvailable: 4194304 kB\n");
+        }),
+        ("fill-disk", limited, "module loop", &|fake| {
+            fake.remove("dev/loop-control");
+        }),
+        ("slow-disk", limited, "`io`", &|fake| {
+            fake.file(
+                "sys/fs/cgroup/cgroup.controllers",
+                "cpuset cpu memory pids\n",
+            );
+        }),
+        (
+            "build tools",
+            limited,
+            "install --no-install-recommends jq mmdebstrap",
+            &|fake| {
+                fake.remove("bin/mmdebstrap");
+                fake.remove("bin/jq");
+            },
+        ),
+    ];
+    for (part, status, fix, cause) in cases {
+        let fake = Fake::docker();
+        cause(&fake);
+        let mut problems = fake.problems("docker").await;
+        problems.retain(|finding| finding.part != "skew-clock");
+        assert_problem(&problems, part, status, fix);
+    }
+}
+
+#[tokio::test]
+async fn findings_are_printed_as_text() {
+    let bare = Fake(tempfile::tempdir().unwrap());
+    insta::assert_snapshot!("bare", bare.examine(None).await);
+    insta::assert_snapshot!("docker", Fake::docker().examine(None).await);
+    let old = Fake::virtualbox("2.3.4", "7.1.4r165100");
+    old.remove("etc/vbox/networks.conf");
+    old.remove("dev/vboxdrv");
+    old.file("proc/meminfo", "MemAvailable: 3145728 kB\n");
+    old.file("proc/sys/kernel/osrelease", "6.12.6-amd64\n");
+    old.file("sys/module/kvm_intel/refcnt", "0\n");
+    insta::assert_snapshot!("old", old.examine(Some("virtualbox")).await);
+}
+
+#[tokio::test]
+async fn a_provider_with_a_problem_is_never_chosen() {
+    let fake = Fake::virtualbox("2.3.4", "7.1.4r165100");
+    fake.file("etc/vbox/networks.conf", "* 10.0.0.0/8\n");
+    let error = providers::choose(&fake.host(), Some("virtualbox"), &topology())
+        .await
+        .unwrap_err()
+        .to_string();
+    for text in [
+        "Vagrant 2.3.4 does not support VirtualBox 7.1",
+        "`* 172.27.11.0/24`",
+    ] {
+        assert!(error.contains(text), "{text} is not in {error}");
+    }
+    let fake = Fake::docker();
+    assert_eq!(
+        providers::choose(&fake.host(), None, &topology())
+            .await
+            .unwrap()
+            .provider
+            .name(),
+        "docker"
+    );
+    fake.remove("bin/vagrant");
+    let error = providers::choose(&fake.host(), None, &topology())
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.starts_with("vagrant is not on the PATH") && error.contains("fix: install it"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn a_run_says_why_it_skips_a_provider_that_is_installed() {
+    let fake = Fake::libvirt();
+    assert_eq!(
+        providers::choose(&fake.host(), None, &topology())
+            .await
+            .unwrap()
+            .skipped,
+        [""; 0]
+    );
+    fake.vboxmanage("7.0.20r163906", "");
+    let choice = providers::choose(&fake.host(), None, &topology())
+        .await
+        .unwrap();
+    assert_eq!(choice.provider.name(), "libvirt");
+    let [notice] = &choice.skipped[..] else {
+        panic!("{:?}", choice.skipped)
+    };
+    assert!(
+        notice
+            .starts_with("not using virtualbox: VirtualBox's kernel module vboxdrv is not loaded"),
+        "{notice}"
+    );
+    assert!(notice.contains("fix: `sudo modprobe vboxdrv`"), "{notice}");
+}
+
+/// Runs the real command. It uses the real host, except for the PATH.
+fn quorate(fake: &Fake, args: &[&str]) -> Output {
+    let system = fake.0.path().join("system");
+    std::fs::create_dir_all(&system).unwrap();
+    let path = std::env::var_os("PATH").unwrap();
+    let setpriv = std::env::split_paths(&path)
+        .map(|folder| folder.join("setpriv"))
+        .find(|file| file.is_file())
+        .unwrap();
+    std::fs::remove_file(fake.path().join("setpriv")).ok();
+    std::fs::copy(setpriv, fake.path().join("setpriv")).unwrap();
+    common::command(args)
+        .env("PATH", fake.path())
+        .env("QUORATE_STATE", fake.0.path().join("state"))
+        .env_remove("QUORATE_PROVIDER")
+        .env_remove("QUORATE_NETWORK")
+        .run()
+        .unwrap()
+}
+
+#[test]
+fn the_exit_code_says_whether_a_run_can_start() {
+    let fake = Fake::docker();
+    fake.tool("docker", "echo Cannot connect >&2; exit 1");
+    let output = quorate(&fake, &["doctor", "--json"]);
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let schema = quorate(&fake, &["schema", "doctor"]).stdout;
+    let mut schemas = boon::Schemas::new();
+    let mut compiler = boon::Compiler::new();
+    compiler
+        .add_resource("schema.json", serde_json::from_slice(&schema).unwrap())
+        .unwrap();
+    let schema = compiler.compile("schema.json", &mut schemas).unwrap();
+    assert!(schemas.validate(&report, schema).is_ok(), "{report:#}");
+    assert_eq!(report["takes"], serde_json::Value::Null);
+    assert_eq!(
+        quorate(&fake, &["doctor", "--provider", "dokcer"])
+            .status
+            .code(),
+        Some(2)
+    );
+    assert_eq!(
+        quorate(&fake, &["doctor", "no-such-file.yaml"])
+            .status
+            .code(),
+        Some(2)
+    );
+}
+
+#[test]
+fn a_run_on_an_unusable_host_creates_no_machine() {
+    let fake = Fake::virtualbox("2.3.4", "7.1.4r165100");
+    let calls = fake.0.path().join("calls");
+    fake.tool(
+        "vagrant",
+        &format!("echo \"$@\" >> {}; echo Vagrant 2.3.4", calls.display()),
+    );
+    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios/kill-master2.yaml");
+    let output = quorate(
+        &fake,
+        &[
+            "run",
+            "--provider",
+            "virtualbox",
+            scenario.to_str().unwrap(),
+        ],
+    );
+    let text = format!(
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    );
+    assert_eq!(output.status.code(), Some(2), "{text}");
+    assert!(
+        text.contains("Vagrant 2.3.4 does not support VirtualBox 7.1"),
+        "{text}"
+    );
+    assert_eq!(std::fs::read_to_string(calls).unwrap(), "--version\n");
+}

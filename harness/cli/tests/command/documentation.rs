@@ -1,0 +1,219 @@
+//! Checks the links and lists in the documentation.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Component, Path, PathBuf};
+
+#[test]
+fn relative_links_work() {
+    let mut broken = Vec::new();
+    for file in markdown(&root()) {
+        for Link { line, target } in links(&file) {
+            if let Some(problem) = problem(&file, &target) {
+                broken.push(format!("{}:{line}: {target}: {problem}", shown(&file)));
+            }
+        }
+    }
+    assert!(
+        broken.is_empty(),
+        "{} broken links:\n{}",
+        broken.len(),
+        broken.join("\n")
+    );
+}
+
+#[test]
+fn the_table_of_contents_lists_every_page() {
+    let docs = root().join("docs");
+    let contents = docs.join("SUMMARY.md");
+    let mut pages = markdown(&docs);
+    pages.remove(&contents);
+    assert_lists(&contents, &pages);
+}
+
+#[test]
+fn the_guide_to_scenarios_lists_every_shipped_scenario() {
+    let root = root();
+    assert_lists(
+        &root.join("docs/how-to/choose-a-scenario.md"),
+        &files(&root.join("scenarios"), "yaml", false),
+    );
+}
+
+#[test]
+fn anchors_match_those_of_github_and_gitlab() {
+    for (heading, anchor) in [
+        ("Which versions", "which-versions"),
+        ("`hold`: wait, and watch", "hold-wait-and-watch"),
+        ("6. Since etcd 3.5, a member", "6-since-etcd-35-a-member"),
+        ("See [the API](api.md#top)", "see-the-api"),
+    ] {
+        assert_eq!(anchor_of(heading), anchor);
+    }
+}
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .unwrap()
+        .to_owned()
+}
+
+fn shown(path: &Path) -> String {
+    path.strip_prefix(root()).unwrap().display().to_string()
+}
+
+#[track_caller]
+fn assert_lists(page: &Path, expected: &BTreeSet<PathBuf>) {
+    let listed: BTreeSet<_> = links(page)
+        .iter()
+        .map(|link| resolve(page, &link.target))
+        .collect();
+    let missing: Vec<_> = expected
+        .difference(&listed)
+        .map(|path| shown(path))
+        .collect();
+    assert!(
+        missing.is_empty(),
+        "{} does not link to:\n{}",
+        shown(page),
+        missing.join("\n")
+    );
+}
+
+fn markdown(folder: &Path) -> BTreeSet<PathBuf> {
+    files(folder, "md", true)
+}
+
+/// The files with this extension, except in hidden folders and `target`.
+fn files(folder: &Path, extension: &str, deep: bool) -> BTreeSet<PathBuf> {
+    let mut found = BTreeSet::new();
+    for entry in fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_name().unwrap().to_string_lossy();
+        if path.is_dir() {
+            if deep && !name.starts_with('.') && name != "target" {
+                found.extend(files(&path, extension, deep));
+            }
+        } else if path.extension().is_some_and(|it| it == extension) {
+            found.insert(path);
+        }
+    }
+    found
+}
+
+struct Link {
+    line: usize,
+    target: String,
+}
+
+/// The links and images of a page that refer to files in this repository.
+fn links(page: &Path) -> Vec<Link> {
+    let mut links = Vec::new();
+    for (line, text) in prose(page) {
+        // Skip inline code.
+        let text: String = text.split('`').step_by(2).collect();
+        for rest in text.split("](").skip(1) {
+            let target = rest.split([')', ' ']).next().unwrap().to_owned();
+            if !target.contains("://") && !target.starts_with("mailto:") {
+                links.push(Link { line, target });
+            }
+        }
+    }
+    links
+}
+
+/// The numbered lines of a page, without code blocks.
+fn prose(page: &Path) -> Vec<(usize, String)> {
+    let text = fs::read_to_string(page).unwrap();
+    let mut code = false;
+    let outside = text.lines().enumerate().filter(|(_, line)| {
+        let fence = line.trim_start().starts_with("```");
+        code ^= fence;
+        !code && !fence
+    });
+    outside
+        .map(|(index, line)| (index + 1, line.to_owned()))
+        .collect()
+}
+
+fn problem(page: &Path, target: &str) -> Option<String> {
+    let path = resolve(page, target);
+    if !path.exists() {
+        return Some("the file does not exist".to_owned());
+    }
+    let (_, anchor) = target.split_once('#')?;
+    let known = anchors(&path);
+    (!known.contains(anchor)).then(|| {
+        format!(
+            "the heading does not exist, only: {}",
+            Vec::from_iter(known).join(", ")
+        )
+    })
+}
+
+/// The path that a link refers to.
+fn resolve(page: &Path, target: &str) -> PathBuf {
+    let file = target.split('#').next().unwrap();
+    if file.is_empty() {
+        return page.to_owned();
+    }
+    let mut path = page.parent().unwrap().to_owned();
+    for part in Path::new(file).components() {
+        match part {
+            Component::ParentDir => drop(path.pop()),
+            Component::CurDir => {}
+            part => path.push(part),
+        }
+    }
+    path
+}
+
+/// The anchors of a page: `<a id="…">`, and its headings. A heading that repeats gets a number.
+fn anchors(page: &Path) -> BTreeSet<String> {
+    let mut anchors = BTreeSet::new();
+    for (_, line) in prose(page) {
+        anchors.extend(
+            line.split("<a id=\"")
+                .skip(1)
+                .filter_map(|rest| rest.split('"').next())
+                .map(str::to_owned),
+        );
+        let Some(heading) = line
+            .strip_prefix('#')
+            .and_then(|rest| rest.trim_start_matches('#').strip_prefix(' '))
+        else {
+            continue;
+        };
+        let anchor = anchor_of(heading);
+        let repeated = (1..).map(|number| format!("{anchor}-{number}"));
+        let free = std::iter::once(anchor.clone())
+            .chain(repeated)
+            .find(|it| !anchors.contains(it));
+        anchors.extend(free);
+    }
+    anchors
+}
+
+fn anchor_of(heading: &str) -> String {
+    // The anchor of a link contains only its text.
+    let text: String =
+        heading
+            .split("](")
+            .enumerate()
+            .fold(String::new(), |text, (index, part)| {
+                text + if index == 0 {
+                    part
+                } else {
+                    part.split_once(')').map_or("", |(_, rest)| rest)
+                }
+            });
+    let kept = text
+        .trim()
+        .chars()
+        .filter(|it| it.is_alphanumeric() || matches!(it, ' ' | '-' | '_'));
+    kept.map(|it| if it == ' ' { '-' } else { it })
+        .collect::<String>()
+        .to_lowercase()
+}

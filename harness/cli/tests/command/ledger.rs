@@ -1,0 +1,92 @@
+//! Tests `quorate ls` and `quorate clean` with the ledgers of runs that have no machines.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+use crate::common;
+
+fn quorate(state: &Path, args: &[&str]) -> (Option<i32>, String) {
+    let result = common::command(args)
+        .env("QUORATE_STATE", state)
+        .run()
+        .unwrap();
+    let output = format!(
+        "{}{}",
+        String::from_utf8_lossy(&result.stdout),
+        String::from_utf8_lossy(&result.stderr)
+    );
+    (result.status.code(), output)
+}
+
+#[test]
+fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
+    let state = tempfile::tempdir().unwrap();
+    let runs = state.path().join("runs");
+    let own = state
+        .path()
+        .file_name()
+        .unwrap()
+        .to_str()
+        .unwrap()
+        .trim_start_matches('.');
+    let run = |name: &str, ledger: &str| {
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(runs.join(name))
+            .unwrap();
+        std::fs::write(runs.join(name).join("ledger.jsonl"), ledger).unwrap();
+    };
+    run(
+        "0-damaged",
+        "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"mach\u{0}\u{0}\n",
+    );
+    run(
+        "1-away",
+        "{\"kind\":\"kept\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n",
+    );
+    let sockets = format!("/tmp/quorate-{own}");
+    run(
+        own,
+        &format!("{{\"kind\":\"folder\",\"path\":\"{sockets}\"}}\n"),
+    );
+    std::fs::create_dir(&sockets).unwrap();
+    std::fs::write(runs.join("notes.txt"), "a stray file").unwrap();
+
+    let (code, output) = quorate(state.path(), &["ls"]);
+    assert_eq!(code, Some(2), "{output}");
+    for part in [
+        "0-damaged  unknown ",
+        "error: ",
+        "0-damaged/ledger.jsonl is damaged",
+        "at line 2 column",
+        "1-away  elsewhere ",
+        "on host node-a",
+        &format!("{own}  orphaned "),
+        &format!("folder {sockets}"),
+    ] {
+        assert!(output.contains(part), "{part} is missing in\n{output}");
+    }
+
+    let (code, output) = quorate(state.path(), &["clean", "--kept"]);
+    assert_eq!(code, Some(2), "{output}");
+    assert!(
+        output.contains("0-damaged/ledger.jsonl is damaged") && output.contains("on host node-a"),
+        "{output}"
+    );
+    assert!(!Path::new(&sockets).exists());
+
+    // A single run can be removed despite the damaged one.
+    assert_eq!(quorate(state.path(), &["clean", own]).0, Some(0));
+    let (code, output) = quorate(state.path(), &["clean", "1-away"]);
+    assert_eq!(code, Some(2), "{output}");
+    assert!(output.contains("run `quorate clean` there"), "{output}");
+    std::fs::remove_dir_all(runs.join("0-damaged")).unwrap();
+    let (code, output) = quorate(state.path(), &["ls"]);
+    assert_eq!(code, Some(0), "{output}");
+    assert!(
+        output.contains("1-away") && !output.contains(own),
+        "{output}"
+    );
+}

@@ -1,0 +1,16 @@
+//! Tests of the command and the documentation that need no machines.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+
+mod bombs;
+mod circles;
+mod cluster;
+mod common;
+mod compare;
+mod doctor;
+mod documentation;
+mod init;
+mod ledger;
+mod plan;
+mod scenarios;
+mod validate;

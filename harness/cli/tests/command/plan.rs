@@ -1,0 +1,43 @@
+//! Tests `quorate plan --provider`, which finds unsupported steps before a machine starts.
+
+use std::process::Output;
+
+use crate::common;
+
+fn plan(step: &str) -> Output {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("scenario.yaml");
+    std::fs::write(
+        &file,
+        format!("name: planned\ntopology: stacked-3\nsteps:\n  - hold: 1s\n  - {step}\n"),
+    )
+    .unwrap();
+    common::command(["plan", "--provider", "docker", file.to_str().unwrap()])
+        .run()
+        .unwrap()
+}
+
+#[test]
+fn an_unsupported_fault_is_refused_with_line_reason_and_alternative() {
+    let output = plan("skew-clock: { on: master1, by: 5m }");
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2), "{printed}");
+    for text in [
+        "scenario.yaml:5:5]",
+        "docker cannot `skew-clock`",
+        "share the host's clock",
+        "fix: use virtual",
+    ] {
+        assert!(printed.contains(text), "`{text}` is missing in {printed}");
+    }
+}
+
+#[test]
+fn a_supported_fault_is_planned() {
+    let output = plan("isolate: master1");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        output.status.success() && printed.contains("2. isolate master1 (line 5"),
+        "{printed}"
+    );
+}

@@ -1,0 +1,251 @@
+//! Tests that the scenarios that ship with Quorate need no checkout: all commands run in an empty
+//! folder.
+
+use std::fs;
+use std::path::Path;
+use std::process::Output;
+
+use quorate_engine::scenario::Shipped;
+use tempfile::TempDir;
+
+use crate::common;
+
+/// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.
+const NOT_PORTABLE: [&str; 15] = [
+    "balancers-on-masters",
+    "external-etcd",
+    "failed-upgrade",
+    "kill-master2",
+    "kill-positions",
+    "local-balancers",
+    "pods-without-api",
+    "readyz",
+    "reboot-positions",
+    "services",
+    "single",
+    "split-balancers",
+    "stop-positions",
+    "two-balancers",
+    "worker-lost",
+];
+
+const OTHER_CLUSTER: &str = "\
+network: 10.0.0.0/24
+workload: web
+machines:
+  lb: { role: balancer, ip: 10.0.0.9, memory: 256MiB, cpus: 1 }
+  a: { role: master, ip: 10.0.0.10, memory: 2GiB, cpus: 2 }
+  b: { role: master, ip: 10.0.0.20, memory: 2GiB, cpus: 2 }
+  c: { role: master, ip: 10.0.0.30, memory: 2GiB, cpus: 2 }
+";
+
+fn quorate(folder: &TempDir, args: &[&str]) -> Output {
+    let command = common::command(args).env("QUORATE_STATE", folder.path().join("state"));
+    command.dir(folder.path()).run().unwrap()
+}
+
+fn text(printed: Vec<u8>) -> String {
+    String::from_utf8(printed).unwrap()
+}
+
+/// The error of a command that must fail.
+fn error(folder: &TempDir, args: &[&str]) -> String {
+    let output = quorate(folder, args);
+    assert_eq!(output.status.code(), Some(2), "{args:?}: {output:?}");
+    text(output.stderr)
+}
+
+#[test]
+fn the_list_has_every_scenario_and_its_question() {
+    let listed = text(quorate(&tempfile::tempdir().unwrap(), &["scenarios"]).stdout);
+    for entry in Path::new("../../scenarios").read_dir().unwrap() {
+        let path = entry.unwrap().path();
+        if path
+            .extension()
+            .is_some_and(|extension| extension == "yaml")
+        {
+            let name = path.file_stem().unwrap().to_str().unwrap();
+            assert!(
+                listed.contains(&format!(" {name} ")),
+                "{name} is missing in {listed}"
+            );
+        }
+    }
+    assert!(
+        listed
+            .contains("* kill-one-master         3 min  Does the API survive when a master dies?"),
+        "{listed}"
+    );
+}
+
+#[test]
+fn scenarios_are_planned_by_name_like_their_copies() {
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["kill-one-master", "worker-lost"] {
+        let copy = format!("copy-of-{name}.yaml");
+        fs::write(
+            folder.path().join(&copy),
+            quorate(&folder, &["scenarios", name]).stdout,
+        )
+        .unwrap();
+        let planned = quorate(&folder, &["plan", name]);
+        let planned_copy = quorate(&folder, &["plan", &copy]);
+        assert!(
+            planned.status.success() && planned.stdout == planned_copy.stdout,
+            "{planned:?} {planned_copy:?}"
+        );
+    }
+}
+
+/// Validates a file for each scenario, and returns the names of the scenarios whose files are not
+/// valid.
+fn invalid(folder: &TempDir, text: fn(&Shipped) -> String) -> Vec<&'static str> {
+    let file = |scenario: &Shipped| format!("{}.yaml", scenario.name);
+    let files: Vec<_> = Shipped::all().map(file).collect();
+    for (scenario, file) in Shipped::all().zip(&files) {
+        fs::write(folder.path().join(file), text(scenario)).unwrap();
+    }
+    let args: Vec<_> = ["validate"]
+        .into_iter()
+        .chain(files.iter().map(String::as_str))
+        .collect();
+    let valid = String::from_utf8(quorate(folder, &args).stdout).unwrap();
+    let is_invalid = |scenario: &&Shipped| {
+        !valid
+            .lines()
+            .any(|line| line == format!("{}: ok", file(scenario)))
+    };
+    let mut names: Vec<_> = Shipped::all()
+        .filter(is_invalid)
+        .map(|scenario| scenario.name)
+        .collect();
+    names.sort_unstable();
+    names
+}
+
+#[test]
+fn every_scenario_can_be_copied() {
+    assert!(
+        invalid(&tempfile::tempdir().unwrap(), |scenario| scenario
+            .text()
+            .to_owned())
+        .is_empty()
+    );
+}
+
+#[test]
+fn scenarios_without_names_of_machines_work_on_other_clusters() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("other.yaml"), OTHER_CLUSTER).unwrap();
+    let moved = |scenario: &Shipped| {
+        let topology = scenario
+            .text()
+            .lines()
+            .find(|line| line.starts_with("topology: "))
+            .unwrap();
+        scenario.text().replace(topology, "topology: other.yaml")
+    };
+    assert_eq!(invalid(&folder, moved), NOT_PORTABLE);
+}
+
+#[test]
+fn unknown_names_get_a_suggestion() {
+    let folder = tempfile::tempdir().unwrap();
+    for command in ["run", "scenarios"] {
+        let printed = error(&folder, &[command, "kil-one-master"]);
+        assert!(
+            printed.contains("did you mean `kill-one-master`?"),
+            "{command}: {printed}"
+        );
+    }
+    assert!(error(&folder, &["run", "banana"]).contains("`quorate scenarios` lists all names"));
+}
+
+#[test]
+fn a_name_never_hides_a_file_of_the_user() {
+    let folder = tempfile::tempdir().unwrap();
+    let copy = quorate(&folder, &["scenarios", "single"]).stdout;
+    fs::write(folder.path().join("single.yaml"), &copy).unwrap();
+    assert!(quorate(&folder, &["plan", "single"]).status.success());
+    let changed = text(copy).replace("name: single", "name: mine");
+    for file in ["single.yaml", "mine"] {
+        fs::write(folder.path().join(file), &changed).unwrap();
+        let printed = error(&folder, &["plan", file.trim_end_matches(".yaml")]);
+        assert!(
+            printed.contains(&format!("for the file, write `./{file}`")),
+            "{printed}"
+        );
+        assert!(
+            text(quorate(&folder, &["plan", &format!("./{file}")]).stdout).starts_with("mine\n")
+        );
+    }
+}
+
+#[test]
+fn the_suite_ignores_files_of_the_user() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("kill-one-master.yaml"), "mine").unwrap();
+    // `--keep` stops the command after it has read all scenarios.
+    let printed = error(&folder, &["run", "--suite", "--keep"]);
+    assert!(
+        printed.starts_with("error: `--keep` and `--baseline` work with one scenario only"),
+        "{printed}"
+    );
+}
+
+#[test]
+fn an_upgrade_that_skips_a_release_is_neither_run_nor_fetched() {
+    let folder = tempfile::tempdir().unwrap();
+    for command in [&["run", "upgrade"][..], &["fetch"]] {
+        let printed = error(
+            &folder,
+            &[command, &["--from", "1.31", "--kubernetes-version", "1.34"]].concat(),
+        );
+        assert!(
+            printed.contains("cannot upgrade Kubernetes from 1.31 to 1.34"),
+            "{printed}"
+        );
+    }
+}
+
+#[test]
+fn problems_in_shipped_files_have_positions() {
+    let folder = tempfile::tempdir().unwrap();
+    let printed = error(
+        &folder,
+        &["plan", "kill-one-master", "--network", "10.244.1.0/24"],
+    );
+    assert!(
+        printed.contains("[<shipped>/topologies/stacked-3.yaml:5:1]"),
+        "{printed}"
+    );
+}
+
+#[test]
+fn series_that_cannot_work_are_refused_before_anything_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    for (args, expected) in [
+        (
+            "run stop-etcd --vary load-balancer.check=tcp",
+            "two or more values",
+        ),
+        (
+            "run stop-etcd --vary load-balancer.check=tcp,redy",
+            "found `redy`",
+        ),
+        ("run --suite --vary load-balancer.fall=1,3", "one scenario"),
+        (
+            "run stop-etcd --kubernetes 1.34 --vary kubernetes.version=1.33,1.34",
+            "overrides `kubernetes.version`",
+        ),
+        ("run --suite --for 10m", "only limits a comparison"),
+        ("run --suite --partition 3/2", "such as `1/3`"),
+        ("run stop-etcd --partition 2/2", "has no runs"),
+        ("run --suite --resume", "no series to resume"),
+        ("explore dns-lost", "has no invariants"),
+        ("series", "no series yet"),
+    ] {
+        let printed = error(&folder, &args.split(' ').collect::<Vec<_>>());
+        assert!(printed.contains(expected), "{args}: {printed}");
+    }
+}

@@ -1,0 +1,175 @@
+//! Tests `quorate validate` and `quorate schema`.
+
+use std::process::Output;
+
+use crate::common;
+
+fn quorate(args: &[&str]) -> Output {
+    common::command(args).run().unwrap()
+}
+
+#[test]
+fn valid_files_exit_with_zero_and_invalid_files_with_two() {
+    let good = "../../scenarios/kill-master2.yaml";
+    for (files, code) in [
+        (vec![good], 0),
+        (vec!["../engine/tests/bad/even-masters.yaml"], 0),
+        (vec![good, "../engine/tests/bad/unknown-key.yaml"], 2),
+        (vec!["tests/nowhere.yaml"], 2),
+        (vec![], 2),
+    ] {
+        let args: Vec<_> = ["validate"].into_iter().chain(files).collect();
+        assert_eq!(quorate(&args).status.code(), Some(code), "{args:?}");
+    }
+}
+
+#[test]
+fn problems_in_all_files_are_printed_without_colors() {
+    let output = quorate(&[
+        "validate",
+        "../engine/tests/bad/bom.yaml",
+        "../engine/tests/bad/circle.yaml",
+        "../../scenarios/stop-etcd.yaml",
+    ]);
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert!(
+        printed.contains("bom.yaml:1:7")
+            && printed.contains("circle-b.yaml:1:10")
+            && printed.ends_with("2 errors\n"),
+        "{printed}"
+    );
+    assert!(!printed.contains('\u{1b}'));
+    assert_eq!(
+        String::from_utf8(output.stdout).unwrap(),
+        "../../scenarios/stop-etcd.yaml: ok\n"
+    );
+}
+
+#[test]
+fn problems_that_only_the_plan_finds_have_positions_and_count() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("scenario.yaml");
+    std::fs::write(
+        &file,
+        "name: x\ntopology: stacked-3\nsteps:\n- kill: master2\n-   kill: master2\n",
+    )
+    .unwrap();
+    let output = quorate(&[
+        "validate",
+        file.to_str().unwrap(),
+        "../engine/tests/bad/unknown-key.yaml",
+    ]);
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    for text in [
+        "master2 has been off since line 4",
+        "scenario.yaml:5:5]",
+        "fix: write `- start: master2` before",
+    ] {
+        assert!(printed.contains(text), "`{text}` is missing in {printed}");
+    }
+    assert!(printed.ends_with("3 errors\n"), "{printed}");
+}
+
+#[test]
+fn files_outside_of_the_repository_are_refused_and_never_quoted() {
+    const SECRET: &str = "hunter2";
+    let folder = tempfile::tempdir().unwrap();
+    let write = |path: &str, text: &str| {
+        let path = folder.path().join(path);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    };
+    write("secret.yaml", SECRET);
+    write("repository/.git/config", SECRET);
+    write(
+        "repository/deploy/web.yaml",
+        "apiVersion: apps/v1\nkind: DaemonSet\nmetadata: { name: web }\n",
+    );
+    write(
+        "repository/deploy/haproxy.cfg",
+        "# {{ masters }}\nlisten api\n  bind *:6443\n  server a 10.0.0.1:6443\n",
+    );
+    write("repository/deploy/cluster.yaml", "extends: stacked-3\n");
+    std::fs::create_dir(folder.path().join("repository/scenarios")).unwrap();
+    std::os::unix::fs::symlink(
+        "../../secret.yaml",
+        folder.path().join("repository/scenarios/link.yaml"),
+    )
+    .unwrap();
+    let absolute = folder.path().join("secret.yaml").display().to_string();
+    let outside = [
+        absolute.as_str(),
+        "../../secret.yaml",
+        "./link.yaml",
+        "../.git/config",
+    ];
+    for (key, inside) in [
+        ("topology: FILE", "../deploy/cluster.yaml"),
+        ("topology: { extends: FILE }", "../deploy/cluster.yaml"),
+        (
+            "topology: { extends: stacked-3, workload: FILE }",
+            "../deploy/web.yaml",
+        ),
+        (
+            "topology: { extends: stacked-3, load-balancer: { haproxy: FILE } }",
+            "../deploy/haproxy.cfg",
+        ),
+    ] {
+        for (file, is_inside) in outside
+            .iter()
+            .map(|file| (*file, false))
+            .chain([(inside, true)])
+        {
+            let scenario = format!(
+                "name: x\n{}\nsteps: [{{ hold: 1s }}]\n",
+                key.replace("FILE", file)
+            );
+            write("repository/scenarios/x.yaml", &scenario);
+            for command in ["validate", "plan"] {
+                let output = quorate(&[
+                    command,
+                    folder
+                        .path()
+                        .join("repository/scenarios/x.yaml")
+                        .to_str()
+                        .unwrap(),
+                ]);
+                let printed = String::from_utf8(output.stderr).unwrap();
+                assert_eq!(
+                    output.status.success(),
+                    is_inside,
+                    "{command} {scenario}{printed}"
+                );
+                assert_eq!(
+                    printed.contains("is outside the repository"),
+                    !is_inside,
+                    "{printed}"
+                );
+                assert!(!printed.contains(SECRET), "{printed}");
+            }
+        }
+    }
+    let link = quorate(&[
+        "validate",
+        folder
+            .path()
+            .join("repository/scenarios/link.yaml")
+            .to_str()
+            .unwrap(),
+    ]);
+    let printed = String::from_utf8(link.stderr).unwrap();
+    assert!(
+        printed.contains("or a link that leads there") && !printed.contains(SECRET),
+        "{printed}"
+    );
+}
+
+#[test]
+fn schemas_are_valid_json() {
+    for kind in ["scenario", "topology"] {
+        let output = quorate(&["schema", kind]);
+        let schema: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(schema["title"], format!("Quorate {kind}"));
+    }
+}

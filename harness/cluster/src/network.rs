@@ -1,0 +1,108 @@
+//! Networks, and addresses in them.
+
+use std::net::Ipv4Addr;
+
+use ipnet::Ipv4Net;
+use quorate_model::source::Place;
+use quorate_syntax::{Node, Problems};
+use serde_json::{Value as Json, json};
+
+/// Reads a network with a prefix length from 8 to `longest`.
+pub(super) fn decode(node: &Node, longest: u8, problems: &mut Problems) -> Option<Ipv4Net> {
+    let fix = "write an address and a prefix length, such as `172.27.11.0/24`";
+    let net: Ipv4Net = node.parse("an IPv4 network", fix, problems, |text| text.parse().ok())?;
+    let (problem, fix) = if net.trunc() != net {
+        (
+            format!("{net} is an address in a network, not a network"),
+            format!("write `{}`", net.trunc()),
+        )
+    } else if !(8..=longest).contains(&net.prefix_len()) {
+        let size = if net.prefix_len() < 8 {
+            "large"
+        } else {
+            "small"
+        };
+        (
+            format!("the network {net} is too {size}"),
+            format!("use a prefix length from /8 to /{longest}"),
+        )
+    } else {
+        return Some(net);
+    };
+    problems.error(&node.place, problem).fix(fix);
+    None
+}
+
+pub(super) fn decode_address(node: &Node, problems: &mut Problems) -> Option<Ipv4Addr> {
+    node.parse(
+        "an IPv4 address",
+        "write an address such as `172.27.11.10`",
+        problems,
+        |text| text.parse().ok(),
+    )
+}
+
+/// Reports an address that a machine on the network cannot have. `with_host`: this host is on the
+/// network, too.
+pub(super) fn check_address(
+    ip: Ipv4Addr,
+    net: Ipv4Net,
+    with_host: bool,
+    place: &Place,
+    problems: &mut Problems,
+) {
+    let problem = if !net.contains(&ip) {
+        format!("{ip} is not in the network {net}")
+    } else if ip == net.network() || ip == net.broadcast() {
+        format!("{ip} is the network or broadcast address of {net}")
+    } else if with_host && Some(ip) == net.hosts().next() {
+        format!("{ip} is reserved for the host")
+    } else {
+        return;
+    };
+    problems.error(place, problem).fix(format!(
+        "use an address such as `{}`, or correct `network`",
+        address(net, 50)
+    ));
+}
+
+/// The address with this number in a network, or the second address if the network is too small.
+pub(super) fn address(net: Ipv4Net, number: usize) -> Ipv4Addr {
+    net.hosts()
+        .nth(number - 1)
+        .or_else(|| net.hosts().nth(1))
+        .unwrap_or_else(|| net.addr())
+}
+
+/// Whether networks share addresses.
+pub(super) fn overlap(a: Ipv4Net, b: Ipv4Net) -> bool {
+    a.contains(&b) || b.contains(&a)
+}
+
+pub(super) fn schema() -> Json {
+    json!({ "type": "string", "pattern": "^[0-9]+(\\.[0-9]+){3}/[0-9]+$" })
+}
+
+pub(super) fn address_schema() -> Json {
+    json!({ "type": "string", "format": "ipv4" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn networks_overlap_when_one_holds_the_other() {
+        for (a, b, expected) in [
+            ("10.244.0.0/16", "10.244.3.0/24", true),
+            ("10.244.3.0/24", "10.0.0.0/8", true),
+            ("10.244.0.0/16", "172.27.11.0/24", false),
+        ] {
+            assert_eq!(
+                overlap(a.parse().unwrap(), b.parse().unwrap()),
+                expected,
+                "{a} {b}"
+            );
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Installs software on machines that start as a bare Debian, from an archive that needs no
+//! network.
+
+use std::path::Path;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use quorate_model::{Machine, Role};
+
+use crate::provisioner::{Provisioner, Result};
+
+const DEADLINE: Duration = Duration::from_secs(300);
+/// The folder for the unpacked archive.
+const FOLDER: &str = "/var/lib/quorate/bundle";
+
+/// Installs the software on every machine, unless the image already contains it.
+pub(super) async fn install(provisioner: &Provisioner) -> Result {
+    let Some(bundle) = &provisioner.image.bundle else {
+        return Ok(());
+    };
+    let install_on = async |machine: &Machine| {
+        let role = if machine.role == Role::Balancer {
+            "balancer"
+        } else {
+            "node"
+        };
+        let script =
+            format!("mkdir -p {FOLDER} && tar -xz -C {FOLDER} && bash {FOLDER}/install.sh {role}");
+        unpack(
+            provisioner,
+            machine,
+            bundle,
+            "install",
+            "install packages",
+            &script,
+        )
+        .await
+    };
+    try_join_all(provisioner.topology.machines.values().map(install_on))
+        .await
+        .map(drop)
+}
+
+/// Brings the Kubernetes that steps upgrade to onto all nodes, so that an upgrade needs no
+/// downloads.
+pub(super) async fn stage(provisioner: &Provisioner) -> Result {
+    let Some(bundle) = &provisioner.image.next else {
+        return Ok(());
+    };
+    let title = "unpack the next Kubernetes";
+    let script = include_str!("stage.sh");
+    let stage_on = |machine| unpack(provisioner, machine, bundle, "stage", title, script);
+    try_join_all(provisioner.topology.nodes().map(stage_on))
+        .await
+        .map(drop)
+}
+
+/// Runs a script on a machine that reads a bundle from its standard input.
+async fn unpack(
+    provisioner: &Provisioner,
+    machine: &Machine,
+    bundle: &Path,
+    name: &str,
+    title: &str,
+    script: &str,
+) -> Result {
+    let work = |_| async {
+        let command = provisioner
+            .fleet
+            .ssh(&machine.name)?
+            .command(["bash", "-c", script])
+            .stdin_file(bundle);
+        provisioner.logged(machine, name, command).await
+    };
+    provisioner
+        .step(title, Some(machine), DEADLINE, work)
+        .await
+        .map(drop)
+}

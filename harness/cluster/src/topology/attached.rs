@@ -1,0 +1,236 @@
+//! Cluster files, which describe clusters that somebody else built. `quorate attach` writes them.
+
+use std::path::Path;
+
+use indexmap::IndexMap;
+use quorate_model::source::Source;
+use quorate_model::{
+    API_PORT, Attachment, Handle, Layout, Login, MachineName, Origin, PowerCommands, Role, Topology,
+};
+use quorate_syntax::{
+    Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, listed, name,
+    number, number_schema, text, text_schema,
+};
+use serde_json::json;
+
+use super::machine;
+use crate::{foreign, network};
+
+/// The value of `api` for clusters without a balancer.
+pub const MASTERS: &str = "masters";
+
+/// The keys of a cluster file.
+pub static CLUSTER: Table = Table {
+    what: "a cluster",
+    fields: &[
+        Field::required(
+            "name: my-cluster",
+            "Name of the cluster",
+            name::label_schema,
+        ),
+        Field::required(
+            "may-be-broken: false",
+            "`true` allows Quorate to inject faults. Set it only for a cluster that you can afford to lose",
+            boolean_schema,
+        ),
+        Field::required(
+            "distribution: kubeadm",
+            "What installed Kubernetes",
+            || json!({ "enum": Layout::ALL.map(|layout| layout.name) }),
+        ),
+        Field::required(
+            "api: https://10.0.0.10:6443",
+            "Address that clients use for the API: a balancer, a virtual address, or a master. `masters` if clients use any master \
+             that answers, as the agents of k3s and RKE2 do",
+            text_schema,
+        ),
+        Field::optional(
+            "api-port: 6444",
+            "Port of the API servers on the masters. Default: 6443",
+            || number_schema(1, 65_535),
+        ),
+        Field::optional(
+            "kubeconfig: admin.conf",
+            "Kubeconfig of an administrator, relative to this file. Default: the one on the first master",
+            text_schema,
+        ),
+        Field::required(
+            "network: 10.0.0.0/24",
+            "Network that connects the machines",
+            network::schema,
+        ),
+        Field::optional(
+            "vagrant: .",
+            "Folder with the Vagrantfile, relative to this file. Default: the folder of this file",
+            text_schema,
+        ),
+        Field::required(
+            "machines: { master1: { role: master, ip: 10.0.0.11, ssh: root@10.0.0.11 } }",
+            "Machines that Quorate may break, by the names of their nodes",
+            || json!({ "type": "object", "additionalProperties": machine::ATTACHED.schema(), "minProperties": 1 }),
+        ),
+    ],
+};
+
+/// Reads the text that a cluster file once had.
+///
+/// # Errors
+/// All errors and warnings about the file.
+pub fn load(path: &Path, text: &str) -> Result<Topology, Problems> {
+    finish(|problems| {
+        let node = foreign::parse(&Source::new(path, text), problems)?;
+        decode(&node, &mut Scope::default(), problems)
+    })
+    .map(|(topology, _)| topology)
+}
+
+/// Reads a cluster file. Adds what scenarios can refer to.
+pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> Option<Topology> {
+    if !path.exists() {
+        problems
+            .file_error(path, "there is no such cluster file")
+            .fix("check the path, or create the file with `quorate attach`");
+        return None;
+    }
+    let node = foreign::parse(&quorate_syntax::file::read(path, problems)?, problems)?;
+    if !is_cluster(&node) {
+        problems
+            .file_error(path, "this is not a cluster file")
+            .fix("create one with `quorate attach`");
+        return None;
+    }
+    decode(&node, scope, problems)
+}
+
+/// Whether a file is a cluster file.
+pub fn is_cluster(node: &Node) -> bool {
+    ["may-be-broken", "distribution"]
+        .iter()
+        .any(|key| node.get(key).is_some())
+}
+
+/// Reads the content of a cluster file.
+pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option<Topology> {
+    scope.attached = true;
+    let fields = CLUSTER.open(node, problems)?;
+    let name = fields.read("name", problems, |n, p| {
+        name::decode_label(n, "a cluster", p)
+    });
+    let may_be_broken = fields.read("may-be-broken", problems, boolean);
+    let layout = fields.read("distribution", problems, decode_layout);
+    let api = fields.read("api", problems, |node, problems| {
+        let is_api = |text: &&str| *text == MASTERS || text.starts_with("https://");
+        let fix = "write it as in a kubeconfig, for example `api: https://10.0.0.10:6443`";
+        node.parse("the address of an API", fix, problems, |text| {
+            Some(text).filter(is_api).map(str::to_owned)
+        })
+    });
+    let api_port = fields
+        .read("api-port", problems, |n, p| number(n, 1, 65_535, p))
+        .unwrap_or(API_PORT);
+    let network = fields.read("network", problems, |n, p| network::decode(n, 31, p));
+    let file = std::path::absolute(&node.place.source.path).unwrap_or_default();
+    let folder = file.parent().map(Path::to_owned).unwrap_or_default();
+    let path = |n: &Node, p: &mut Problems| Some(folder.join(text(n, p)?));
+    let kubeconfig = fields.read("kubeconfig", problems, path);
+    let vagrant = fields
+        .read("vagrant", problems, path)
+        .unwrap_or(folder.clone());
+    let machines = fields.read("machines", problems, |n, p| {
+        machine::decode(n, network, true, scope, p)
+    });
+    let handles = fields.read("machines", problems, decode_handles);
+    if scope.knows_roles() && scope.of(&[Role::Master]).is_empty() {
+        problems
+            .error(&node.place, "the cluster has no master")
+            .fix("write `role: master` for at least one machine");
+    }
+    let attachment = Attachment {
+        file,
+        text: node.place.source.text.clone(),
+        may_be_broken: may_be_broken?,
+        api: Some(api?).filter(|api| api != MASTERS),
+        api_port,
+        kubeconfig,
+        vagrant,
+        handles: handles?,
+    };
+    let origin = Origin::Attached(attachment);
+    let topology = Topology {
+        name: name?,
+        network: network?,
+        machines: machines?,
+        layout: layout?,
+        origin,
+    };
+    if let (Some(master), Some(api)) = (topology.sole_api(), fields.get("api")) {
+        problems
+            .warning(&api.place, format!("all requests go to {}: if it dies, the API is down", master.name))
+            .fix("write the address of your load balancer or, if your clients know all masters, `api: masters`");
+    }
+    Some(topology)
+}
+
+fn decode_layout(node: &Node, problems: &mut Problems) -> Option<&'static Layout> {
+    let fix = format!(
+        "write one of {}",
+        listed(Layout::ALL.map(|layout| layout.name))
+    );
+    node.parse("a distribution", &fix, problems, |name| {
+        Layout::ALL.into_iter().find(|layout| layout.name == name)
+    })
+}
+
+fn decode_handles(node: &Node, problems: &mut Problems) -> Option<IndexMap<MachineName, Handle>> {
+    let entries = node.entries()?.iter();
+    Some(
+        entries
+            .filter_map(|entry| {
+                Some((
+                    MachineName(entry.key.clone()),
+                    decode_handle(entry, problems)?,
+                ))
+            })
+            .collect(),
+    )
+}
+
+/// Reads how to reach a machine. Errors in its other keys were reported already.
+fn decode_handle(
+    MapEntry {
+        key, value: node, ..
+    }: &MapEntry,
+    problems: &mut Problems,
+) -> Option<Handle> {
+    let login = match (node.get("vagrant"), node.get("ssh")) {
+        (Some(name), None) => Login::Vagrant(text(name, problems)?.to_owned()),
+        (None, Some(destination)) => Login::Ssh(text(destination, problems)?.to_owned()),
+        _ => {
+            let address = node.get("ip").and_then(Node::scalar).unwrap_or(key);
+            problems
+                .error(&node.place, format!("Quorate needs exactly one way to log in to {key}"))
+                .fix(format!("write `ssh: root@{address}`, or `vagrant: {key}` if Vagrant created the machine"));
+            return None;
+        }
+    };
+    Some(Handle {
+        login,
+        power: node
+            .get("power")
+            .and_then(|node| decode_power(node, problems)),
+    })
+}
+
+fn decode_power(node: &Node, problems: &mut Problems) -> Option<PowerCommands> {
+    let fields = machine::POWER.open(node, problems)?;
+    let mut command = |name| fields.read(name, problems, |n, p| text(n, p).map(str::to_owned));
+    let off = command("off");
+    let on = command("on");
+    let state = command("state");
+    Some(PowerCommands {
+        folder: Path::new(".").join(node.place.source.folder()),
+        off: off?,
+        on: on?,
+        state: state?,
+    })
+}

@@ -1,0 +1,146 @@
+//! Finds topologies and workloads by name or path.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quorate_model::source::{MAX_BYTES, MAX_MANIFEST_BYTES, Place, Source};
+use quorate_model::text::quoted;
+use quorate_syntax::{Problems, did_you_mean, listed};
+
+/// The name and the text of a file in a folder of `scenarios/`. This crate links to those folders,
+/// so the files are part of its package.
+macro_rules! shipped {
+    ($folder:literal, $name:literal) => {
+        (
+            $name,
+            include_str!(concat!("../../", $folder, "/", $name, ".yaml")),
+        )
+    };
+}
+
+pub(super) static TOPOLOGIES: FileKind = FileKind {
+    what: "topology",
+    folder: "topologies",
+    most_bytes: MAX_BYTES,
+    shipped: &[
+        shipped!("topologies", "external-etcd"),
+        shipped!("topologies", "single"),
+        shipped!("topologies", "stacked-3"),
+        shipped!("topologies", "stacked-3-readyz"),
+        shipped!("topologies", "stacked-3-local-balancers"),
+        shipped!("topologies", "stacked-3-vip"),
+        shipped!("topologies", "stacked-3-vip-on-masters"),
+        shipped!("topologies", "stacked-3-workers"),
+        shipped!("topologies", "stacked-5"),
+    ],
+};
+
+pub(super) static WORKLOADS: FileKind = FileKind {
+    what: "manifest",
+    folder: "workloads",
+    most_bytes: MAX_MANIFEST_BYTES,
+    shipped: &[
+        shipped!("workloads", "sh-cgi"),
+        shipped!("workloads", "web"),
+    ],
+};
+
+/// A kind of file that others refer to by name or path.
+pub(super) struct FileKind {
+    /// What it is called in messages.
+    pub(super) what: &'static str,
+    /// The folder with these files, next to the file that refers to them.
+    pub(super) folder: &'static str,
+    /// The size of the largest one that is read, in bytes.
+    pub(super) most_bytes: u64,
+    /// The names and texts of those that ship with Quorate.
+    pub(super) shipped: &'static [(&'static str, &'static str)],
+}
+
+impl FileKind {
+    /// Reads the file with this name or path, which `by` refers to.
+    pub(super) fn find(
+        &self,
+        name: &str,
+        by: &Place,
+        problems: &mut Problems,
+    ) -> Option<Arc<Source>> {
+        let folder = by.source.folder();
+        let own = self.own(folder);
+        let is_path = name.contains('/')
+            || [".yaml", ".yml", ".json"]
+                .iter()
+                .any(|end| name.ends_with(end));
+        let path = if is_path {
+            Some(folder.join(name))
+        } else {
+            own.get(name).cloned()
+        };
+        if let Some(path) = path {
+            return quorate_syntax::file::read_up_to(
+                &path,
+                by,
+                self.what,
+                self.most_bytes,
+                problems,
+            );
+        }
+        let found = self.shipped(name);
+        if found.is_none() {
+            let known = self
+                .shipped
+                .iter()
+                .map(|(name, _)| *name)
+                .chain(own.keys().map(String::as_str));
+            let fix = did_you_mean(name, known.clone()).unwrap_or_else(|| {
+                format!(
+                    "write its path, such as `./{}.yaml`, or one of these names: {}",
+                    self.what,
+                    listed(known)
+                )
+            });
+            problems
+                .error(by, format!("unknown {} {}", self.what, quoted(name)))
+                .fix(fix);
+        }
+        found
+    }
+
+    pub(super) fn shipped(&self, name: &str) -> Option<Arc<Source>> {
+        let (name, text) = self.shipped.iter().find(|(known, _)| *known == name)?;
+        Some(Source::new(&shipped_path(self.folder, name), text))
+    }
+
+    /// The user's own files by name: those in the folder of this kind below `folder`, or in
+    /// `folder` itself if that is its name.
+    fn own(&self, folder: &Path) -> BTreeMap<String, PathBuf> {
+        let itself = folder
+            .file_name()
+            .is_some_and(|name| name == self.folder)
+            .then(|| folder.to_owned());
+        let folders = itself.into_iter().chain([folder.join(self.folder)]);
+        let files = folders
+            .filter_map(|folder| folder.read_dir().ok())
+            .flatten()
+            .flatten()
+            .map(|file| file.path());
+        let named = files.filter_map(|path| {
+            Some((
+                path.file_name()?
+                    .to_str()?
+                    .strip_suffix(".yaml")?
+                    .to_owned(),
+                path,
+            ))
+        });
+        named.collect()
+    }
+}
+
+/// The path of a file that ships with Quorate and exists only in the command.
+pub fn shipped_path(folder: &str, name: &str) -> PathBuf {
+    Path::new("<shipped>")
+        .join(folder)
+        .join(format!("{name}.yaml"))
+}

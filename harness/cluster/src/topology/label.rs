@@ -1,0 +1,117 @@
+//! The labels and taints of a machine.
+
+use quorate_model::text::quoted;
+use quorate_model::{Machine, Role};
+use quorate_syntax::{Node, Problems, list, name, text_schema};
+use serde_json::{Value as Json, json};
+
+const EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
+
+pub(super) fn labels_schema() -> Json {
+    let value = json!({ "type": ["string", "number", "boolean", "null"] });
+    json!({ "type": "object", "additionalProperties": value })
+}
+
+pub(super) fn taints_schema() -> Json {
+    json!({ "type": "array", "items": text_schema() })
+}
+
+/// Reads `labels`, each as `KEY=VALUE`.
+pub(super) fn labels(
+    node: &Node,
+    role: Option<Role>,
+    problems: &mut Problems,
+) -> Option<Vec<String>> {
+    require_node(node, role, problems)?;
+    let Some(entries) = node.entries() else {
+        node.expected("a mapping", problems)
+            .fix("write `labels: { KEY: VALUE }`");
+        return None;
+    };
+    let mut labels = Vec::new();
+    for entry in entries {
+        let value = entry.value.scalar().unwrap_or_default();
+        let is_scalar = entry.value.entries().is_none() && entry.value.items().is_none();
+        if !is_scalar || !is_pair(&entry.key, value) {
+            problems
+                .error(
+                    &entry.place,
+                    format!("the label {} is not valid", quoted(&entry.key)),
+                )
+                .fix(
+                    "use up to 63 letters, digits, `-`, `_` and `.`, as in `example.com/disk: ssd`",
+                );
+        }
+        labels.push(format!("{}={value}", entry.key));
+    }
+    Some(labels)
+}
+
+/// Reads `taints`.
+pub(super) fn taints(
+    node: &Node,
+    role: Option<Role>,
+    problems: &mut Problems,
+) -> Option<Vec<String>> {
+    require_node(node, role, problems)?;
+    let fix = "write `KEY=VALUE:EFFECT` or `KEY:EFFECT`, with `NoSchedule`, `PreferNoSchedule` or `NoExecute`";
+    let taints = list(node, problems)?.iter().filter_map(|taint| {
+        taint.parse("a taint", fix, problems, |text| {
+            let (pair, effect) = text.split_once(':')?;
+            let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+            (EFFECTS.contains(&effect) && is_pair(key, value)).then(|| text.to_owned())
+        })
+    });
+    Some(taints.collect())
+}
+
+/// Reports taints that leave no node for CoreDNS.
+pub(super) fn check_room_for_dns<'a>(
+    node: &Node,
+    machines: impl Iterator<Item = &'a Machine>,
+    problems: &mut Problems,
+) {
+    let repels = |taint: &String| {
+        !taint.ends_with(":PreferNoSchedule")
+            && !taint.starts_with("CriticalAddonsOnly")
+            && taint != "node-role.kubernetes.io/control-plane:NoSchedule"
+    };
+    let mut nodes = machines
+        .filter(|machine| matches!(machine.role, Role::Master | Role::Worker))
+        .peekable();
+    if nodes.peek().is_some() && nodes.all(|node| node.taints.iter().any(repels)) {
+        problems
+            .error(
+                &node.place,
+                "all nodes have taints that CoreDNS does not tolerate",
+            )
+            .fix("remove the taints of one node");
+    }
+}
+
+fn require_node(node: &Node, role: Option<Role>, problems: &mut Problems) -> Option<()> {
+    if matches!(role, Some(Role::Balancer | Role::Etcd)) {
+        problems
+            .error(&node.place, "this machine is not a node of the cluster")
+            .fix("give labels and taints only to masters and workers");
+        return None;
+    }
+    Some(())
+}
+
+/// Whether Kubernetes allows this key and this value.
+fn is_pair(key: &str, value: &str) -> bool {
+    let is_word = |word: &str| {
+        word.len() <= 63
+            && word.starts_with(|it: char| it.is_ascii_alphanumeric())
+            && word.ends_with(|it: char| it.is_ascii_alphanumeric())
+            && word
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
+    };
+    let is_key = match key.split_once('/') {
+        Some((domain, word)) => domain.split('.').all(name::is_label) && is_word(word),
+        None => is_word(key),
+    };
+    is_key && (value.is_empty() || is_word(value))
+}

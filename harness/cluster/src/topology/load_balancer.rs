@@ -1,0 +1,348 @@
+//! The balancer of a topology: the settings of HAProxy, the user's own files, or kube-vip.
+
+use std::sync::Arc;
+
+use minijinja::context;
+use quorate_model::source::Source;
+use quorate_model::text::quoted;
+use quorate_model::{KeepalivedFile, LoadBalancer, Origin, Role, Service, Topology};
+use quorate_syntax::{
+    Field, Node, Problems, Scope, Table, Value, Words, at_most, duration, file, number,
+    number_schema, text, text_schema,
+};
+use serde_json::{Value as Json, json};
+
+use super::{kube_vip, overrides};
+use crate::balancer::{Balancer, Refusal, script_names};
+
+/// The most files of keepalived.
+const MOST_FILES: usize = 16;
+
+static ON: Words<()> = Words {
+    what: "`workers`",
+    words: &[("workers", ())],
+};
+
+static CHECK: Words<&str> = Words {
+    what: "a health check",
+    words: &[("tcp", "tcp"), ("readyz", "readyz")],
+};
+
+/// HAProxy's algorithms that make sense for API servers.
+static BALANCE: Words<&str> = Words {
+    what: "a balancing algorithm",
+    words: &[
+        ("roundrobin", "roundrobin"),
+        ("leastconn", "leastconn"),
+        ("source", "source"),
+        ("first", "first"),
+    ],
+};
+
+fn count_schema() -> Json {
+    number_schema(1, 100)
+}
+
+pub(super) static LOAD_BALANCER: Table = Table {
+    what: "`load-balancer`",
+    fields: &[
+        Field::optional(
+            "check: readyz",
+            "Health check: `tcp` opens a connection, `readyz` asks the API server for `/readyz`. Default: tcp",
+            || CHECK.schema(),
+        ),
+        Field::optional(
+            "fall: 3",
+            "Failed health checks in a row that take a server out. Default: 3",
+            count_schema,
+        ),
+        Field::optional(
+            "rise: 2",
+            "Successful health checks in a row that bring a server back. Default: 2",
+            count_schema,
+        ),
+        Field::optional(
+            "balance: leastconn",
+            "HAProxy's balancing algorithm. Default: roundrobin",
+            || BALANCE.schema(),
+        ),
+        Field::optional("retries: 2", "HAProxy's `retries`. Default: 2", || {
+            number_schema(0, 100)
+        }),
+        Field::optional(
+            "connect-timeout: 3s",
+            "HAProxy's `timeout connect`. Default: 3s",
+            duration::schema,
+        ),
+        Field::optional(
+            "client-timeout: 5s",
+            "HAProxy's `timeout client`. Default: 5s",
+            duration::schema,
+        ),
+        Field::optional(
+            "server-timeout: 5s",
+            "HAProxy's `timeout server`. Default: 5s",
+            duration::schema,
+        ),
+        Field::optional(
+            "haproxy: haproxy.cfg",
+            "Your configuration of HAProxy, which may have [tags](#tags): a path relative to this file. Default: built in",
+            text_schema,
+        ),
+        Field::optional(
+            "nginx: nginx.conf",
+            "Your configuration of nginx, which then runs instead of HAProxy",
+            text_schema,
+        ),
+        Field::optional(
+            "keepalived: keepalived.conf",
+            "Your configuration of keepalived, with its scripts beside it: one file, or one for each balancer. Needs a \
+             `virtual-address`. On the masters, it runs without a proxy unless you also name `haproxy` or `nginx`. Default: built in",
+            || json!({ "oneOf": [text_schema(), { "type": "array", "items": text_schema(), "minItems": 1 }] }),
+        ),
+        Field::optional(
+            "on: workers",
+            "Each worker runs its own balancer on localhost, by default nginx, and each master uses its own API server",
+            || ON.schema(),
+        ),
+        Field::optional(
+            "kube-vip: bin/kube-vip",
+            "The kube-vip program, statically linked: a path relative to this file. It runs on the masters instead of HAProxy and \
+             keepalived, and the other keys have no effect",
+            text_schema,
+        ),
+    ],
+};
+
+pub(super) fn decode(
+    node: &Node,
+    scope: &mut Scope,
+    problems: &mut Problems,
+) -> Option<LoadBalancer> {
+    check_keys(node, problems)?;
+    let fields = LOAD_BALANCER.open(node, problems)?;
+    let count = |name, least, default: u32, problems: &mut Problems| {
+        fields
+            .read(name, problems, |n, p| number(n, least, 100, p))
+            .unwrap_or(default)
+    };
+    let milliseconds = |name, default, problems: &mut Problems| {
+        fields
+            .read(name, problems, duration::decode)
+            .map_or(default, |timeout| timeout.as_millis())
+    };
+    let settings = context! {
+        check => fields.read("check", problems, |n, p| CHECK.decode(n, p)).unwrap_or("tcp"),
+        balance => fields.read("balance", problems, |n, p| BALANCE.decode(n, p)).unwrap_or("roundrobin"),
+        fall => count("fall", 1, 3, problems),
+        rise => count("rise", 1, 2, problems),
+        retries => count("retries", 0, 2, problems),
+        connect_timeout_ms => milliseconds("connect-timeout", 3000, problems),
+        client_timeout_ms => milliseconds("client-timeout", 5000, problems),
+        server_timeout_ms => milliseconds("server-timeout", 5000, problems),
+    };
+    let on_workers = fields
+        .read("on", problems, |n, p| ON.decode(n, p))
+        .is_some();
+    let program = proxy(node, on_workers, scope);
+    scope.balancer = program;
+    let balancer = LoadBalancer {
+        settings,
+        program,
+        file: program.and_then(|it| fields.read(it.as_str(), problems, decode_file)),
+        keepalived: fields
+            .read("keepalived", problems, decode_keepalived)
+            .unwrap_or_default(),
+        on_workers,
+        kube_vip: fields.read("kube-vip", problems, |n, p| kube_vip::decode(n, scope, p)),
+    };
+    check_unused(node, &balancer, problems);
+    Some(balancer)
+}
+
+/// The proxy in front of the API servers. Quorate adds none to the user's keepalived on the masters:
+/// it would hide a stopped API server.
+fn proxy(node: &Node, on_workers: bool, scope: &Scope) -> Option<Service> {
+    let has = |key| node.get(key).is_some();
+    if has("nginx") || on_workers && !has("haproxy") {
+        return Some(Service::Nginx);
+    }
+    let is_direct = has("kube-vip") || has("keepalived") && scope.roles().balancer == Role::Master;
+    (has("haproxy") || !is_direct).then_some(Service::Haproxy)
+}
+
+/// Reports settings for an HAProxy that keepalived runs without. Also reports settings of the
+/// command line that this balancer ignores: they would compare a cluster with itself.
+fn check_unused(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
+    for entry in node.entries().unwrap_or_default() {
+        let variable = entry.key.replace("-timeout", "_timeout_ms");
+        if !balancer
+            .settings
+            .get_attr(&variable)
+            .is_ok_and(|it| !it.is_undefined())
+        {
+            continue;
+        }
+        let has_tag = |file: &Arc<Source>| {
+            let mut tags = file.text.split('{').skip(1);
+            tags.any(|tag| tag.split('}').next().unwrap_or(tag).contains(&variable))
+        };
+        let is_used = balancer.program == Some(Service::Haproxy)
+            && balancer.file.as_ref().is_none_or(has_tag);
+        if balancer.is_keepalived_alone() {
+            let problem = format!(
+                "{} is a setting of HAProxy, but this cluster has only keepalived",
+                quoted(&entry.key)
+            );
+            problems
+                .error(&entry.value.place, problem)
+                .fix("remove it, or name your file with `haproxy: haproxy.cfg`");
+        } else if !is_used && overrides::is_overridden(&entry.value) {
+            let problem = format!("this balancer does not use {}", quoted(&entry.key));
+            problems.error(&entry.value.place, problem).fix(
+                "change a copy of the balancer's own file, and name its topology with `--topology`",
+            );
+        }
+    }
+}
+
+/// Reports the old name of `haproxy`, and keys that exclude each other.
+fn check_keys(node: &Node, problems: &mut Problems) -> Option<()> {
+    let entries = node.entries().unwrap_or_default();
+    let find = |key: &str| entries.iter().find(|entry| entry.key == key);
+    if let Some(old) = find("template") {
+        problems
+            .error(&old.place, "the key `template` is now called `haproxy`")
+            .fix("write `haproxy` instead of `template`");
+        return None;
+    }
+    for (one, other) in [
+        ("haproxy", "nginx"),
+        ("kube-vip", "haproxy"),
+        ("kube-vip", "nginx"),
+        ("kube-vip", "keepalived"),
+    ] {
+        if let Some((_, entry)) = find(one).zip(find(other)) {
+            let problem = format!("a cluster cannot have both `{one}` and `{other}`");
+            problems
+                .error(&entry.place, problem)
+                .fix("remove one of them");
+        }
+    }
+    Some(())
+}
+
+fn decode_file(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> {
+    let path = node.place.source.folder().join(text(node, problems)?);
+    file::read_named(&path, &node.place, "configuration", problems)
+}
+
+fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<KeepalivedFile>> {
+    at_most(node, MOST_FILES, "files", problems)?;
+    let nodes = match &node.value {
+        Value::List(nodes) => &nodes[..],
+        _ => std::slice::from_ref(node),
+    };
+    let decode = |node: &Node| {
+        let file = decode_file(node, problems)?;
+        if nodes.len() == 1 {
+            warn_of_weights(&file, problems);
+        }
+        let names = script_names(&file);
+        // A missing script is an error only if it is used, which `adapt` finds out.
+        let paths = names.iter().map(|name| file.folder().join(name));
+        let scripts = paths
+            .filter(|path| path.is_file())
+            .map(|path| file::read_named(&path, &node.place, "script", problems))
+            .collect::<Option<_>>()?;
+        Some(KeepalivedFile { file, scripts })
+    };
+    nodes.iter().map(decode).collect()
+}
+
+/// With one file, Quorate makes up the priority of the other balancers.
+fn warn_of_weights(file: &Arc<Source>, problems: &mut Problems) {
+    let is_weight = |line: &str| matches!(line.split_whitespace().collect::<Vec<_>>()[..], ["weight", weight, ..] if weight != "0");
+    if let Some(line) = file.text.lines().position(is_weight) {
+        problems
+            .warning(&file.line(line), "whether this weight moves the address depends on the priority of the other balancers")
+            .fix("name the file of each balancer, as in `keepalived: [lb1.conf, lb2.conf]`; until then, their priority is lower by one");
+    }
+}
+
+/// Adapts the user's files to the topology, or reports why they cannot work there.
+pub(super) fn adapt(node: &Node, topology: &mut Topology, problems: &mut Problems) {
+    let Some(settings) = topology.recipe().map(|recipe| &recipe.load_balancer) else {
+        return;
+    };
+    if let Some((key, problem, fix)) = misfit(topology, settings) {
+        let place = &node.get(key).unwrap_or(node).place;
+        problems.error(place, problem).fix(fix);
+    } else if settings.files().next().is_some() {
+        match (Balancer::of(topology, settings), &mut topology.origin) {
+            (Ok(balancer), Origin::Built(recipe)) => {
+                recipe.adaptations.extend(balancer.adaptations);
+            }
+            (Ok(_), Origin::Attached(_)) => {}
+            (Err(Refusal { place, problem }), _) => {
+                problems.error(&place, problem.what).fix(problem.fix);
+            }
+        }
+    }
+}
+
+/// The key that does not suit the machines of the topology, with the problem and the fix.
+fn misfit(
+    topology: &Topology,
+    settings: &LoadBalancer,
+) -> Option<(&'static str, String, &'static str)> {
+    const LOCAL: &str = "extend `stacked-3-local-balancers`, or remove `on`";
+    let has = |role| topology.of_role(role).next().is_some();
+    let has_address = topology.virtual_address().is_some();
+    let files = settings.keepalived.len();
+    let balancers = topology.balancers().count();
+    if settings.on_workers && (has_address || has(Role::Balancer)) {
+        let problem =
+            "with a balancer on each worker, there is no other balancer and no virtual address";
+        Some(("on", problem.to_owned(), LOCAL))
+    } else if settings.on_workers && !has(Role::Worker) {
+        Some(("on", "the topology has no worker".to_owned(), LOCAL))
+    } else if files > 0 && !has_address {
+        let problem = "the topology has no virtual address that keepalived could move";
+        let fix = "extend `stacked-3-vip` or `stacked-3-vip-on-masters`";
+        Some(("keepalived", problem.to_owned(), fix))
+    } else if files > 1 && files != balancers {
+        let problem = format!("there are {files} files for {balancers} balancers");
+        let fix = "name one file for all balancers, or one for each, in the order of the machines";
+        Some(("keepalived", problem, fix))
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_weight_that_changes_the_priority_gets_a_warning() {
+        for (line, position) in [
+            ("weight -2 # less", Some((2, 1))),
+            ("weight 0", None),
+            ("# weight 2", None),
+        ] {
+            let text = format!("vrrp_script a {{\n{line}\n}}");
+            let mut problems = Problems::default();
+            warn_of_weights(
+                &Source::new("keepalived.conf".as_ref(), &text),
+                &mut problems,
+            );
+            assert_eq!(
+                problems.iter().next().map(|it| it.position().unwrap()),
+                position,
+                "{line}"
+            );
+            assert!(!problems.has_errors());
+        }
+    }
+}

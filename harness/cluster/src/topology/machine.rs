@@ -1,0 +1,309 @@
+//! The machines of a topology.
+
+use std::net::Ipv4Addr;
+
+use indexmap::IndexMap;
+use ipnet::Ipv4Net;
+use quorate_model::text::{format_size, quoted};
+use quorate_model::{Machine, MachineName, Role};
+use quorate_syntax::{
+    Field, MapEntry, Node, Problems, Scope, Table, Words, at_most, name, number, number_schema,
+    size, target, text_schema,
+};
+use serde_json::{Value as Json, json};
+
+use super::label;
+use crate::network;
+
+const MOST_MACHINES: usize = 250;
+
+static ROLE: Words<Role> = Words {
+    what: "a role",
+    words: &[
+        ("master", Role::Master),
+        ("control-plane", Role::Master),
+        ("worker", Role::Worker),
+        ("etcd", Role::Etcd),
+        ("balancer", Role::Balancer),
+    ],
+};
+
+const ROLE_KEY: Field = Field::required(
+    "role: master",
+    "Role of the machine; `control-plane` is another word for `master`",
+    || ROLE.schema(),
+);
+const IP_KEY: Field = Field::required(
+    "ip: 172.27.11.50",
+    "Address on the private network",
+    network::address_schema,
+);
+
+pub(super) static MACHINE: Table = Table {
+    what: "a machine",
+    fields: &[
+        ROLE_KEY,
+        IP_KEY,
+        Field::required("memory: 2GiB", "Memory", size::schema),
+        Field::required("cpus: 2", "Number of CPUs", || number_schema(1, 256)),
+        Field::optional(
+            "labels: { topology.kubernetes.io/zone: a }",
+            "Labels of the node",
+            label::labels_schema,
+        ),
+        Field::optional(
+            "taints: [dedicated=db:NoSchedule]",
+            "Taints of the node, as `kubectl taint` takes them. Default: none, on masters too",
+            label::taints_schema,
+        ),
+    ],
+};
+
+/// A machine in a cluster file.
+pub(super) static ATTACHED: Table = Table {
+    what: "a machine",
+    fields: &[
+        ROLE_KEY,
+        IP_KEY,
+        Field::optional(
+            "vagrant: master1",
+            "Vagrant's name of the machine",
+            text_schema,
+        ),
+        Field::optional(
+            "ssh: root@10.0.0.11",
+            "How to log in without Vagrant",
+            text_schema,
+        ),
+        Field::optional(
+            "power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }",
+            "Commands that switch the machine, if Vagrant cannot",
+            || POWER.schema(),
+        ),
+    ],
+};
+
+pub(super) static POWER: Table = Table {
+    what: "`power`",
+    fields: &[
+        Field::required(
+            "off: virsh destroy m1",
+            "Cuts the power at once. All three commands run in the folder of this file",
+            text_schema,
+        ),
+        Field::required("on: virsh start m1", "Switches the machine on", text_schema),
+        Field::required(
+            "state: virsh domstate m1",
+            "Prints whether it is on or off",
+            text_schema,
+        ),
+    ],
+};
+
+/// The JSON Schema of `machines`. In a topology that extends another, no key of a machine is
+/// required.
+pub(super) fn schema(extending: bool) -> Json {
+    let mut machine = MACHINE.schema();
+    if extending {
+        machine["required"] = json!([]);
+    }
+    json!({ "type": "object", "propertyNames": name::label_schema(), "additionalProperties": machine, "minProperties": 1 })
+}
+
+/// Reads `machines`. Adds all of them to the scope, even those with errors.
+pub(super) fn decode(
+    node: &Node,
+    net: Option<Ipv4Net>,
+    complete: bool,
+    scope: &mut Scope,
+    problems: &mut Problems,
+) -> Option<IndexMap<MachineName, Machine>> {
+    let Some(entries) = node.entries() else {
+        node.expected("a mapping of names to machines", problems)
+            .fix("write `master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 }`");
+        return None;
+    };
+    at_most(node, MOST_MACHINES, "machines", problems)?;
+    scope.complete = complete;
+    let mut machines: IndexMap<MachineName, Machine> = IndexMap::new();
+    for MapEntry { key, place, value } in entries {
+        if target::is_reserved(key) {
+            let problem = format!(
+                "{} cannot be the name of a machine: it is a target",
+                quoted(key)
+            );
+            problems
+                .error(place, problem)
+                .fix(format!("use another name, for example `{key}-1`"));
+            scope.complete = false;
+        } else if !name::check_label(key, "a machine", place, problems) {
+            scope.complete = false;
+        } else if let Some(machine) = decode_one(
+            MachineName(key.clone()),
+            value,
+            net,
+            complete,
+            scope,
+            problems,
+        ) {
+            if let Some(other) = machines.values().find(|other| other.ip == machine.ip) {
+                let place = value.get("ip").map_or(place, |ip| &ip.place);
+                let problem = format!(
+                    "the address {} is already used by `{}`",
+                    machine.ip, other.name
+                );
+                problems
+                    .error(place, problem)
+                    .fix("give each machine its own address");
+            }
+            machines.insert(machine.name.clone(), machine);
+        }
+    }
+    let machines =
+        (scope.complete && machines.len() == scope.machines.len()).then_some(machines)?;
+    label::check_room_for_dns(node, machines.values(), problems);
+    Some(machines)
+}
+
+fn decode_one(
+    name: MachineName,
+    node: &Node,
+    net: Option<Ipv4Net>,
+    complete: bool,
+    scope: &mut Scope,
+    problems: &mut Problems,
+) -> Option<Machine> {
+    let attached = scope.attached;
+    let role = scope.machines.entry(name.clone()).or_default();
+    let fields = if attached { &ATTACHED } else { &MACHINE }.open_part(node, complete, problems)?;
+    *role = fields.read("role", problems, |n, p| ROLE.decode(n, p));
+    let ip = fields.read("ip", problems, |node, problems| {
+        let ip = network::decode_address(node, problems)?;
+        network::check_address(ip, net?, !attached, &node.place, problems);
+        Some(ip)
+    });
+    if attached {
+        // Only machines that Quorate creates have a size.
+        return Some(Machine {
+            name,
+            role: (*role)?,
+            ip: ip?,
+            memory: 0,
+            cpus: 0,
+            labels: Vec::new(),
+            taints: Vec::new(),
+        });
+    }
+    let memory = fields.read("memory", problems, |node, problems| {
+        let memory = size::decode(node, problems)?;
+        let least = match (*role)? {
+            Role::Master => 1700 << 20,
+            Role::Worker => 768 << 20,
+            Role::Etcd => 512 << 20,
+            Role::Balancer => 64 << 20,
+        };
+        if memory < least {
+            let problem = format!(
+                "{} of memory may not be enough for this machine",
+                format_size(memory)
+            );
+            problems
+                .warning(&node.place, problem)
+                .fix(format!("write at least `memory: {}`", format_size(least)));
+        }
+        Some(memory)
+    });
+    let cpus = fields.read("cpus", problems, |node, problems| {
+        let cpus = number(node, 1, 256, problems)?;
+        if *role == Some(Role::Master) && cpus == 1 {
+            problems
+                .warning(&node.place, "kubeadm needs 2 CPUs on a master")
+                .fix("write `cpus: 2`");
+        }
+        Some(cpus)
+    });
+    let labels = fields.read("labels", problems, |n, p| label::labels(n, *role, p));
+    let taints = fields.read("taints", problems, |n, p| label::taints(n, *role, p));
+    Some(Machine {
+        name,
+        role: (*role)?,
+        ip: ip?,
+        memory: memory?,
+        cpus: cpus?,
+        labels: labels.unwrap_or_default(),
+        taints: taints.unwrap_or_default(),
+    })
+}
+
+/// Reports missing or extra machines, an even number of etcd members, and a virtual address that
+/// cannot move.
+pub(super) fn check_roles(
+    node: &Node,
+    scope: &Scope,
+    machines: Option<&IndexMap<MachineName, Machine>>,
+    virtual_address: Option<(Ipv4Addr, &Node)>,
+    net: Ipv4Net,
+    problems: &mut Problems,
+) {
+    let balancers = scope.of(&[Role::Balancer]);
+    if let Some((address, own)) = virtual_address {
+        network::check_address(address, net, true, &own.place, problems);
+        if let Some(machine) = machines
+            .into_iter()
+            .flat_map(IndexMap::values)
+            .find(|machine| machine.ip == address)
+        {
+            let problem = format!("{} already has the address {address}", machine.name);
+            problems
+                .error(&own.place, problem)
+                .fix("use a free address");
+        }
+        let role = scope.roles().balancer;
+        if scope.knows_roles() && scope.of(&[role]).len() < 2 {
+            let problem = format!(
+                "the virtual address cannot move: there are fewer than two {}",
+                role.plural()
+            );
+            problems
+                .error(&own.place, problem)
+                .fix("extend `stacked-3-vip` or `stacked-3-vip-on-masters`");
+        }
+    } else if let [first, second, ..] = &balancers[..] {
+        let place = node
+            .get(second.as_str())
+            .map_or(&node.place, |second| &second.place);
+        let address = network::address(net, 200);
+        problems
+            .error(place, format!("there is already a balancer: {first}"))
+            .fix(format!(
+                "keep one of them, or add `virtual-address: {address}`, which moves between them"
+            ));
+    }
+    for (role, number, size) in [
+        (Role::Balancer, 200, "memory: 256MiB, cpus: 1"),
+        (Role::Master, 10, "memory: 2GiB, cpus: 2"),
+    ] {
+        // With a virtual address, the masters can be their own balancers. So can the workers.
+        let is_needed =
+            role == Role::Master || virtual_address.is_none() && !scope.balancers_on_workers;
+        if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
+            let ip = network::address(net, number);
+            let problem = format!("the topology has no {role}");
+            problems.error(&node.place, problem).fix(format!(
+                "add `{role}1: {{ role: {role}, ip: {ip}, {size} }}`"
+            ));
+        }
+    }
+    if let Some(members) = scope
+        .members()
+        .filter(|members| *members > 0 && members.is_multiple_of(2))
+    {
+        let problem = format!(
+            "{members} etcd members tolerate no more failures than {}",
+            members - 1
+        );
+        problems
+            .warning(&node.place, problem)
+            .fix("use an odd number of members");
+    }
+}

@@ -1,0 +1,428 @@
+//! Finds the objects in a manifest, and refuses files that only look like one.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_model::source::{Placed, Source};
+use quorate_model::text::quoted;
+use quorate_model::{Claim, Manifest, Object, Request, Storage, StorageClass};
+use quorate_syntax::{Node, Problems, did_you_mean, yaml};
+
+/// The kinds that Kubernetes has without any extension. Each line begins with their API version.
+const KINDS: &str = include_str!("kinds.txt");
+
+/// The most claims that are listed for a template of a StatefulSet.
+const MOST_CLAIMS: u32 = 100;
+/// The most templates of a StatefulSet whose claims are listed.
+const MOST_TEMPLATES: usize = 10;
+
+/// Reads a manifest of the user's. `namespace` is the one that they have chosen for it.
+/// `definitions` has the API groups and kinds that earlier parts define, if all are known.
+pub(super) fn decode(
+    source: &Arc<Source>,
+    namespace: Option<&str>,
+    definitions: Option<&[(String, String)]>,
+    problems: &mut Problems,
+) -> Option<Manifest> {
+    if let Some(line) = source.text.lines().position(is_helm_tag) {
+        problems
+            .error(&source.line(line), "this is a template, not a manifest")
+            .fix("name the folder of its Helm chart instead");
+        return None;
+    }
+    let documents = yaml::documents(source, problems)?;
+    let items: Vec<&Node> = documents.iter().flat_map(items).collect();
+    let manifest = collect(&source.text, &items, namespace);
+    let known = definitions.map(|earlier| [earlier, &manifest.defines].concat());
+    for item in items {
+        if problems.has_too_many_errors() {
+            return None;
+        }
+        if let Some(object) = check_object(item, namespace, problems) {
+            check_kind(item, &object, known.as_deref(), problems);
+        }
+    }
+    Some(manifest)
+}
+
+/// Reads what Kustomize or Helm has printed.
+pub fn rendered(text: &str, namespace: Option<&str>) -> Result<Manifest, String> {
+    let mut problems = Problems::default();
+    let source = Source::new(Path::new("the rendered manifest"), text);
+    let documents = yaml::documents(&source, &mut problems).ok_or_else(|| problems.brief())?;
+    let items: Vec<&Node> = documents.iter().flat_map(items).collect();
+    Ok(collect(text, &items, namespace))
+}
+
+/// Whether Kubernetes has the kind of an object without any extension.
+pub fn is_built_in(object: &Object) -> bool {
+    built_in().any(|(version, kind)| version == object.api_version && kind == object.kind)
+}
+
+fn built_in() -> impl Iterator<Item = (&'static str, &'static str)> + Clone {
+    let lines = KINDS.lines().filter_map(|line| line.split_once(' '));
+    lines.flat_map(|(version, kinds)| kinds.split(' ').map(move |kind| (version, kind)))
+}
+
+/// A tag at the beginning of a line is no YAML. Indented ones may be data, such as alerting rules.
+fn is_helm_tag(line: &str) -> bool {
+    line.starts_with("{{") || line.starts_with("  name: {{")
+}
+
+/// The objects in a document, which may be a list of them.
+fn items(document: &Node) -> Vec<&Node> {
+    let is_list = text_at(document, &["kind"]).is_some_and(|kind| kind.ends_with("List"));
+    match document.get("items").and_then(Node::items) {
+        Some(list) if is_list => list.iter().flat_map(items).collect(),
+        _ => vec![document],
+    }
+}
+
+fn node_at<'a>(node: &'a Node, path: &[&str]) -> Option<&'a Node> {
+    path.iter().try_fold(node, |node, key| node.get(key))
+}
+
+fn text_at<'a>(node: &'a Node, path: &[&str]) -> Option<&'a str> {
+    node_at(node, path)?.scalar()
+}
+
+fn items_at<'a>(node: &'a Node, path: &[&str]) -> &'a [Node] {
+    node_at(node, path)
+        .and_then(Node::items)
+        .unwrap_or_default()
+}
+
+fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
+    let mut manifest = Manifest {
+        text: text.to_owned(),
+        ..Manifest::default()
+    };
+    for item in items {
+        let Some(object) = object(item, namespace) else {
+            continue;
+        };
+        let hook = text_at(item, &["metadata", "annotations", "helm.sh/hook"]);
+        let system = [
+            "spec",
+            "template",
+            "spec",
+            "nodeSelector",
+            "kubernetes.io/os",
+        ];
+        let is_for_windows = text_at(item, &system) == Some("windows");
+        let runs = hook.is_none_or(|hook| hook.contains("install")) && !is_for_windows;
+        if runs && !object.is_custom() {
+            add_containers(item, &mut manifest);
+            add_storage(item, &object, &mut manifest.storage);
+        }
+        manifest.defines.extend(definition(item, &object));
+        manifest.companions.extend(claims(item, &object));
+        if hook.is_some() || is_for_windows {
+            manifest.companions.push(object);
+        } else {
+            manifest.objects.push(object);
+            let kind = item.get("kind").unwrap_or(item);
+            manifest.places.push(kind.place.clone());
+        }
+    }
+    manifest
+}
+
+fn object(item: &Node, namespace: Option<&str>) -> Option<Object> {
+    let own = text_at(item, &["metadata", "namespace"]).filter(|own| !own.is_empty());
+    Some(Object {
+        api_version: text_at(item, &["apiVersion"])?.to_owned(),
+        kind: text_at(item, &["kind"])?.to_owned(),
+        namespace: own.or(namespace).unwrap_or("default").to_owned(),
+        name: text_at(item, &["metadata", "name"])?.to_owned(),
+    })
+}
+
+/// Adds the images and the requests of all containers in a node.
+fn add_containers(node: &Node, manifest: &mut Manifest) {
+    for entry in node.entries().unwrap_or_default() {
+        if !matches!(entry.key.as_str(), "containers" | "initContainers") {
+            add_containers(&entry.value, manifest);
+            continue;
+        }
+        for container in entry.value.items().unwrap_or_default() {
+            let images = match text_at(container, &["imagePullPolicy"]) {
+                Some("Never") => &mut manifest.unpulled_images,
+                _ => &mut manifest.images,
+            };
+            let image = container.get("image");
+            images.extend(image.and_then(|it| Some(it.place.with(it.scalar()?.to_owned()))));
+            manifest.requests.extend(requests(container));
+            manifest.capabilities.extend(capabilities(container));
+            if can_change_kernel(container) {
+                let name = text_at(container, &["name"]).unwrap_or_default();
+                manifest
+                    .privileged
+                    .push(container.place.with(name.to_owned()));
+            }
+        }
+    }
+}
+
+fn is_privileged(container: &Node) -> bool {
+    text_at(container, &["securityContext", "privileged"]) == Some("true")
+}
+
+/// The capabilities that a container adds. A privileged one gets all that its node has instead.
+fn capabilities(container: &Node) -> impl Iterator<Item = Placed<String>> {
+    let added = items_at(container, &["securityContext", "capabilities", "add"]);
+    added
+        .iter()
+        .filter(|_| !is_privileged(container))
+        .filter_map(|it| {
+            Some(
+                it.place
+                    .with(it.scalar()?.trim_start_matches("CAP_").to_owned()),
+            )
+        })
+}
+
+fn can_change_kernel(container: &Node) -> bool {
+    is_privileged(container)
+        || capabilities(container)
+            .any(|it| ["ALL", "BPF", "SYS_ADMIN"].contains(&it.value.as_str()))
+}
+
+/// What a container requests. A limit without a request counts as one.
+fn requests(container: &Node) -> impl Iterator<Item = Placed<Request>> {
+    ["memory", "cpu"].into_iter().filter_map(|resource| {
+        let amount = |kind| node_at(container, &["resources", kind, resource]);
+        let amount = amount("requests").or(amount("limits"))?;
+        Some(amount.place.with(Request {
+            resource: resource.to_owned(),
+            amount: amount.scalar()?.to_owned(),
+        }))
+    })
+}
+
+/// Adds the volumes that an object needs or brings.
+fn add_storage(item: &Node, object: &Object, storage: &mut Storage) {
+    let text = |path: &[&str]| text_at(item, path).unwrap_or_default().to_owned();
+    match object.kind.as_str() {
+        "PersistentVolumeClaim" => add_claim(item, storage),
+        "PersistentVolume" => storage.volumes.push(text(&["spec", "storageClassName"])),
+        "StorageClass" => {
+            let default = "storageclass.kubernetes.io/is-default-class";
+            storage.classes.push(StorageClass {
+                name: object.name.clone(),
+                provisioner: text(&["provisioner"]),
+                is_default: text(&["metadata", "annotations", default]) == "true",
+            });
+        }
+        "ClusterRole" => {
+            storage.may_provision |= items_at(item, &["rules"]).iter().any(creates_volumes);
+        }
+        "ClusterRoleBinding" => {
+            let roles = ["cluster-admin", "system:persistent-volume-provisioner"];
+            storage.may_provision |= roles.contains(&text(&["roleRef", "name"]).as_str());
+        }
+        _ => {
+            let pod = node_at(item, &["spec", "template"]).unwrap_or(item);
+            let volumes = items_at(pod, &["spec", "volumes"]).iter();
+            let ephemeral =
+                volumes.filter_map(|it| node_at(it, &["ephemeral", "volumeClaimTemplate"]));
+            for template in claim_templates(item).iter().chain(ephemeral) {
+                add_claim(template, storage);
+            }
+        }
+    }
+}
+
+fn add_claim(claim: &Node, storage: &mut Storage) {
+    let class = node_at(claim, &["spec", "storageClassName"]);
+    let modes = items_at(claim, &["spec", "accessModes"]).iter();
+    let mut modes = modes.filter_map(Node::scalar);
+    storage
+        .claims
+        .push(class.unwrap_or(claim).place.with(Claim {
+            class: class.and_then(Node::scalar).map(str::to_owned),
+            is_shared: modes.any(|mode| mode.ends_with("Many")),
+        }));
+}
+
+/// Whether a rule of a role allows creating persistent volumes.
+fn creates_volumes(rule: &Node) -> bool {
+    let has = |field: &str, word: &str| {
+        let mut words = items_at(rule, &[field]).iter().filter_map(Node::scalar);
+        words.any(|it| it == word || it == "*")
+    };
+    has("apiGroups", "") && has("resources", "persistentvolumes") && has("verbs", "create")
+}
+
+fn claim_templates(item: &Node) -> &[Node] {
+    items_at(item, &["spec", "volumeClaimTemplates"])
+}
+
+/// The API group and the kind that a CustomResourceDefinition defines.
+fn definition(item: &Node, object: &Object) -> Option<(String, String)> {
+    if object.kind != "CustomResourceDefinition" {
+        return None;
+    }
+    let group = text_at(item, &["spec", "group"])?;
+    let kind = text_at(item, &["spec", "names", "kind"])?;
+    Some((group.to_owned(), kind.to_owned()))
+}
+
+/// The claims that a StatefulSet creates for its pods. They stay when it is deleted.
+fn claims(item: &Node, object: &Object) -> Vec<Object> {
+    if object.kind != "StatefulSet" {
+        return Vec::new();
+    }
+    let replicas = text_at(item, &["spec", "replicas"]).and_then(|count| count.parse().ok());
+    let replicas = replicas.unwrap_or(1).min(MOST_CLAIMS);
+    let templates = claim_templates(item).iter().take(MOST_TEMPLATES);
+    let names = templates.filter_map(|template| text_at(template, &["metadata", "name"]));
+    let claim = |template: &str, pod: u32| {
+        let name = format!("{template:.253}-{:.253}-{pod}", object.name);
+        Object::core("PersistentVolumeClaim", &object.namespace, &name)
+    };
+    names
+        .flat_map(|template| (0..replicas).map(move |pod| claim(template, pod)))
+        .collect()
+}
+
+/// Reports a document that `kubectl apply` would refuse. Returns its object otherwise.
+fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -> Option<Object> {
+    if let Some((problem, fix)) = other_file(item) {
+        problems.error(&item.place, problem).fix(fix);
+        return None;
+    }
+    let Some(object) = object(item, namespace) else {
+        let fix = "give each object an `apiVersion`, a `kind` and a `metadata.name`; the values of \
+                   a chart belong in `{ chart: FOLDER, values: FILE }`";
+        problems
+            .error(&item.place, "this is not an object of Kubernetes")
+            .fix(fix);
+        return None;
+    };
+    if let Some(chosen) = namespace.filter(|chosen| *chosen != object.namespace) {
+        let place = &node_at(item, &["metadata", "namespace"])?.place;
+        problems
+            .error(
+                place,
+                format!("the workload chooses the namespace `{chosen}`"),
+            )
+            .fix("remove `namespace` here, or from the workload");
+    }
+    Some(object)
+}
+
+/// The problem and its fix, if a document belongs to another tool.
+fn other_file(item: &Node) -> Option<(&'static str, &'static str)> {
+    let version = text_at(item, &["apiVersion"]).unwrap_or_default();
+    let (group, _) = version.split_once('/').unwrap_or_default();
+    let has = |key| item.get(key).is_some();
+    let is_untyped = !has("kind");
+    if group == "kustomize.config.k8s.io" || is_untyped && has("resources") && !has("image") {
+        Some((
+            "this is a kustomization, not a manifest",
+            "name its folder instead",
+        ))
+    } else if is_untyped && has("apiVersion") && has("name") && has("version") {
+        Some((
+            "this describes a Helm chart, and is not a manifest",
+            "name its folder instead",
+        ))
+    } else if group == "kubeadm.k8s.io"
+        || group == "kubelet.config.k8s.io"
+        || group == "kubeproxy.config.k8s.io"
+    {
+        Some((
+            "this is a configuration of kubeadm, not a manifest",
+            "name the file in `kubernetes: { kubeadm: FILE }` instead",
+        ))
+    } else {
+        None
+    }
+}
+
+/// Reports a kind that the cluster will not have. `defined` is missing if a program may define it.
+fn check_kind(
+    item: &Node,
+    object: &Object,
+    defined: Option<&[(String, String)]>,
+    problems: &mut Problems,
+) {
+    if is_built_in(object) || problems.is_incomplete() {
+        return;
+    }
+    let (group, version) = object.group_and_version();
+    let place = &item.get("kind").unwrap_or(item).place;
+    let current = built_in().find(|(_, kind)| *kind == object.kind);
+    let is_removed = version.contains("beta") && !object.is_custom();
+    if let Some((current, kind)) = current.filter(|_| is_removed) {
+        let problem = format!("Kubernetes no longer has {kind} in {}", object.api_version);
+        problems
+            .warning(place, problem)
+            .fix(format!("write `apiVersion: {current}`"));
+    } else if defined.is_some_and(|all| !all.contains(&(group.to_owned(), object.kind.clone()))) {
+        let similar = built_in().filter(|(version, _)| *version == object.api_version);
+        let fix = did_you_mean(&object.kind, similar.map(|(_, kind)| kind)).unwrap_or_else(|| {
+            "list its CustomResourceDefinition or its operator before it in `workload`".to_owned()
+        });
+        let version = quoted(&object.api_version);
+        let problem = format!("unknown kind {} in {version}", quoted(&object.kind));
+        problems.warning(place, problem).fix(fix);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(objects: &[Object]) -> Vec<String> {
+        objects.iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn objects_come_from_all_documents_and_lists() {
+        let text = "\
+            { apiVersion: apps/v1, kind: DaemonSet, metadata: { name: one } }\n---\n# nothing\n---\n\
+            kind: List\nitems:\n\
+            - { apiVersion: apps/v1, kind: Deployment, metadata: { name: two, namespace: default } }\n\
+            - { apiVersion: v1, kind: Service, metadata: { name: three, namespace: other } }\n";
+        assert_eq!(
+            names(&rendered(text, Some("shop")).unwrap().objects),
+            [
+                "the DaemonSet `shop/one`",
+                "the Deployment `two`",
+                "the Service `other/three`"
+            ]
+        );
+    }
+
+    #[test]
+    fn hooks_and_claims_are_companions_and_only_images_that_run_count() {
+        let text = "
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: { name: db }
+spec:
+  replicas: 2
+  volumeClaimTemplates: [{ metadata: { name: data } }]
+  template: { spec: { initContainers: [{ image: init }], containers: [{ image: 'db:1' }] } }
+---
+apiVersion: v1
+kind: Pod
+metadata: { name: test, annotations: { helm.sh/hook: test } }
+spec: { containers: [{ image: unused }] }
+";
+        let manifest = rendered(text, None).unwrap();
+        assert_eq!(names(&manifest.objects), ["the StatefulSet `db`"]);
+        assert_eq!(
+            names(&manifest.companions),
+            [
+                "the PersistentVolumeClaim `data-db-0`",
+                "the PersistentVolumeClaim `data-db-1`",
+                "the Pod `test`"
+            ]
+        );
+        let images: Vec<&str> = manifest.images.iter().map(|it| &*it.value).collect();
+        assert_eq!(images, ["init", "db:1"]);
+    }
+}

@@ -1,0 +1,276 @@
+//! Topologies: the machines of a cluster and what runs on them.
+
+pub mod attached;
+mod folder;
+mod images;
+pub mod kind;
+mod kube_vip;
+pub mod kubernetes;
+mod label;
+pub mod library;
+mod load_balancer;
+mod machine;
+pub mod manifest;
+mod network_plugin;
+pub(crate) mod options;
+pub mod overrides;
+pub mod workload;
+
+use ipnet::Ipv4Net;
+use library::MergedTopology;
+pub use options::LoadOptions;
+pub use overrides::Override;
+use quorate_model::source::Place;
+use quorate_model::{DEFAULT_NETWORK, Layout, Origin, Recipe, Topology, WorkloadPart};
+use quorate_syntax::{Field, Node, Problems, Scope, Table, Value, name, text_schema};
+use serde_json::{Value as Json, json};
+
+use crate::network;
+
+static TOPOLOGY: Table = Table {
+    what: "a topology",
+    fields: &[
+        Field::optional(
+            "name: stacked-3",
+            "Name of the topology. Default: the name of the file, or of the scenario if it is inline",
+            name::label_schema,
+        ),
+        Field::optional(
+            "extends: stacked-3",
+            "Topology to start from, by name or path; the keys of this file override it, and machines are merged by \
+             name",
+            text_schema,
+        ),
+        Field::optional(
+            "domain: example.com",
+            "DNS domain of the host names. Default: example.com",
+            name::domain_schema,
+        ),
+        Field::optional(
+            "network: 10.0.5.0/24",
+            "Private network of the machines, /8 to /29. Default: 172.27.11.0/24, or another one if that is in use",
+            network::schema,
+        ),
+        Field::required(
+            "machines: { master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 } }",
+            "Machines by name: masters, balancers, workers and etcd machines",
+            || machine::schema(true),
+        ),
+        Field::optional(
+            "kubernetes: { pod-subnet: 10.244.0.0/16 }",
+            "Kubernetes version and settings",
+            || kubernetes::KUBERNETES.schema(),
+        ),
+        Field::optional(
+            "virtual-address: 172.27.11.200",
+            "Address of the API that keepalived moves between several balancers. Without balancers, the masters share it",
+            network::address_schema,
+        ),
+        Field::optional(
+            "load-balancer: { check: tcp }",
+            "Configures HAProxy, or names your own files for HAProxy, nginx and keepalived",
+            || load_balancer::LOAD_BALANCER.schema(),
+        ),
+        Field::optional(
+            "images: [shop:dev]",
+            "Images that no registry has: names in Docker on this host, or paths of archives relative to this file",
+            images::schema,
+        ),
+        Field::optional(
+            "workload: [operator.yaml, deploy/staging]",
+            "What to install, in order: manifests, Kustomize folders, Helm charts and commands. Default: the DaemonSet `sh-cgi`",
+            workload::schema,
+        ),
+    ],
+};
+
+/// Reads a topology, or the name or path of one. Adds what scenarios can refer to.
+pub fn decode(
+    node: &Node,
+    options: &LoadOptions,
+    scope: &mut Scope,
+    problems: &mut Problems,
+) -> Option<Topology> {
+    let MergedTopology { mut node, complete } = match node.entries() {
+        Some(_) => library::expand(node, &mut Vec::new(), problems),
+        None => library::find(node, &mut Vec::new(), problems)?,
+    };
+    for change in &options.overrides {
+        change.apply(&mut node, problems)?;
+    }
+    let node = &node;
+    let fields = TOPOLOGY.open_part(node, complete, problems)?;
+    let name = fields.read("name", problems, |n, p| {
+        name::decode_label(n, "a topology", p)
+    });
+    let network = match fields.get("network") {
+        Some(node) => network::decode(node, 29, problems),
+        // A base that was not found may have another network.
+        None => complete.then_some(DEFAULT_NETWORK),
+    };
+    let domain = fields
+        .read("domain", problems, name::decode_domain)
+        .unwrap_or("example.com".to_owned());
+    let virtual_address = fields.read("virtual-address", problems, |n, p| {
+        Some((network::decode_address(n, p)?, n))
+    });
+    let on = fields.get("load-balancer").and_then(|node| node.get("on"));
+    scope.balancers_on_workers = on.is_some();
+    let machines = fields.read("machines", problems, |node, problems| {
+        let machines = machine::decode(node, network, complete, scope, problems);
+        machine::check_roles(
+            node,
+            scope,
+            machines.as_ref(),
+            virtual_address,
+            network?,
+            problems,
+        );
+        machines
+    });
+    let defaults = &Node {
+        place: node.place.clone(),
+        value: Value::Map(Vec::new()),
+    };
+    let mut adaptations = Vec::new();
+    let kubernetes = kubernetes::decode(
+        fields.get("kubernetes").unwrap_or(defaults),
+        network.unwrap_or(DEFAULT_NETWORK),
+        &machines
+            .iter()
+            .flat_map(|all| all.values())
+            .collect::<Vec<_>>(),
+        options,
+        &mut adaptations,
+        problems,
+    );
+    let load_balancer = load_balancer::decode(
+        fields.get("load-balancer").unwrap_or(defaults),
+        scope,
+        problems,
+    );
+    let images = fields.read("images", problems, |n, p| images::decode(n, options, p));
+    let workload = match fields.get("workload") {
+        Some(node) => workload::decode(node, scope, problems),
+        None => workload::default(problems),
+    };
+    // A base that was not found may have another workload.
+    scope.workload = workload.clone().filter(|_| complete);
+    let recipe = Recipe {
+        any_network: fields.get("network").is_none(),
+        domain,
+        adaptations,
+        kubernetes: kubernetes?,
+        load_balancer: load_balancer?,
+        virtual_address: virtual_address.map(|(address, _)| address),
+        images: images.unwrap_or_default(),
+        workload: workload?,
+    };
+    let file = || {
+        node.place
+            .source
+            .path
+            .file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned()
+    };
+    let mut topology = Topology {
+        name: name.unwrap_or_else(file),
+        network: network?,
+        machines: machines?,
+        layout: Layout::KUBEADM,
+        origin: Origin::Built(recipe),
+    };
+    relocate(&mut topology, options, problems);
+    let recipe = topology.recipe()?;
+    let subnet = fields
+        .get("kubernetes")
+        .and_then(|node| node.get("pod-subnet"));
+    check_pod_subnet(
+        &topology,
+        recipe.kubernetes.pod_subnet,
+        &subnet.unwrap_or(node).place,
+        problems,
+    );
+    if recipe.kubernetes.network_plugin.is_workload()
+        && recipe
+            .workload
+            .parts
+            .first()
+            .is_none_or(WorkloadPart::is_shipped)
+    {
+        problems
+            .error(&fields.get("workload").unwrap_or(node).place, "the workload has no network plugin")
+            .fix("list its manifest or chart first in `workload`, or remove `network-plugin: workload`");
+    }
+    let balancer = fields.get("load-balancer").unwrap_or(defaults);
+    load_balancer::adapt(balancer, &mut topology, problems);
+    Some(topology)
+}
+
+/// Moves all machines to the network from the command line.
+fn relocate(topology: &mut Topology, options: &LoadOptions, problems: &mut Problems) {
+    let Some(network) = options.network.map(|network| network.trunc()) else {
+        return;
+    };
+    let old = topology.network;
+    if network.prefix_len() == old.prefix_len() {
+        topology.move_to(network);
+    } else {
+        problems
+            .option_error(format!(
+                "the network {network} does not have the size of {old}"
+            ))
+            .fix(format!(
+                "use a network with the prefix length /{}",
+                old.prefix_len()
+            ));
+    }
+}
+
+fn check_pod_subnet(topology: &Topology, subnet: Ipv4Net, place: &Place, problems: &mut Problems) {
+    const FIX: &str = "use another `pod-subnet`, for example `10.244.0.0/16`";
+    if network::overlap(subnet, topology.network) {
+        problems
+            .error(
+                place,
+                format!(
+                    "the pod subnet {subnet} overlaps the network {}",
+                    topology.network
+                ),
+            )
+            .fix(FIX);
+    }
+    let nodes = topology.nodes().count();
+    let room = 1usize << (24 - subnet.prefix_len());
+    if nodes > room {
+        problems
+            .error(
+                place,
+                format!("the pod subnet {subnet} is too small for {nodes} nodes"),
+            )
+            .fix(FIX);
+    }
+}
+
+/// Whether a file is a topology, not a scenario.
+pub fn is_topology(node: &Node) -> bool {
+    let has = |key| node.get(key).is_some();
+    !has("steps") && (has("machines") || has("extends") || has("network"))
+}
+
+/// The JSON Schema of a topology. With `extends`, no other key is required.
+pub fn schema() -> Json {
+    let mut schema = TOPOLOGY.schema();
+    let required = std::mem::replace(&mut schema["required"], json!([]));
+    schema["if"] = json!({ "required": ["extends"] });
+    schema["else"] =
+        json!({ "required": required, "properties": { "machines": machine::schema(false) } });
+    schema
+}
+
+/// The JSON Schema of `topology` in a scenario.
+pub fn reference_schema() -> Json {
+    json!({ "oneOf": [text_schema(), schema()] })
+}

@@ -1,0 +1,27 @@
+//! The options that change what a scenario or topology says.
+
+use std::path::PathBuf;
+
+use ipnet::Ipv4Net;
+use quorate_model::{KubernetesVersion, NetworkPlugin};
+
+use super::overrides::Override;
+
+/// What the command line overrides.
+#[derive(Debug, Clone, Default)]
+pub struct LoadOptions {
+    /// Moves all machines to another network of the same size.
+    pub network: Option<Ipv4Net>,
+    /// Replaces the Kubernetes version of the topology.
+    pub kubernetes_version: Option<KubernetesVersion>,
+    /// The Kubernetes version before an upgrade.
+    pub upgraded_from: Option<KubernetesVersion>,
+    /// Replaces the network plugin of the topology.
+    pub network_plugin: Option<NetworkPlugin>,
+    /// The file of a cluster that somebody else built, to run on instead of the topology.
+    pub cluster: Option<PathBuf>,
+    /// The name or the file of a topology, to run on instead of the scenario's.
+    pub topology: Option<PathBuf>,
+    /// Changes values of the topology, or of the scenario's own workload if it has one.
+    pub overrides: Vec<Override>,
+}

@@ -1,0 +1,420 @@
+//! Chooses the machines that a step acts on: the current leader, or random machines (reproducible
+//! with the run's seed).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_model::event::{Ready, What};
+use quorate_model::history::History;
+use quorate_model::record::Span;
+use quorate_model::slowness::slowness;
+use quorate_model::text::format_duration;
+use quorate_model::{
+    Doubt, Except, MachineName, Obstacle, Of, Part, Selector, Service, Target, Topology,
+};
+use quorate_steps::fault::VerbExt;
+use sha2::{Digest, Sha256};
+
+use crate::Engine;
+use crate::failure::{Result, broken};
+
+/// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
+/// elects a leader within 2 s.
+const FIND_LEADER: Duration = Duration::from_secs(30);
+/// The pause before the API is asked again for pods or for the holder of a Lease.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
+
+/// The machines of a target, if they were named or chosen before.
+pub fn known(target: &Target, topology: &Topology, history: &History) -> Option<Vec<MachineName>> {
+    match target {
+        Target::Machines(machines) => Some(machines.clone()),
+        Target::Chosen(name) => {
+            let chosen = history.chosen(name.as_deref());
+            Some(
+                topology
+                    .machines
+                    .keys()
+                    .filter(|name| chosen.iter().any(|it| it == name.as_str()))
+                    .cloned()
+                    .collect(),
+            )
+        }
+        Target::Except(except) => Some(rest(except, &known(&except.without, topology, history)?)),
+        Target::Part { .. } => None,
+    }
+}
+
+fn rest(except: &Except, without: &[MachineName]) -> Vec<MachineName> {
+    let without: Vec<&str> = without.iter().map(MachineName::as_str).collect();
+    except.rest(&without).cloned().collect()
+}
+
+impl Engine<'_> {
+    /// The machines that a target currently selects.
+    pub(super) async fn machines(
+        &self,
+        step: usize,
+        target: &Target,
+        span: &Span,
+    ) -> Result<Vec<MachineName>> {
+        let (part, of, name) = match target {
+            Target::Part { part, of, name } => (*part, of, name),
+            Target::Except(except) => return others(self, step, except, span).await,
+            Target::Machines(_) | Target::Chosen(_) => {
+                let known = known(target, &self.scenario.topology, &self.monitor.history());
+                return Ok(known.unwrap_or_default());
+            }
+        };
+        let (machines, why) = match of {
+            None => by_part(self, step, part, span).await?,
+            Some(Of::Workload(workload)) => most_pods(self, part, Some(workload)).await?,
+            Some(Of::Pods(selector)) => {
+                search(self, target, span, async || nodes_of(self, selector).await).await?
+            }
+            Some(Of::Lease(lease)) => {
+                search(self, target, span, async || holder_of(self, lease).await).await?
+            }
+            Some(Of::Rest(except)) => (others(self, step, except, span).await?, except.to_string()),
+        };
+        span.progress(format!("chosen: {}", MachineName::list(&machines)));
+        let names = machines.iter().map(ToString::to_string).collect();
+        self.recorder.record(What::Choice {
+            step,
+            part,
+            name: name.clone(),
+            machines: names,
+            why,
+        });
+        Ok(machines)
+    }
+
+    fn has_fault(&self, machine: &MachineName) -> bool {
+        self.monitor
+            .history()
+            .active_faults(machine.as_str())
+            .next()
+            .is_some()
+    }
+}
+
+/// The chosen machines, and why they were chosen.
+type Chosen = (Vec<MachineName>, String);
+
+/// Makes a choice that is about nothing but its part.
+async fn by_part(engine: &Engine<'_>, step: usize, part: Part, span: &Span) -> Result<Chosen> {
+    let random = format!("at random, seed {}", engine.seed);
+    Ok(match part {
+        Part::NextMaster => (vec![next_master(engine)?], "it is its turn".to_owned()),
+        Part::NotEtcdLeader => {
+            let leader = leader(engine, part, span).await?;
+            (
+                pick(engine, step, part, Some(&leader))?,
+                format!("{random}; the etcd leader is on {leader}"),
+            )
+        }
+        Part::EtcdLeader | Part::ControllerManagerLeader | Part::SchedulerLeader => (
+            vec![leader(engine, part, span).await?],
+            "it is the leader".to_owned(),
+        ),
+        Part::VipHolder => (
+            vec![leader(engine, part, span).await?],
+            "it has the virtual address".to_owned(),
+        ),
+        Part::DnsMaster => most_pods(engine, part, None).await?,
+        _ => (pick(engine, step, part, None)?, random),
+    })
+}
+
+/// The rest of a group. A step must not act on no machine at all.
+async fn others(
+    engine: &Engine<'_>,
+    step: usize,
+    except: &Except,
+    span: &Span,
+) -> Result<Vec<MachineName>> {
+    let without = Box::pin(engine.machines(step, &except.without, span)).await?;
+    let rest = rest(except, &without);
+    if rest.is_empty() {
+        let without = MachineName::list(&without);
+        return Err(broken(format!(
+            "`{except}` leaves no machine: the choice is {without}"
+        )));
+    }
+    Ok(rest)
+}
+
+/// Looks for the machines of a choice until they are found, or the time is up.
+async fn search(
+    engine: &Engine<'_>,
+    target: &Target,
+    span: &Span,
+    look: impl AsyncFn() -> Result<Chosen, Doubt>,
+) -> Result<Chosen> {
+    span.progress(format!("looking for `{target}`"));
+    let limit = FIND_LEADER * slowness();
+    let deadline = engine.recorder.now() + limit.as_secs_f64();
+    loop {
+        let doubt = match look().await {
+            Ok(chosen) => return Ok(chosen),
+            Err(doubt) => doubt,
+        };
+        let reason = doubt.reason;
+        if doubt.obstacle == Obstacle::Quorate {
+            return Err(broken(format!("cannot choose `{target}`: {reason}")));
+        }
+        if engine.recorder.now() >= deadline {
+            let limit = format_duration(limit);
+            return Err(broken(format!(
+                "cannot choose `{target}` within {limit}: {reason}"
+            )));
+        }
+        engine.wait(ASK_AGAIN, |_| None::<()>).await?;
+    }
+}
+
+async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Chosen, Doubt> {
+    let mut pods = engine.world.pods(selector).await?;
+    let none = if pods.is_empty() {
+        "no running pod has these labels"
+    } else {
+        "all pods with these labels are on nodes that are down or NotReady"
+    };
+    pods.retain(|pod| !is_lost(engine, &pod.machine));
+    if pods.is_empty() {
+        return Err(Doubt::new(Obstacle::Cluster, none));
+    }
+    let machines = pods.iter().map(|pod| in_topology(engine, &pod.machine));
+    let mut machines = machines.collect::<Result<Vec<_>, _>>()?;
+    machines.sort_by_key(|name| engine.scenario.topology.machines.get_index_of(name));
+    machines.dedup();
+    let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
+    let why = format!("`{selector}` matches {}", names.join(", "));
+    Ok((machines, why))
+}
+
+async fn holder_of(engine: &Engine<'_>, lease: &str) -> Result<Chosen, Doubt> {
+    let holder = engine.world.holder(lease).await?;
+    let why = format!("{} holds the Lease {lease}", holder.identity);
+    if is_lost(engine, &holder.machine) {
+        let reason = format!("{why}, but {} is down or NotReady", holder.machine);
+        return Err(Doubt::new(Obstacle::Cluster, reason));
+    }
+    Ok((vec![in_topology(engine, &holder.machine)?], why))
+}
+
+/// Whether what the API says about the pods of a node is out of date.
+fn is_lost(engine: &Engine<'_>, machine: &str) -> bool {
+    let history = engine.monitor.history();
+    let node = history.nodes.get(machine);
+    history.halted(machine).is_some() || node.is_some_and(|node| node.ready != Ready::True)
+}
+
+fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Doubt> {
+    let mut machines = engine.scenario.topology.machines.keys();
+    let known = machines.find(|machine| machine.as_str() == name);
+    known.cloned().ok_or_else(|| {
+        let reason = format!("the chosen machine {name} is not in the topology");
+        Doubt::new(Obstacle::Quorate, reason)
+    })
+}
+
+fn candidates<'a>(
+    engine: &Engine<'a>,
+    part: Part,
+) -> impl Iterator<Item = &'a MachineName> + use<'a> {
+    let topology = &engine.scenario.topology;
+    let roles = part.roles(topology.roles());
+    let machines = topology.machines.values();
+    machines
+        .filter(move |machine| roles.contains(&machine.role))
+        .map(|machine| &machine.name)
+}
+
+/// The place of a machine in a random order. It is the same in every release of Quorate.
+fn rank(seed: u64, step: usize, name: &MachineName) -> impl Ord + use<> {
+    Sha256::digest(format!("{seed} {step} {name}"))
+}
+
+/// Picks random machines without an active fault. The result depends on the seed and the step, not
+/// on earlier choices.
+fn pick(
+    engine: &Engine<'_>,
+    step: usize,
+    part: Part,
+    except: Option<&MachineName>,
+) -> Result<Vec<MachineName>> {
+    let size = part.size(candidates(engine, part).count());
+    let healthy =
+        candidates(engine, part).filter(|name| !engine.has_fault(name) && Some(*name) != except);
+    let mut healthy: Vec<&MachineName> = healthy.collect();
+    if healthy.len() < size {
+        let healthy = healthy.len();
+        return Err(broken(format!(
+            "cannot choose `{part}`: too few machines without an active fault ({healthy} of the {size} needed)"
+        )));
+    }
+    healthy.sort_by_cached_key(|name| rank(engine.seed, step, name));
+    healthy.truncate(size);
+    let names = engine.scenario.topology.machines.keys();
+    Ok(names
+        .filter(|name| healthy.contains(name))
+        .cloned()
+        .collect())
+}
+
+/// The master whose turn it is, or the next one without an active fault.
+fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
+    let turn = engine.turns.get();
+    let masters: Vec<&MachineName> = candidates(engine, Part::NextMaster).collect();
+    let mut from_turn = masters.iter().cycle().skip(turn).take(masters.len());
+    let next = from_turn.find(|master| !engine.has_fault(master));
+    next.map(|master| (*master).clone())
+        .ok_or_else(|| broken("cannot choose `next-master`: every master has an active fault"))
+}
+
+/// Waits until the current leader is known.
+async fn leader(engine: &Engine<'_>, part: Part, span: &Span) -> Result<MachineName> {
+    let since = engine.recorder.now();
+    engine.world.refresh();
+    let find = |history: &History| match part {
+        Part::ControllerManagerLeader => {
+            component_leader(Service::KubeControllerManager, history, since)
+        }
+        Part::SchedulerLeader => component_leader(Service::KubeScheduler, history, since),
+        Part::VipHolder => {
+            let holder = history
+                .addressed
+                .iter()
+                .find(|(_, held)| held.at >= since && ***held);
+            holder.map(|(machine, _)| machine.clone())
+        }
+        _ => etcd_leader(history, since),
+    };
+    span.progress(format!("looking for `{part}`"));
+    let limit = FIND_LEADER * slowness();
+    let name = engine.wait(limit, find).await?;
+    let name = name.ok_or_else(|| {
+        broken(format!(
+            "cannot choose `{part}`: there was none for {}",
+            format_duration(limit)
+        ))
+    })?;
+    in_topology(engine, &name).map_err(|doubt| broken(doubt.reason))
+}
+
+/// The machine with the most pods of a workload or of the cluster's DNS, and how many it runs.
+async fn most_pods(engine: &Engine<'_>, part: Part, workload: Option<&str>) -> Result<Chosen> {
+    let nodes = engine.world.placement(workload).await;
+    let nodes = nodes
+        .map_err(|failure| failure.map(|reason| format!("cannot choose `{part}`: {reason}")))?;
+    let of = workload.unwrap_or("the cluster's DNS");
+    let count = |machine: &MachineName| {
+        nodes
+            .iter()
+            .filter(|node| *node == machine.as_str())
+            .count()
+    };
+    let topology = &engine.scenario.topology;
+    let is_master = |name: &MachineName| topology.masters().any(|it| it.name == *name);
+    let healthy = candidates(engine, part).filter(|name| !engine.has_fault(name));
+    match healthy
+        .map(|machine| (count(machine), machine))
+        .max_by_key(|(count, machine)| (*count, is_master(machine)))
+    {
+        Some((count @ 1.., machine)) => Ok((
+            vec![machine.clone()],
+            format!("it runs {count} of {} pods of {of}", nodes.len()),
+        )),
+        _ => {
+            let role = part.among(topology.roles());
+            Err(broken(format!(
+                "cannot choose `{part}`: none of the healthy {role} runs a pod of {of}"
+            )))
+        }
+    }
+}
+
+fn component_leader(service: Service, history: &History, since: f64) -> Option<String> {
+    let listed = history
+        .listed
+        .get(quorate_model::event::names::COMPONENT_LEASES)?
+        .at?;
+    let holder = history
+        .leaders
+        .get(service.as_str())
+        .filter(|_| listed >= since)?;
+    // The lease still names a holder that has stopped, until it expires.
+    let has_stopped = history
+        .active_faults(holder)
+        .any(|fault| fault.verb.spec().disables.contains(&service));
+    (!has_stopped).then(|| holder.clone())
+}
+
+/// The machine of the member that more than half of all members follow.
+fn etcd_leader(history: &History, since: f64) -> Option<String> {
+    let mut followers: BTreeMap<&str, usize> = BTreeMap::new();
+    let members = history.etcd.values().filter(|member| member.at >= since);
+    for leader in members.filter_map(|member| member.leader.as_deref()) {
+        *followers.entry(leader).or_default() += 1;
+    }
+    let (leader, _) = followers
+        .into_iter()
+        .find(|(_, count)| *count > history.etcd.len() / 2)?;
+    let (machine, _) = history
+        .etcd
+        .iter()
+        .find(|(_, member)| member.member.as_deref() == Some(leader))?;
+    Some(machine.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise, nobody could repeat the runs of an earlier release.
+    #[test]
+    fn a_seed_always_chooses_the_same_machines() {
+        let first = |seed, step| {
+            let names = ["master1", "master2", "master3"].map(|name| MachineName(name.to_owned()));
+            names
+                .into_iter()
+                .min_by_key(|name| rank(seed, step, name))
+                .unwrap()
+                .to_string()
+        };
+        assert_eq!(
+            [first(1, 0), first(2, 0), first(3, 0), first(1, 1)],
+            ["master2", "master3", "master1", "master2"]
+        );
+    }
+
+    #[test]
+    fn the_etcd_leader_needs_more_than_half_of_all_members() {
+        for (members, followers, expected) in [
+            (3, 1, None),
+            (4, 2, None),
+            (5, 2, None),
+            (5, 3, Some("master0")),
+        ] {
+            let mut history = History::default();
+            for index in 0..members {
+                let what = What::Etcd(quorate_model::event::Etcd {
+                    machine: format!("master{index}"),
+                    member: Some(index.to_string()),
+                    leader: (index < followers).then(|| "0".to_owned()),
+                    ..Default::default()
+                });
+                history.apply(&quorate_model::event::Event {
+                    at: 1.0,
+                    wall: jiff::Timestamp::UNIX_EPOCH,
+                    what,
+                });
+            }
+            assert_eq!(
+                etcd_leader(&history, 0.0).as_deref(),
+                expected,
+                "{followers} of {members}"
+            );
+        }
+    }
+}

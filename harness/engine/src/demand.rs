@@ -1,0 +1,53 @@
+//! Tests of the cluster that are too expensive to run all the time. They run only while a check
+//! needs them.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_model::event::{Test, What};
+use quorate_steps::check::Check;
+use tokio_util::sync::CancellationToken;
+
+use crate::Engine;
+
+/// The pause between two tests.
+const PAUSE: Duration = Duration::from_secs(1);
+
+impl Engine<'_> {
+    /// Awaits `work`, and meanwhile runs the tests that the checks need.
+    pub(super) async fn test_during<T>(
+        &self,
+        checks: &[&Check],
+        work: impl Future<Output = T>,
+    ) -> T {
+        let cancel = self.cancel.child_token();
+        let _cancels_when_dropped = cancel.clone().drop_guard();
+        let tested = checks.iter().filter(|check| check.spec().is_tested);
+        let tests = async {
+            join_all(tested.map(|check| self.keep_testing(check, &cancel))).await;
+            std::future::pending().await
+        };
+        // The work comes first, because only tests that begin after it count.
+        tokio::select! {
+            biased;
+            done = work => done,
+            never = tests => never,
+        }
+    }
+
+    async fn keep_testing(&self, check: &Check, cancel: &CancellationToken) -> Infallible {
+        loop {
+            let began = self.recorder.now();
+            let history = self.monitor.history().clone();
+            let (judgement, found) = self.world.test(check, history, cancel).await;
+            self.recorder.record(What::Test(Test {
+                check: check.inner().to_string(),
+                began,
+                judgement,
+                found,
+            }));
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}

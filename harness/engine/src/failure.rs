@@ -1,0 +1,148 @@
+//! Why a run did not pass. A cluster that misbehaved is never confused with a harness that could
+//! not do its job.
+
+use std::any::Any;
+use std::fmt::Display;
+use std::time::Duration;
+
+use quorate_model::event::{INTERRUPTED, Verdict, What};
+use quorate_model::problem::Problem;
+use quorate_model::record::Span;
+use quorate_model::{Doubt, Obstacle};
+use tokio_util::sync::CancellationToken;
+
+/// The result of a part of a run.
+pub type Result<T, E = Failure> = std::result::Result<T, E>;
+
+/// Why a run did not pass.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Failure {
+    /// The cluster misbehaved.
+    Failed(String),
+    /// The cluster violated an invariant or hid its evidence, whichever step was under way.
+    Violated(String),
+    /// Quorate or its host could not do its job.
+    Broken(String),
+    /// The user stopped the run.
+    Interrupted,
+}
+
+impl Failure {
+    /// The verdict of a run that ends this way.
+    pub fn verdict(&self) -> Verdict {
+        match self {
+            Self::Failed(_) | Self::Violated(_) => Verdict::Failed,
+            Self::Broken(_) => Verdict::Broken,
+            Self::Interrupted => Verdict::Interrupted,
+        }
+    }
+
+    /// The reason for the verdict, as reports show it.
+    pub fn reason(&self) -> String {
+        match self {
+            Self::Failed(reason) | Self::Violated(reason) | Self::Broken(reason) => reason.clone(),
+            Self::Interrupted => INTERRUPTED.into(),
+        }
+    }
+
+    /// Adds to the reason, unless the failure has nothing to do with the work that it ended.
+    pub fn map(self, reason: impl FnOnce(String) -> String) -> Self {
+        match self {
+            Self::Failed(failed) => Self::Failed(reason(failed)),
+            Self::Broken(broken) => Self::Broken(reason(broken)),
+            Self::Violated(_) | Self::Interrupted => self,
+        }
+    }
+
+    /// Adds details to the reason, if there are any.
+    pub(super) fn with_details(self, details: Option<String>) -> Self {
+        let Some(details) = details else { return self };
+        self.map(|reason| format!("{reason}; {details}"))
+    }
+}
+
+/// The failure when nobody could look for too long. The run has failed only if the cluster is why.
+pub fn unseen(
+    problem: &str,
+    Doubt {
+        obstacle, reason, ..
+    }: Doubt,
+) -> Failure {
+    let reason = format!("{problem}: {reason}");
+    match obstacle {
+        Obstacle::Cluster => Failure::Failed(reason),
+        Obstacle::TooEarly | Obstacle::Quorate => Failure::Broken(reason),
+    }
+}
+
+/// Turns an error of Quorate or its host into a failure.
+pub fn broken(error: impl Display) -> Failure {
+    Failure::Broken(error.to_string())
+}
+
+/// Like [`broken`], but [`Failure::Interrupted`] if the run was interrupted, because errors are
+/// expected then.
+pub fn stopped(error: &impl Display, cancel: &CancellationToken) -> Failure {
+    if cancel.is_cancelled() {
+        Failure::Interrupted
+    } else {
+        broken(error)
+    }
+}
+
+/// Turns a panic into a failure.
+pub fn bug(panic: &(dyn Any + Send)) -> Failure {
+    let message = panic
+        .downcast_ref::<String>()
+        .map(String::as_str)
+        .or(panic.downcast_ref::<&str>().copied());
+    broken(Problem::new(
+        format!(
+            "bug in Quorate: {}",
+            message.unwrap_or("panic without a message")
+        ),
+        "please report it",
+    ))
+}
+
+/// The event that ends a run with this result.
+pub fn last_event(ended: Result<()>) -> What {
+    let violated = matches!(ended, Err(Failure::Violated(_)));
+    match ended {
+        Ok(()) => What::RunEnded {
+            verdict: Verdict::Passed,
+            reason: "all checks passed".to_owned(),
+            violated,
+        },
+        Err(failure) => What::RunEnded {
+            verdict: failure.verdict(),
+            reason: failure.reason(),
+            violated,
+        },
+    }
+}
+
+/// Ends a span with the result of its work, and returns the result.
+pub fn end<T>(span: &Span, result: Result<T>) -> Result<T> {
+    match &result {
+        Ok(_) => span.end(Verdict::Passed, None),
+        Err(failure) => span.end(failure.verdict(), Some(failure.reason())),
+    }
+    result
+}
+
+/// Awaits the work of a span, which must be done within a limit, unless the run is interrupted.
+pub async fn within<T>(
+    limit: Duration,
+    span: &Span,
+    cancel: &CancellationToken,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    match cancel
+        .run_until_cancelled(tokio::time::timeout(limit, work))
+        .await
+    {
+        Some(done) => done.unwrap_or_else(|_| Err(Failure::Broken(span.overdue(limit)))),
+        None => Err(Failure::Interrupted),
+    }
+}

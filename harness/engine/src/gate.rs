@@ -1,0 +1,180 @@
+//! The gate: proves that the cluster is healthy, before the first step and again after the last
+//! one.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{join, join_all, try_join, try_join_all};
+use quorate_model::Target;
+use quorate_model::event::Phase;
+use quorate_model::record::Span;
+use quorate_model::slowness::slowness;
+use quorate_model::text::format_duration;
+use quorate_steps::check::{
+    ApiIs, Check, ControllersWorking, EtcdIs, NodesAre, VirtualAddressHeld,
+};
+
+use crate::failure::{Failure, Result, broken, end};
+use crate::{Engine, Inspection};
+
+/// The time limit for each part of the gate.
+const LIMIT: Duration = Duration::from_secs(180);
+/// The same for a cluster that somebody else built: it should be healthy already.
+const LIMIT_ATTACHED: Duration = Duration::from_secs(60);
+/// The time limit for pods after the last step. If a container failed to start while the API was
+/// down, kubelet waits up to five minutes before it tries again.
+const LIMIT_PODS: Duration = Duration::from_secs(360);
+/// The pause before a failed attempt is repeated.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Waits until the cluster is healthy.
+///
+/// If the cluster is unhealthy before the first step, the run is broken, because the scenario has
+/// not done anything yet. After the last step ([`Phase::Scenario`]), the run has failed.
+pub(super) async fn pass(engine: &Engine<'_>, phase: Phase) -> Result<()> {
+    let gate = Gate { engine, phase };
+    let (clocks, inspections) = engine
+        .world
+        .inspections()
+        .await
+        .into_iter()
+        .partition(|inspection| *inspection == Inspection::Clocks);
+    let basics = gate.basics(clocks);
+    let details = gate.details(inspections);
+    if phase == Phase::Scenario {
+        basics.await?;
+        return details.await;
+    }
+    // No fault has been injected, so the details need not wait. The basics still explain them.
+    let ((), details) = try_join(basics, details.map(Ok)).await?;
+    details
+}
+
+struct Gate<'a> {
+    engine: &'a Engine<'a>,
+    phase: Phase,
+}
+
+impl Gate<'_> {
+    async fn basics(&self, clocks: Vec<Inspection>) -> Result<()> {
+        let members = self.engine.scenario.topology.members().count();
+        let checks = [
+            ("check etcd", Check::new(EtcdIs::Healthy { members })),
+            ("check the API", Check::new(ApiIs::Reachable)),
+            ("check the nodes", Check::new(NodesAre::ALL_READY)),
+            ("check the controllers", Check::new(ControllersWorking)),
+        ];
+        // The nodes and controllers of a cluster also fail when its etcd does. So all checks end,
+        // and the cause comes first.
+        let (clocks, checks) = join(
+            join_all(clocks.into_iter().map(|clocks| self.inspect_once(clocks))),
+            join_all(checks.iter().map(|(title, it)| self.expect(title, it))),
+        )
+        .await;
+        clocks.into_iter().chain(checks).collect()
+    }
+
+    async fn details(&self, inspections: Vec<Inspection>) -> Result<()> {
+        let topology = &self.engine.scenario.topology;
+        let network = quorate_steps::check::network_checks(topology).into_iter();
+        let mut checks: Vec<_> = network.map(|it| ("check the network plugin", it)).collect();
+        checks.extend(self.api_servers().map(|it| ("check the API servers", it)));
+        // In a cluster that somebody else built, the address may belong to a machine that Quorate
+        // does not know.
+        if topology
+            .recipe()
+            .is_some_and(|it| it.virtual_address.is_some())
+        {
+            checks.push(("check the virtual address", Check::new(VirtualAddressHeld)));
+        }
+        try_join(
+            try_join_all(inspections.into_iter().map(|it| self.inspect(it))),
+            try_join_all(checks.iter().map(|(title, it)| self.expect(title, it))),
+        )
+        .await
+        .map(drop)
+    }
+
+    /// Each API server must be ready: one that is shutting down still runs, and its node is Ready.
+    /// In a cluster that somebody else built, this host may be unable to reach some of them.
+    fn api_servers(&self) -> Option<Check> {
+        let topology = &self.engine.scenario.topology;
+        let masters: Vec<_> = match topology.attachment() {
+            None => topology.masters().map(|it| it.name.clone()).collect(),
+            Some(_) => self.engine.ready_servers.borrow().clone(),
+        };
+        (!masters.is_empty()).then(|| {
+            let on = Target::Machines(masters);
+            Check::new(ApiIs::Ready { on, ready: true })
+        })
+    }
+
+    fn span(&self, title: &str) -> Span {
+        self.engine.recorder.span(self.phase, title)
+    }
+
+    fn end(&self, span: &Span, result: Result<()>) -> Result<()> {
+        let result = result.map_err(|failure| match (self.phase, failure) {
+            (Phase::Scenario, failure) => {
+                failure.map(|reason| format!("after the last step: {reason}"))
+            }
+            (_, Failure::Failed(reason)) => broken(format!("the cluster is unhealthy: {reason}")),
+            (_, failure) => failure,
+        });
+        end(span, result)
+    }
+
+    fn limit(&self) -> Duration {
+        let is_attached =
+            self.phase == Phase::BringUp && self.engine.scenario.topology.attachment().is_some();
+        if is_attached { LIMIT_ATTACHED } else { LIMIT }
+    }
+
+    /// Waits for a check.
+    async fn expect(&self, title: &str, check: &Check) -> Result<()> {
+        let span = self.span(title);
+        let result = self.engine.expect(check, self.limit(), &span).await;
+        self.end(
+            &span,
+            result.map_err(|failure| failure.map(|reason| format!("expected {check}: {reason}"))),
+        )
+    }
+
+    async fn inspect_once(&self, inspection: Inspection) -> Result<()> {
+        let span = self.span(inspection.title());
+        self.end(&span, self.engine.world.inspect(inspection).await)
+    }
+
+    /// Looks again until all is well or the time is up. The last attempt decides whether the run
+    /// has failed or is broken.
+    async fn inspect(&self, inspection: Inspection) -> Result<()> {
+        let limit = match (self.phase, inspection) {
+            (Phase::Scenario, Inspection::Dns | Inspection::Workload) => LIMIT_PODS,
+            _ => self.limit(),
+        };
+        let limit = limit * slowness();
+        let span = self.span(inspection.title());
+        let mut last = broken("no answer");
+        let attempts = async {
+            while let Err(failure) = self.engine.world.inspect(inspection).await {
+                if failure != last {
+                    span.progress(failure.reason());
+                }
+                last = failure;
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        let result = match self
+            .engine
+            .cancel
+            .run_until_cancelled(tokio::time::timeout(limit, attempts))
+            .await
+        {
+            Some(Ok(())) => Ok(()),
+            Some(Err(_)) => Err(last
+                .map(|reason| format!("still failing after {}: {reason}", format_duration(limit)))),
+            None => Err(Failure::Interrupted),
+        };
+        self.end(&span, result)
+    }
+}

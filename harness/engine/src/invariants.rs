@@ -1,0 +1,242 @@
+//! Watches the invariants while the steps run. `verdict` judges them afterwards.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::time::Duration;
+
+use quorate_model::event::{Phase, What, Window};
+use quorate_model::history::History;
+use quorate_model::slowness::slowness;
+use quorate_model::text::format_duration;
+use quorate_model::{Doubt, Judgement, Obstacle};
+use quorate_steps::check::{Always, Limit, TOLERANCE, Violation};
+
+use crate::Engine;
+use crate::failure::{Failure, Result, end};
+use crate::monitor::Tracked;
+use crate::tracker::{Breach, Tracker};
+
+/// An invariant under watch.
+pub(super) struct Watched<'a> {
+    pub(super) always: &'a Always,
+    /// For a check: its tracker, and after the steps another one, which takes only new evidence.
+    pub(super) trackers: RefCell<Vec<Tracked>>,
+    /// For a limit: up to when it was not violated, in seconds since the run started.
+    checked: Cell<f64>,
+    /// The first time that it did not hold.
+    pub(super) breach: OnceCell<Breach>,
+}
+
+impl<'a> Watched<'a> {
+    pub(super) fn new(always: &'a Always) -> Self {
+        Self {
+            always,
+            trackers: RefCell::default(),
+            checked: Cell::default(),
+            breach: OnceCell::new(),
+        }
+    }
+
+    /// Whether it has been violated as its scenario has announced.
+    pub(super) fn shows_known_failure(&self) -> bool {
+        self.always.known_failure.is_some() && matches!(self.breach.get(), Some(Breach::False(_)))
+    }
+
+    /// The breach of its check, if it is a check and has one.
+    fn breach_of_check(&self) -> Option<Breach> {
+        let breach = self
+            .trackers
+            .borrow()
+            .iter()
+            .find_map(|it| it.borrow().breach.clone())?;
+        Some(match breach {
+            Breach::False(Violation { message, began }) => Breach::False(Violation {
+                message: format!(
+                    "expected {} at all times, but {message}",
+                    self.always.invariant
+                ),
+                began,
+            }),
+            Breach::Unseen(doubt) => {
+                let time = format_duration(TOLERANCE * slowness());
+                let reason = format!("nobody could tell for {time}: {}", doubt.reason);
+                Breach::Unseen(Doubt { reason, ..doubt })
+            }
+        })
+    }
+
+    /// The failure of a run in which nobody could judge it.
+    pub(super) fn unjudged(&self, doubt: &Doubt) -> Failure {
+        let reason = format!("cannot judge `{}`: {}", self.always, doubt.reason);
+        match doubt.obstacle {
+            Obstacle::Cluster => Failure::Violated(reason),
+            Obstacle::TooEarly | Obstacle::Quorate => Failure::Broken(reason),
+        }
+    }
+
+    /// The failure that its breach gives to the step under way. A violation has no details here,
+    /// because its number is still growing.
+    pub(super) fn failure(&self) -> Option<Failure> {
+        Some(match self.breach.get()? {
+            Breach::False(_) => Failure::Violated(format!("`{}` was violated", self.always)),
+            Breach::Unseen(doubt) => self.unjudged(doubt),
+        })
+    }
+}
+
+impl Engine<'_> {
+    /// Begins to watch the invariants, and waits for the first evidence of each.
+    pub(super) async fn watch_invariants(&self) -> Result<()> {
+        if self.invariants.is_empty() {
+            return Ok(());
+        }
+        let span = self.recorder.span(Phase::BringUp, "wait for the observers");
+        for Watched {
+            always, trackers, ..
+        } in &self.invariants
+        {
+            // A known failure that is there before the first step has not been reproduced.
+            let tracker = if always.starts_up() || always.known_failure.is_some() {
+                Tracker::once_true
+            } else {
+                Tracker::at_once
+            };
+            trackers.replace(Vec::from_iter(
+                always.invariant.check().map(|it| self.look(it, tracker)),
+            ));
+        }
+        self.world.refresh();
+        let seen = async {
+            // An application that may start later counts at once if it works already.
+            self.wait(TOLERANCE * slowness(), |history| {
+                let mut all = self.invariants.iter();
+                all.all(|it| match self.has_worked(it, history) {
+                    Judgement::True => true,
+                    Judgement::False(_) => it.always.starts_up(),
+                    Judgement::Unknown(_) => false,
+                })
+                .then_some(())
+            })
+            .await?;
+            self.await_first_success(Duration::ZERO, |it| !it.starts_up())
+                .await
+        };
+        end(&span, seen.await)
+    }
+
+    /// Waits until every start-up is over. A fault that came earlier would go unnoticed.
+    pub(super) async fn await_start_up(&self) -> Result<()> {
+        self.await_first_success(TOLERANCE * slowness(), Always::starts_up)
+            .await
+    }
+
+    /// Waits until these invariants have been seen to hold. Otherwise the scenario cannot test
+    /// them, and the run is broken.
+    async fn await_first_success(
+        &self,
+        limit: Duration,
+        is_meant: fn(&Always) -> bool,
+    ) -> Result<()> {
+        let mut lack = None;
+        self.wait(limit, |history| {
+            let mut meant = self.invariants.iter().filter(|it| is_meant(it.always));
+            lack = meant.find_map(|it| match self.has_worked(it, history) {
+                Judgement::True => None,
+                Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) => {
+                    Some(format!("cannot watch `{}`: {reason}", it.always))
+                }
+            });
+            lack.is_none().then_some(())
+        })
+        .await?;
+        lack.map_or(Ok(()), |lack| Err(Failure::Broken(lack)))
+    }
+
+    fn has_worked(&self, watched: &Watched<'_>, history: &History) -> Judgement {
+        let Some(check) = watched.always.invariant.check() else {
+            return self
+                .limit(watched, history, self.window_so_far(history))
+                .has_worked();
+        };
+        let trackers = watched.trackers.borrow();
+        let tracker = trackers[0].borrow();
+        if tracker.first_true.is_some() || check.awaits_choice(&self.scenario.topology, history) {
+            return Judgement::True;
+        }
+        tracker.latest.clone()
+    }
+
+    /// The time from the first step until now.
+    pub(super) fn window_so_far(&self, history: &History) -> Window {
+        Window {
+            from: self.steps_began.get().unwrap_or(history.now),
+            steps_ended: history.now,
+            to: history.now,
+        }
+    }
+
+    pub(super) fn limit<'a>(
+        &'a self,
+        watched: &Watched<'a>,
+        history: &'a History,
+        window: Window,
+    ) -> Limit<'a> {
+        Limit {
+            always: watched.always,
+            topology: &self.scenario.topology,
+            history,
+            window,
+        }
+    }
+
+    /// Fails if the breach of an invariant ends the steps. A known failure does that only on a
+    /// cluster of the user's, which must not get worse.
+    pub(super) fn no_breach(&self, history: &History) -> Result<()> {
+        self.note_breaches(history);
+        let is_attached = self.scenario.topology.attachment().is_some();
+        let mut fatal = self
+            .invariants
+            .iter()
+            .filter(|it| is_attached || !it.shows_known_failure());
+        fatal.find_map(Watched::failure).map_or(Ok(()), Err)
+    }
+
+    /// Looks for new breaches, and records the violations among them.
+    pub(super) fn note_breaches(&self, history: &History) {
+        for watched in self
+            .invariants
+            .iter()
+            .filter(|it| it.breach.get().is_none())
+        {
+            if let Some(breach) = watched
+                .breach_of_check()
+                .or_else(|| self.breach_of_limit(watched, history))
+            {
+                self.note_breach(watched, breach);
+            }
+        }
+    }
+
+    pub(super) fn note_breach(&self, watched: &Watched<'_>, breach: Breach) {
+        watched.breach.get_or_init(|| {
+            if let Breach::False(violation) = &breach {
+                self.recorder.record(What::Violation {
+                    invariant: watched.always.to_string(),
+                    message: violation.message.clone(),
+                    since: violation.began,
+                });
+            }
+            breach
+        });
+    }
+
+    fn breach_of_limit(&self, watched: &Watched<'_>, history: &History) -> Option<Breach> {
+        // A fault is recorded when it is verified. Until then, nobody knows what is left out.
+        if self.steps_began.get().is_none() || self.is_injecting.get() {
+            return None;
+        }
+        let limit = self.limit(watched, history, self.window_so_far(history));
+        // More requests may end at the very same time.
+        let checked = watched.checked.replace(history.now.next_down());
+        limit.violation_since(checked).map(Breach::False)
+    }
+}

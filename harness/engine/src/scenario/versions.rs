@@ -1,0 +1,149 @@
+//! The two versions of Kubernetes that a scenario with the step `upgrade` needs.
+
+use quorate_cluster::topology::LoadOptions;
+use quorate_model::Origin;
+use quorate_model::problem::Problem;
+use quorate_syntax::Problems;
+
+use super::Scenario;
+
+/// Writes both versions into the topology, as far as they are known before a run. Options of the
+/// command line override the file.
+pub(super) fn choose(scenario: &mut Scenario, options: &LoadOptions, problems: &mut Problems) {
+    if options.upgraded_from.is_some() && !scenario.upgrades() {
+        let problem = format!(
+            "`--from` is for upgrades, but {} has no step `upgrade`",
+            scenario.name
+        );
+        problems
+            .option_error(problem)
+            .fix("use `--kubernetes-version`");
+    }
+    let Origin::Built(recipe) = &mut scenario.topology.origin else {
+        return;
+    };
+    let kubernetes = &mut recipe.kubernetes;
+    let mut named = scenario
+        .steps
+        .iter()
+        .filter_map(|step| Some((step, step.upgrade()?.to.as_ref()?)));
+    let first = named
+        .next()
+        .filter(|_| options.kubernetes_version.is_none());
+    if let Some((step, to)) = first {
+        if let Some((other, _)) = named.find(|(_, version)| *version != to) {
+            let problem = format!(
+                "a scenario can only upgrade to one version, and line {} names {to}",
+                step.line()
+            );
+            problems
+                .error(&other.place, problem)
+                .fix(format!("write `to: {to}`, or use another scenario"));
+        }
+        kubernetes.upgraded_from = kubernetes
+            .version
+            .replace(to.clone())
+            .filter(|from| from != to);
+    }
+    let Some(from) = options
+        .upgraded_from
+        .clone()
+        .or(kubernetes.upgraded_from.take())
+    else {
+        return;
+    };
+    match from.upgrade(kubernetes.version.as_ref()) {
+        Ok(to) => kubernetes.version = Some(to),
+        Err(Problem { what, fix }) => match first {
+            Some((step, _)) => _ = problems.error(&step.place, what).fix(fix),
+            None => _ = problems.option_error(what).fix(fix),
+        },
+    }
+    kubernetes.upgraded_from = Some(from);
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_cluster::topology::LoadOptions;
+
+    use crate::scenario::load;
+
+    #[test]
+    fn the_file_and_the_options_choose_both_versions() {
+        // The topology's version, `to` of two steps, `--from` and `--to`.
+        for (given, expected) in [
+            (["", "", "", "", ""], " to "),
+            (["1.33", "", "", "", ""], " to 1.33"),
+            (["", "", "1.33", "", ""], " to 1.33"),
+            (["1.32.1", "1.33", "1.33", "", ""], "1.32.1 to 1.33"),
+            (["1.32", "1.33", "", "", "1.31"], " to 1.31"),
+            (["", "", "", "1.30", ""], "1.30 to 1.31"),
+            (["", "", "", "1.34.1", "1.34.3"], "1.34.1 to 1.34.3"),
+            (
+                ["", "1.33", "1.34", "", ""],
+                "a scenario can only upgrade to one version, and line 4 names 1.33",
+            ),
+            (
+                ["1.31", "1.33", "", "", ""],
+                "cannot upgrade Kubernetes from 1.31 to 1.33",
+            ),
+            (
+                ["", "", "", "1.34", "1.34"],
+                "cannot upgrade Kubernetes from 1.34 to 1.34",
+            ),
+            (
+                ["", "", "", "1.34.3", "1.34.1"],
+                "cannot upgrade Kubernetes from 1.34.3 to 1.34.1",
+            ),
+            (
+                ["", "", "", "1.20", ""],
+                "Quorate does not support Kubernetes 1.21",
+            ),
+        ] {
+            let key = |key: &str, at: usize| {
+                if given[at].is_empty() {
+                    String::new()
+                } else {
+                    format!("{key}: {}", given[at])
+                }
+            };
+            let topology = format!(
+                "{{ extends: single, kubernetes: {{ {} }} }}",
+                key("version", 0)
+            );
+            let steps = [1, 2]
+                .map(|at| format!("- upgrade: {{ on: master1, {} }}\n", key("to", at)))
+                .concat();
+            let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+            std::fs::write(
+                &file,
+                format!("name: up\ntopology: {topology}\nsteps:\n{steps}"),
+            )
+            .unwrap();
+            let [upgraded_from, kubernetes_version] = [3, 4].map(|at| given[at].parse().ok());
+            let found = match load(
+                file.path(),
+                &LoadOptions {
+                    upgraded_from,
+                    kubernetes_version,
+                    ..LoadOptions::default()
+                },
+            ) {
+                Ok(loaded) => {
+                    let chosen = loaded
+                        .scenario
+                        .topology
+                        .recipe()
+                        .unwrap()
+                        .kubernetes
+                        .clone();
+                    [chosen.upgraded_from, chosen.version]
+                        .map(|it| it.map(|it| it.to_string()).unwrap_or_default())
+                        .join(" to ")
+                }
+                Err(problems) => problems.iter().next().unwrap().message().to_owned(),
+            };
+            assert_eq!(found, expected, "{given:?}");
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! Takes the steps that a Rust test asks for while it runs.
+//!
+//! A test can wait for several steps at once. Checks and the test's own steps then run side by
+//! side. Faults and procedures take turns, because each is planned from the faults before it.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::panic::Location;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use quorate_model::event::{Marked, Verdict, What};
+use quorate_model::problem::Problem;
+use quorate_model::record::Span;
+use quorate_model::slowness::slowness;
+use quorate_model::text::format_duration;
+use quorate_model::{MachineName, Target};
+use quorate_steps::fault;
+use quorate_steps::fault::Fault;
+use quorate_syntax::Scope;
+use tokio::sync::{Mutex, mpsc};
+use tokio_util::sync::CancellationToken;
+
+use crate::failure::{Failure, Result, broken};
+use crate::request::{Line, OwnStep, Taken, TestRequest};
+use crate::scenario::{Action, RustTest, Step, Written, place};
+use crate::{Engine, Heading, plan, record_known_failure};
+
+/// The title of the step that stands for the code between the steps of a test.
+const OWN_CODE: &str = "the test's own code";
+
+/// Serves the requests of a Rust test.
+pub struct Server<'a, S> {
+    engine: &'a Engine<'a>,
+    /// Fails if the cluster does not support a step.
+    supports: S,
+    /// The line on which the test begins.
+    first_line: u32,
+    /// What the next step can refer to.
+    scope: RefCell<Scope>,
+    /// How many steps have begun.
+    count: Cell<usize>,
+    /// The faults and procedures so far by their index, with the machines that were chosen.
+    changes: RefCell<BTreeMap<usize, Step>>,
+    /// Held while a fault is injected or reverted, or a procedure runs.
+    changing: Mutex<()>,
+    /// Ends the steps that change nothing, once the run has failed.
+    stop: CancellationToken,
+    /// The first step of its own that the test has dropped before it had ended.
+    dropped: OnceCell<Heading>,
+    /// Whether the test's own code has failed, before anything else did.
+    has_failed_itself: Cell<bool>,
+}
+
+impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
+    /// A server that takes the steps of `test` with this engine.
+    pub fn new(engine: &'a Engine<'a>, test: RustTest, supports: S) -> Self {
+        Self {
+            engine,
+            supports,
+            first_line: test.line,
+            scope: RefCell::new(test.scope),
+            count: Cell::default(),
+            changes: RefCell::default(),
+            changing: Mutex::default(),
+            stop: CancellationToken::new(),
+            dropped: OnceCell::new(),
+            has_failed_itself: Cell::default(),
+        }
+    }
+
+    /// Whether the run has failed only because of the test's own code.
+    pub fn has_failed_itself(&self) -> bool {
+        self.has_failed_itself.get()
+    }
+
+    /// Serves requests until the test has ended, or the run has failed.
+    pub async fn serve(&self, mut requests: mpsc::UnboundedReceiver<TestRequest>) -> Result<()> {
+        let mut under_way = FuturesUnordered::new();
+        let mut ended = loop {
+            tokio::select! {
+                // A step that is under way reports a violation or an interrupt itself.
+                biased;
+                Some(step) = under_way.next() => if let Err(failure) = step { break Err(failure) },
+                failure = self.engine.aborted() => break Err(failure),
+                request = requests.recv() => match request {
+                    Some(TestRequest::Pass) => break Ok(()),
+                    Some(request) => under_way.push(self.handle(request)),
+                    None => break Err(Failure::Interrupted),
+                },
+            }
+        };
+        // This tells the test to stop.
+        drop(requests);
+        loop {
+            if ended.is_err() {
+                self.stop.cancel();
+            }
+            match under_way.next().await {
+                Some(step) => ended = ended.and(step),
+                None => return ended.and_then(|()| self.no_dropped_step()),
+            }
+        }
+    }
+
+    /// A step that has not ended proves nothing. A panic drops steps too, so this counts only if
+    /// nothing else has gone wrong.
+    fn no_dropped_step(&self) -> Result<()> {
+        let Some(step) = self.dropped.get() else {
+            return Ok(());
+        };
+        Err(broken(Problem::new(
+            format!("{step}: the test dropped this step before it had ended"),
+            "await it to its end: it has a time limit of its own",
+        )))
+    }
+
+    async fn handle(&self, request: TestRequest) -> Result<()> {
+        let (taken, reply) = match request {
+            TestRequest::Take { step, reply } => (self.take(&step).await?, reply),
+            TestRequest::Revert { of, at, reply } => (self.revert(of, at).await?, reply),
+            TestRequest::Own { step, reply } => {
+                (self.unless_stopped(self.follow(step)).await?, reply)
+            }
+            TestRequest::Fail { reason, at } => {
+                let heading =
+                    self.plan(OWN_CODE, Some(format!("{OWN_CODE} to succeed")), &at, None);
+                let fail = async |_: &Span| Err(self.own_failure(reason));
+                return self.engine.as_step(&heading, fail).await;
+            }
+            TestRequest::Pass => return Ok(()),
+        };
+        // The test may no longer wait for it.
+        let _ = reply.send(taken);
+        Ok(())
+    }
+
+    /// Records the next step. Reports show only the test's own file, so a step in another one names
+    /// its place in its title.
+    fn plan(
+        &self,
+        title: &str,
+        expects: Option<String>,
+        at: &Line,
+        known_failure: Option<&str>,
+    ) -> Heading {
+        let (line, elsewhere) = if self.engine.scenario.path.as_os_str() == at.file.as_str() {
+            (at.number, String::new())
+        } else {
+            (self.first_line, format!(" at {}:{}", at.file, at.number))
+        };
+        let heading = Heading {
+            index: self.count.replace(self.count.get() + 1),
+            line,
+            title: format!("{title}{elsewhere}"),
+            is_known_to_fail: known_failure.is_some(),
+        };
+        self.engine.recorder.record(What::StepPlanned {
+            step: heading.index,
+            title: heading.title.clone(),
+            line,
+            expects: expects.map(|expects| expects + &elsewhere),
+        });
+        record_known_failure(
+            Marked::Step(heading.index),
+            known_failure,
+            self.engine.recorder,
+        );
+        heading
+    }
+
+    async fn take(&self, written: &Written) -> Result<Taken> {
+        let step = self.read(written)?;
+        match step.action {
+            Action::Expect { .. } | Action::Hold { .. } => {
+                self.unless_stopped(self.run(&step, written.at)).await
+            }
+            Action::Fault(_) | Action::Run(_) => self.change(step, written.at).await,
+        }
+    }
+
+    /// Reads a step. `chosen` and the names of choices mean the machines that they mean now,
+    /// whatever other steps choose while this one runs.
+    fn read(&self, written: &Written) -> Result<Step> {
+        let history = self.engine.monitor.history();
+        let latest = [(None, history.chosen(None))]
+            .into_iter()
+            .filter(|(_, it)| !it.is_empty());
+        let named = history
+            .named_choices
+            .iter()
+            .map(|(name, machines)| (Some(name.clone()), machines.as_slice()));
+        let mut scope = self.scope.borrow_mut();
+        for (name, machines) in latest.chain(named) {
+            scope
+                .chosen
+                .insert(name, machines.iter().cloned().map(MachineName).collect());
+        }
+        written
+            .step(&mut scope)
+            .map_err(|problems| broken(problems.brief()))
+    }
+
+    /// Takes a step, unless it could not be the next one in a scenario file.
+    async fn run(&self, step: &Step, at: &Location<'_>) -> Result<Taken> {
+        let heading = self.plan(
+            &step.to_string(),
+            step.expects(),
+            &at.into(),
+            step.known_failure.as_deref(),
+        );
+        let work = async |span: &Span| {
+            let topology = &self.engine.scenario.topology;
+            plan::check_next(topology, self.changes.borrow().values(), step).map_err(broken)?;
+            (self.supports)(step).await?;
+            self.engine.step(heading.index, step, span).await
+        };
+        let machines = self.engine.as_step(&heading, work).await?;
+        Ok(Taken {
+            index: heading.index,
+            machines,
+        })
+    }
+
+    /// Takes a fault or a procedure. Once it has begun, it is not stopped halfway.
+    async fn change(&self, mut step: Step, at: &Location<'_>) -> Result<Taken> {
+        let turn = async {
+            let turn = self.changing.lock().await;
+            self.engine.await_holds().await;
+            Ok(turn)
+        };
+        let _turn = self.unless_stopped(turn).await?;
+        let taken = self.run(&step, at).await?;
+        if let Action::Fault(fault) = &mut step.action {
+            fault.on = Target::Machines(taken.machines.clone());
+        }
+        self.changes.borrow_mut().insert(taken.index, step);
+        Ok(taken)
+    }
+
+    async fn revert(&self, of: usize, at: &Location<'_>) -> Result<Taken> {
+        let injected = self
+            .changes
+            .borrow()
+            .get(&of)
+            .and_then(Step::fault)
+            .cloned();
+        let inverse = injected.and_then(|Fault { verb, on }| {
+            let verb = fault::inverse(&verb)?;
+            Some(Fault { verb, on })
+        });
+        let Some(inverse) = inverse else {
+            // Such a fault was over as soon as it had happened.
+            return Ok(Taken {
+                index: of,
+                machines: Vec::new(),
+            });
+        };
+        let step = Step {
+            action: Action::Fault(inverse),
+            place: place(at),
+            known_failure: None,
+        };
+        self.change(step, at).await
+    }
+
+    /// Waits for a step that consists of the test's own code.
+    async fn follow(&self, mut step: OwnStep) -> Result<Taken> {
+        let engine = self.engine;
+        let expects = format!("{} within {}", step.title, format_duration(step.within));
+        let heading = self.plan(
+            &step.title,
+            Some(expects),
+            &step.at,
+            step.known_failure.as_deref(),
+        );
+        let within = step.within.saturating_mul(slowness());
+        let deadline = engine.recorder.now() + within.as_secs_f64();
+        let work = async |span: &Span| {
+            let report = async {
+                while step.progress.changed().await.is_ok() {
+                    span.progress(step.progress.borrow().as_str());
+                }
+                std::future::pending::<Infallible>().await
+            };
+            let ended = tokio::select! {
+                biased;
+                never = report => match never {},
+                failure = engine.aborted() => return Err(failure),
+                ended = tokio::time::timeout(within, step.ended) => ended,
+            };
+            match ended {
+                Ok(Ok(ended)) => ended.map_err(|reason| self.own_failure(reason)),
+                Ok(Err(_)) => {
+                    span.end(Verdict::Interrupted, Some("the test dropped it".to_owned()));
+                    self.dropped.get_or_init(|| heading.clone());
+                    Ok(())
+                }
+                Err(_) => {
+                    engine.was_running_before(deadline, within)?;
+                    Err(self.own_failure(span.overdue(within)))
+                }
+            }
+        };
+        engine.as_step(&heading, work).await?;
+        Ok(Taken {
+            index: heading.index,
+            machines: Vec::new(),
+        })
+    }
+
+    fn own_failure(&self, reason: String) -> Failure {
+        self.has_failed_itself.set(!self.stop.is_cancelled());
+        Failure::Failed(reason)
+    }
+
+    async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let ended = self.stop.run_until_cancelled(work).await;
+        ended.unwrap_or(Err(Failure::Interrupted))
+    }
+}

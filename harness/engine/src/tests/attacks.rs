@@ -1,0 +1,176 @@
+//! Scenarios that were written to get a wrong verdict. Each test asserts the right one.
+
+use quorate_model::event::Verdict::{Broken, Failed, Passed};
+
+use super::world::Trouble::*;
+use super::{assert_verdict, play, scenario};
+
+const EVER: f64 = f64::MAX;
+/// A time before the gate.
+const BEFORE: f64 = -1.0;
+
+#[test]
+fn a_watch_has_a_gap_while_the_api_is_frozen() {
+    let text = "always: [{ watch: { gap-below: 5s } }]\nsteps: [{ hold: 60s }]";
+    assert_verdict(
+        text,
+        &[(5.0..45.0, ApiFrozen)],
+        Failed,
+        "delivered nothing for",
+    );
+    assert_verdict(text, &[(5.0..8.0, ApiFrozen)], Passed, "");
+}
+
+#[test]
+fn a_power_cut_excuses_a_client_only_while_it_lasts() {
+    let text = "
+        always: [{ api: { from: worker1, outage-below: 5s } }]
+        steps: [{ hold: 2s }, { kill: worker1 }, { hold: 1s }, { start: worker1 }, { hold: 2m }]";
+    assert_verdict(
+        text,
+        &[(2.5..110.0, ScriptsFail), (30.0..90.0, ApiDown)],
+        Broken,
+        "nsenter",
+    );
+}
+
+#[test]
+fn a_power_cut_at_the_end_does_not_excuse_the_time_before_it() {
+    let text = "always: [{ api: { from: worker1, outage-below: 5s } }]\nsteps: [{ hold: 2m }, { kill: worker1 }]";
+    assert_verdict(
+        text,
+        &[(5.0..EVER, ScriptsFail), (30.0..90.0, ApiDown)],
+        Broken,
+        "nsenter",
+    );
+}
+
+#[test]
+fn a_master_is_not_left_out_because_four_requests_went_to_others() {
+    for master in ["master1", "master2", "master3", "master4", "master5"] {
+        let text = format!(
+            "topology: stacked-5\nsteps: [{{ expect: {{ not: {{ api: balanced, on: {master} }}, within: 30s }} }}]"
+        );
+        assert_verdict(&text, &[], Failed, "");
+    }
+}
+
+#[test]
+fn a_healthy_balancer_stays_balanced() {
+    for master in ["master1", "master2", "master3", "master4", "master5"] {
+        let text = format!(
+            "topology: stacked-5\nsteps: [{{ hold: {{ api: balanced, on: {master}, for: 5s }} }}]"
+        );
+        assert_verdict(&text, &[], Passed, "");
+    }
+}
+
+#[test]
+fn a_frozen_api_is_the_fault_of_the_cluster_even_with_a_short_limit() {
+    for check in ["api: reachable", "writes: acknowledged", "nodes: ready"] {
+        let text = format!("steps: [{{ hold: 1s }}, {{ expect: {{ {check}, within: 2s }} }}]");
+        assert_verdict(&text, &[(0.5..EVER, ApiFrozen)], Failed, "");
+    }
+}
+
+#[test]
+fn no_command_brings_up_the_api_for_pods() {
+    let text = "
+        always: [{ api: { from: worker1, outage-below: 5s } }]
+        steps: [{ run: { command: sleep 60, within: 2m } }]";
+    let summary = play(
+        &scenario(text).unwrap(),
+        &[(BEFORE..50.0, ScriptsFail), (10.0..40.0, ApiDown)],
+    );
+    assert_ne!(summary.verdict, Passed);
+}
+
+#[test]
+fn a_short_stall_does_not_hide_an_outage() {
+    let text = "always: [{ api: { outage-below: 2s } }]\nsteps: [{ hold: 20s }]";
+    assert_verdict(text, &[(5.0..8.0, ApiFrozen)], Failed, "");
+    let summary = play(
+        &scenario(text).unwrap(),
+        &[(5.0..8.0, ApiFrozen), (5.4..6.5, Stall)],
+    );
+    assert_ne!(summary.verdict, Passed);
+}
+
+#[test]
+fn a_blind_spot_that_is_longer_than_the_limit_is_not_ignored() {
+    let text = "always: [{ api: { from: worker1, outage-below: 1s } }]\nsteps: [{ hold: 20s }]";
+    assert_verdict(
+        text,
+        &[(5.0..6.6, ScriptsFail), (5.0..6.6, ApiDown)],
+        Broken,
+        "nsenter",
+    );
+}
+
+#[test]
+fn a_stall_of_the_host_is_no_gap_of_the_watch() {
+    let text = "always: [{ watch: { gap-below: 5s } }]\nsteps: [{ hold: 30s }]";
+    let summary = play(
+        &scenario(text).unwrap(),
+        &[(4.5..5.5, WatchStalls), (5.0..12.0, Stall)],
+    );
+    assert_ne!(summary.verdict, Failed, "{}", summary.reason);
+}
+
+#[test]
+fn pods_on_a_machine_that_is_seen_to_be_frozen_do_not_run() {
+    let text = "always: [{ deployment: web, pods: 4 }]\nsteps: [{ pause: workers }, { hold: 15s }, { resume: workers }]";
+    assert_verdict(text, &[], Failed, "");
+}
+
+#[test]
+fn containerd_is_the_same_as_a_unit_and_as_a_service() {
+    for fault in [
+        "stop-service: { service: containerd, on: worker1 }",
+        "stop-unit: { unit: containerd, on: worker1 }",
+    ] {
+        let text = format!(
+            "steps: [{{ {fault} }}, {{ expect: {{ deployment: web, pods: 4, within: 28s }} }}]"
+        );
+        assert_verdict(&text, &[], Failed, "nobody has heard from");
+    }
+}
+
+#[test]
+fn a_stall_does_not_use_up_the_time_of_expect() {
+    // The check is true only while Quorate does not run.
+    let text = "steps: [{ expect: { node: worker1, is: not-ready, within: 30s } }]";
+    assert_verdict(
+        text,
+        &[(2.0..28.0, Stall), (5.0..25.0, NotReady("worker1"))],
+        Broken,
+        "",
+    );
+}
+
+#[test]
+fn a_client_is_not_waiting_while_its_own_machine_is_paused() {
+    let text = "
+        always: [{ api: { from: worker1, outage-below: 5s } }]
+        steps: [{ hold: 5s }, { pause: worker1 }, { hold: 3s }, { resume: worker1 }, { hold: 10s }]";
+    // Its requests hang for 3 s before the pause, and during the pause.
+    assert_verdict(text, &[(2.0..8.0, ApiFrozen)], Passed, "");
+}
+
+#[test]
+fn pausing_a_client_does_not_cut_its_outage_in_two() {
+    let text = "
+        always: [{ tcp: { address: 'master1:80', from: worker1, outage-below: 8s } }]
+        steps: [{ hold: 7s }, { pause: worker1 }, { hold: 5s }, { resume: worker1 }, { hold: 9s }]";
+    let summary = assert_verdict(text, &[(1.0..18.0, AppDown)], Failed, "(limit 8s)");
+    let measurement = summary.always[0].result.measurement.as_ref().unwrap();
+    assert_eq!(summary.apps[0].requests.longest_outage, measurement.value);
+}
+
+#[test]
+fn a_silent_kubelet_does_not_prove_that_nothing_has_crashed() {
+    let text = "
+        always: [{ containers: { none-crashed: true } }]
+        steps: [{ stop-service: { service: kubelet, on: worker1 } }]";
+    assert_verdict(text, &[], Failed, "nobody has heard from worker1");
+}

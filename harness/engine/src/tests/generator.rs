@@ -1,0 +1,299 @@
+//! Random scenarios and timelines that combine the features of the language. Times are short, so
+//! that a case takes milliseconds.
+
+use std::fmt;
+use std::ops::Range;
+
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use super::world::Trouble;
+use crate::Inspection;
+
+const KNOWN: &str = ", known-failure: 'https://example.com/1'";
+
+/// `#` stands for the number of the limit.
+pub(super) const LIMITS: [&str; 25] = [
+    "api: { outage-below: #s }",
+    "api: { outage-below: #s, connection: reused }",
+    "api: { outage-below: #s, from: worker1 }",
+    "api: { error-share-below: #% }",
+    "api: { latency-p99-below: #00ms }",
+    "api: { latency-p99-below: 2s, outage-below: #s, error-share-below: 30% }",
+    "http: { url: 'http://master1:30080/', outage-below: #s }",
+    "http: { url: 'http://master1:30080/', from: worker1, error-share-below: #% }",
+    "tcp: { address: 'master1:30080', from: worker2, outage-below: #s }",
+    "lookup: { name: shop.example.com, outage-below: #s }",
+    "writes: { none-lost: true }",
+    "writes: { pause-below: #s }",
+    "writes: { latency-p99-below: 2s, pause-below: #s, none-lost: true }",
+    "writes: { of: db, pause-below: #s }",
+    "writes: { of: db, pause-below: #500ms }",
+    "writes: { of: db, pause-below: #s, none-lost: true }",
+    "writes: { of: db, pause-below: #s, refused-absent: true, none-lost: true }",
+    "writes: { of: db, none-lost: true }",
+    "writes: { of: db, refused-absent: true }",
+    "watch: { gap-below: #s }",
+    "watch: { none-missed: true }",
+    "watch: { none-repeated: true }",
+    "watch: { gap-below: #s, none-repeated: true, none-missed: true }",
+    "containers: { none-crashed: true }",
+    "containers: { none-crashed: true }",
+];
+
+const TRUE_CHECKS: [&str; 13] = [
+    "api: reachable",
+    "not: { api: unreachable }",
+    "writes: acknowledged",
+    "writes: acknowledged, of: db",
+    "writes: acknowledged, of: db, on: worker1",
+    "http: 'http://master1:30080/'",
+    "tcp: 'master1:30080', from: worker1",
+    "dns: resolves",
+    "command: test -e /run/ready",
+    "object: deployment/web, has: condition=Available",
+    "nodes: ready",
+    "node: master3, is: ready",
+    "etcd: healthy",
+];
+
+const FALSE_CHECKS: [&str; 5] = [
+    "api: unreachable",
+    "api: unreachable, on: master2",
+    "writes: stopped",
+    "writes: stopped, of: db",
+    "not: { controllers: working }",
+];
+
+const TROUBLES: [Trouble; 22] = [
+    Trouble::ApiDown,
+    Trouble::ApiDown,
+    Trouble::ApiFrozen,
+    Trouble::ApiFlaky,
+    Trouble::ApiSlow,
+    Trouble::ReadOnly,
+    Trouble::AppDown,
+    Trouble::AppDown,
+    Trouble::ClientsStuck,
+    Trouble::WatchStalls,
+    Trouble::WatchErrs,
+    Trouble::WriteLost,
+    Trouble::RefusedPresent,
+    Trouble::WritesUnlisted,
+    Trouble::Exits("worker1"),
+    Trouble::Exits("master2"),
+    Trouble::NotReady("master3"),
+    Trouble::TestsFail,
+    Trouble::Unwell(Inspection::Workload),
+    Trouble::ScriptsFail,
+    Trouble::Silent,
+    Trouble::Stall,
+];
+
+/// The two sides of a partition.
+const SIDES: [[&str; 2]; 5] = [
+    ["worker1", "[master1, master2, master3, worker2]"],
+    ["worker1", "[master1, master2]"],
+    ["worker1", "worker2"],
+    ["worker2", "master3"],
+    ["[master1, worker2]", "[master2, master3, worker1]"],
+];
+
+#[derive(Clone)]
+pub(super) enum Step {
+    Partition([&'static str; 2]),
+    Heal([&'static str; 2]),
+    Other(String),
+}
+
+/// An entry of `always`.
+#[derive(Clone)]
+pub(super) struct Entry {
+    text: String,
+    pub(super) limit: u32,
+}
+
+#[derive(Clone)]
+pub(super) struct Case {
+    clients: &'static str,
+    pub(super) always: Vec<Entry>,
+    pub(super) steps: Vec<Step>,
+    pub(super) timeline: Vec<(Range<f64>, Trouble)>,
+}
+
+/// The text of its scenario.
+impl fmt::Display for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut lines = vec!["always:".to_owned()];
+        for Entry { text, limit } in &self.always {
+            lines.push(format!("- {{ {} }}", text.replace('#', &limit.to_string())));
+        }
+        lines.push("steps:".to_owned());
+        lines.extend(self.steps.iter().map(|step| match step {
+            Step::Partition([on, from]) => format!("- partition: {{ on: {on}, from: {from} }}"),
+            Step::Heal([on, _]) => format!("- restore: {on}"),
+            Step::Other(text) => format!("- {{ {text} }}"),
+        }));
+        writeln!(f, "name: generated\ntopology: ./cluster.yaml")?;
+        if lines.iter().any(|it| it.contains("of: db")) {
+            let from = self.clients;
+            writeln!(
+                f,
+                "clients: {{ db: {{ redis: 'redis://db.default.svc', from: {from} }} }}"
+            )?;
+        }
+        f.write_str(&lines.join("\n"))
+    }
+}
+
+pub(super) struct Generator(StdRng);
+
+impl Generator {
+    pub(super) fn new(seed: u64) -> Self {
+        Self(StdRng::seed_from_u64(seed))
+    }
+
+    fn pick<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.0.random_range(0..items.len())]
+    }
+
+    fn one_in(&mut self, cases: u32) -> bool {
+        self.0.random_ratio(1, cases)
+    }
+
+    /// The next case. Its scenario may be invalid.
+    pub(super) fn case(&mut self) -> Case {
+        let mut case = Case {
+            clients: self.pick(&["workers", "workers", "worker1", "[master2, worker1]"]),
+            always: (0..self.pick(&[1, 2, 2, 3, 4]))
+                .map(|_| self.entry())
+                .collect(),
+            steps: (0..self.pick(&[1, 2, 2, 3]))
+                .flat_map(|_| self.steps())
+                .collect(),
+            timeline: (0..self.pick(&[0, 1, 2, 2, 3]))
+                .map(|_| self.trouble())
+                .collect(),
+        };
+        for lasting in [Trouble::FaultsSlow, Trouble::ClientsStuck] {
+            case.timeline
+                .extend(self.one_in(6).then_some((0.0..f64::MAX, lasting)));
+        }
+        case
+    }
+
+    fn entry(&mut self) -> Entry {
+        let is_check = self.one_in(6);
+        let mut text = self
+            .pick(if is_check { &TRUE_CHECKS } else { &LIMITS })
+            .to_owned();
+        if is_check && self.one_in(4) {
+            text += ", except: { during: start-up }";
+        } else if !is_check && self.one_in(2) {
+            let items: Vec<_> = (0..self.pick(&[1, 1, 2]))
+                .map(|_| self.exception(&text))
+                .collect();
+            text += &format!(", except: [{}]", items.join(", "));
+        }
+        if self.one_in(8) {
+            text += KNOWN;
+        }
+        Entry {
+            text,
+            limit: self.pick(&[3, 4, 6, 9, 14]),
+        }
+    }
+
+    fn exception(&mut self, limit: &str) -> String {
+        let is_about_containers = limit.starts_with("containers");
+        let has_machines = is_about_containers || limit.contains("of:") || limit.contains("from:");
+        let during = if has_machines && !self.one_in(4) {
+            self.pick(&["cut-off", "local-fault"])
+        } else {
+            self.pick(&["any-fault", "any-fault", "start-up"])
+        };
+        let plus = self.pick(&["", "", ", plus: 2s", ", plus: 5s"]);
+        match self.0.random_range(0..8) {
+            0 if has_machines => "{ on: worker1 }".to_owned(),
+            1 if has_machines => format!("{{ on: workers, during: {during}{plus} }}"),
+            2 | 3 if is_about_containers => "{ containers: [web] }".to_owned(),
+            _ => format!("{{ during: {during}{plus} }}"),
+        }
+    }
+
+    /// A step that takes time, within any number of faults. Most are reverted.
+    fn steps(&mut self) -> Vec<Step> {
+        if self.one_in(2) {
+            return vec![Step::Other(self.waiting_step())];
+        }
+        let on = self.pick(&[
+            "worker1",
+            "worker1",
+            "worker2",
+            "workers",
+            "master2",
+            "[master1, master2]",
+        ]);
+        let sides = self.pick(&SIDES);
+        let (fault, revert) = match self.pick(&[
+            ("kill: @", "start: @"),
+            ("pause: @", "resume: @"),
+            ("isolate: @", "restore: @"),
+            ("partition: { on: @, direction: out }", "restore: @"),
+            ("reboot: @", "hold: 1s"),
+            ("kill-pod: app=web", "hold: 1s"),
+            ("delete-pod: app=web", "hold: 1s"),
+        ]) {
+            _ if self.one_in(4) => (Step::Partition(sides), Step::Heal(sides)),
+            (fault, revert) => (
+                Step::Other(fault.replace('@', on)),
+                Step::Other(revert.replace('@', on)),
+            ),
+        };
+        let mut steps = vec![fault];
+        steps.extend(self.steps());
+        steps.extend((!self.one_in(6)).then_some(revert));
+        steps
+    }
+
+    fn waiting_step(&mut self) -> String {
+        let seconds = if self.one_in(30) {
+            40
+        } else {
+            self.pick(&[1, 2, 5, 7, 11])
+        };
+        let is_false = self.one_in(8);
+        let check = self.pick(if is_false {
+            &FALSE_CHECKS
+        } else {
+            &TRUE_CHECKS
+        });
+        let known = if self.one_in(12) { KNOWN } else { "" };
+        match self.0.random_range(0..24) {
+            0..5 => format!("expect: {{ {check}, within: {}s }}{known}", seconds + 2),
+            5..11 => format!("hold: {{ {check}, for: {seconds}s }}{known}"),
+            11..14 => format!("run: {{ command: sleep {seconds}, within: 1m }}"),
+            14 => format!(
+                "run: {{ command: sleep {seconds}, within: 1m, while: {{ isolate: worker1 }} }}"
+            ),
+            15 => format!("run: {{ command: 'false', within: 1m }}{known}"),
+            _ => format!("hold: {seconds}s"),
+        }
+    }
+
+    fn trouble(&mut self) -> (Range<f64>, Trouble) {
+        let trouble = self.pick(&TROUBLES);
+        let start = f64::from(self.0.random_range(0..24)) / 2.0 + 0.1;
+        let seconds = match trouble {
+            Trouble::WriteLost | Trouble::RefusedPresent => 1000.0,
+            _ if self.one_in(80) => 1000.0,
+            _ if self.one_in(20) => 36.0,
+            _ => self.pick(&[0.25, 1.25, 2.5, 3.75, 5.25, 7.5, 12.0]),
+        };
+        let is_from_the_start = trouble == Trouble::AppDown && self.one_in(8);
+        (
+            if is_from_the_start { -1.0 } else { start }..start + seconds,
+            trouble,
+        )
+    }
+}

@@ -1,0 +1,202 @@
+//! What Quorate says about checks and limits before a run: their words, and the mistakes in them.
+
+use quorate_syntax::Rendering;
+
+use super::{loaded, scenario};
+
+/// The errors or the warnings about a scenario.
+fn problems(text: &str) -> String {
+    loaded(text).map_or_else(
+        |errors| errors,
+        |loaded| loaded.warnings.render(Rendering::Plain),
+    )
+}
+
+/// Why the steps of a scenario cannot work. Empty if they can.
+fn refusal(text: &str) -> String {
+    let problems = crate::plan::check(&scenario(text).unwrap());
+    problems.iter().map(|problem| problem.message()).collect()
+}
+
+#[test]
+fn invariants_have_plain_words() {
+    let text =
+        "always: [{ watch: { none-missed: true, none-repeated: true } }]\nsteps: [{ hold: 1s }]";
+    let words: Vec<_> = scenario(text)
+        .unwrap()
+        .always
+        .iter()
+        .map(|always| always.invariant.to_string())
+        .collect();
+    assert_eq!(
+        words,
+        [
+            "a watch misses no acknowledged write to the API",
+            "a watch repeats no write to the API"
+        ]
+    );
+}
+
+#[test]
+fn checks_have_plain_words() {
+    for (check, words) in [
+        (
+            "not: { api: unreachable }",
+            "the API reachable through the balancer",
+        ),
+        ("not: { etcd: leaderless }", "etcd with a leader"),
+        ("not: { etcd: alarmed }", "no etcd alarm"),
+        (
+            "not: { writes: stopped }",
+            "some write to the API acknowledged",
+        ),
+        ("etcd: healthy", "etcd healthy with 3 members"),
+        (
+            "certificates: valid, for: 30d",
+            "all certificates valid for 30d",
+        ),
+        (
+            "pods: connected, of: sh-cgi, port: 80",
+            "the pods of sh-cgi connected on port 80",
+        ),
+    ] {
+        let scenario =
+            scenario(&format!("steps: [{{ expect: {{ {check}, within: 1m }} }}]")).unwrap();
+        assert_eq!(
+            scenario.steps[0].to_string(),
+            format!("expect {words} within 1m")
+        );
+    }
+}
+
+#[test]
+fn a_check_that_an_active_fault_makes_false_is_refused() {
+    for (fault, check, is_refused) in [
+        ("kill: master1", "api: reachable, on: master1", true),
+        ("kill: master1", "api: reachable, on: master2", false),
+        ("kill: master1", "api: unreachable, on: master1", false),
+        ("kill: master1", "certificates: valid", true),
+        ("kill: master1", "etcd: healthy", true),
+        (
+            "kill: master1",
+            "daemonset: sh-cgi, pods: one-per-master",
+            true,
+        ),
+        (
+            "kill: worker1",
+            "daemonset: sh-cgi, pods: one-per-master",
+            false,
+        ),
+        ("kill: worker1", "nodes: ready", true),
+        ("kill: masters", "api: reachable", true),
+        ("kill: masters", "writes: acknowledged", true),
+        ("kill: masters", "controllers: working", true),
+    ] {
+        let problems = refusal(&format!(
+            "steps: [{{ {fault} }}, {{ expect: {{ {check}, within: 1m }} }}]"
+        ));
+        assert_eq!(
+            problems.contains("this check will fail"),
+            is_refused,
+            "{fault}, {check}: {problems}"
+        );
+    }
+}
+
+#[test]
+fn a_check_of_chosen_machines_needs_machines_of_the_right_kind() {
+    for (target, check, is_refused) in [
+        ("one-master", "api: reachable, on: chosen", false),
+        ("one-worker", "api: reachable, on: chosen", true),
+        ("one-worker", "node: chosen, is: ready", false),
+        ("one-worker", "deployment: web, pods: 4, on: chosen", false),
+        ("vip-holder", "deployment: web, pods: 4, on: chosen", true),
+    ] {
+        let text =
+            format!("steps: [{{ reboot: {target} }}, {{ expect: {{ {check}, within: 1m }} }}]");
+        assert_eq!(!refusal(&text).is_empty(), is_refused, "{text}");
+    }
+}
+
+#[test]
+fn mistakes_in_invariants_are_explained() {
+    for (invariant, problem) in [
+        ("api: balanced", "cannot be an invariant"),
+        ("writes: stopped", "cannot be an invariant"),
+        ("writes: present", "cannot be an invariant"),
+        ("virtual-address: held", "cannot be an invariant"),
+        ("lease: kube-scheduler, is: moved", "cannot be an invariant"),
+        ("etcd: healthy, members: 4", "has only 3 etcd members"),
+        ("node: balancer1, is: ready", "is not a master or a worker"),
+        ("api: { connection: new }", "has no limit"),
+        ("api: { latency-p99-below: 4s }", "this limit always holds"),
+        (
+            "http: { url: 'ftp://master1/', outage-below: 5s }",
+            "is not a valid url",
+        ),
+        (
+            "tcp: { address: master1, outage-below: 5s }",
+            "is not a valid address",
+        ),
+        (
+            "lookup: { name: 'master1:53', outage-below: 5s }",
+            "is not a valid name",
+        ),
+        (
+            "lookup: { name: web.default.svc, outage-below: 5s }",
+            "is not a machine",
+        ),
+        (
+            "lookup: { name: example.com, from: worker1, outage-below: 5s }",
+            "is not a machine",
+        ),
+    ] {
+        let problems = problems(&format!(
+            "always: [{{ {invariant} }}]\nsteps: [{{ hold: 1s }}]"
+        ));
+        assert!(problems.contains(problem), "{invariant}: {problems}");
+    }
+}
+
+#[test]
+fn correct_invariants_get_no_warning() {
+    let text = "
+        always:
+          - etcd: healthy
+            members: 3
+          - api: { latency-p99-below: 3s }
+          - http: { url: 'http://master1/', outage-below: 5s }
+          - tcp: { address: '172.27.11.10:80', outage-below: 5s }
+          - lookup: { name: web.default.svc, from: worker1, outage-below: 5s }
+        steps: [{ hold: 1s }]";
+    assert!(
+        loaded(text).unwrap().warnings.is_empty(),
+        "{}",
+        problems(text)
+    );
+}
+
+#[test]
+fn all_namespaces_are_watched_only_for_an_object_outside_the_default_one() {
+    for (check, expected) in [
+        ("deployment: web, pods: 4", false),
+        ("deployment: kube-system/coredns, pods: 2", true),
+        (
+            "daemonset: kube-system/kube-proxy, pods: one-per-node",
+            true,
+        ),
+        ("pods: connected, of: kube-system/kube-proxy", true),
+    ] {
+        let scenario =
+            scenario(&format!("always: [{{ {check} }}]\nsteps: [{{ hold: 1s }}]")).unwrap();
+        assert_eq!(
+            scenario.always[0]
+                .invariant
+                .check()
+                .unwrap()
+                .needs_all_namespaces(),
+            expected,
+            "{check}"
+        );
+    }
+}

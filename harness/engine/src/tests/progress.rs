@@ -1,0 +1,91 @@
+//! What the event log says while a run waits.
+
+use quorate_model::event::{Event, Verdict, What};
+
+use super::world::Timeline;
+use super::world::Trouble::*;
+use super::{events, scenario};
+use crate::Inspection;
+
+fn log(text: &str, timeline: &Timeline) -> Vec<Event> {
+    events(&scenario(text).unwrap(), timeline)
+}
+
+/// When the run reported progress with these words.
+fn reports(log: &[Event], words: &str) -> Vec<f64> {
+    let says = |event: &&Event| matches!(&event.what, What::Progress { message, .. } if message.contains(words));
+    log.iter().filter(says).map(|event| event.at).collect()
+}
+
+#[test]
+fn a_reason_to_wait_is_reported_once() {
+    let timeline = [
+        (0.0..2.0, NotReady("worker1")),
+        (0.0..5.0, Unwell(Inspection::Workload)),
+    ];
+    let log = log(
+        "steps: [{ expect: { nodes: ready, within: 10s } }]",
+        &timeline,
+    );
+    assert_eq!(reports(&log, "worker1 has been NotReady").len(), 1);
+    assert_eq!(reports(&log, "Workload is unwell").len(), 1);
+    assert!(log.iter().any(
+        |it| matches!(&it.what, What::SpanStarted { title, .. } if title == "check the workload")
+    ));
+}
+
+#[test]
+fn a_wait_for_more_requests_is_reported_once_after_a_second() {
+    let log = log(
+        "always: [{ api: { error-share-below: 1% } }]\nsteps: [{ hold: 3s }, { isolate: worker1 }]",
+        &[],
+    );
+    let ended = log
+        .iter()
+        .find(|event| matches!(event.what, What::Fault { .. }))
+        .unwrap()
+        .at;
+    let waited: Vec<f64> = reports(&log, "waiting for `less than 1 %")
+        .iter()
+        .map(|at| (at - ended).floor())
+        .collect();
+    assert_eq!(waited, [1.0]);
+}
+
+#[test]
+fn a_stall_is_recorded_if_it_lasts_more_than_a_second() {
+    for (end, expected) in [(2.6, 0), (3.6, 1)] {
+        let log = log("steps: [{ hold: 5s }]", &[(2.0..end, Stall)]);
+        assert_eq!(
+            log.iter()
+                .filter(|event| matches!(event.what, What::Stall { .. }))
+                .count(),
+            expected,
+            "{end}"
+        );
+    }
+}
+
+#[test]
+fn a_fault_that_is_injected_despite_an_interrupt_is_recorded_as_done() {
+    let log = log(
+        "steps: [{ kill: master1 }]",
+        &[(0.0..2.0, FaultsHang), (1.0..f64::MAX, Interrupt)],
+    );
+    let mut later = log
+        .iter()
+        .skip_while(|event| !matches!(event.what, What::Fault { .. }));
+    let end = later
+        .find(|event| matches!(event.what, What::SpanEnded { .. }))
+        .unwrap();
+    assert!(
+        matches!(
+            end.what,
+            What::SpanEnded {
+                verdict: Verdict::Passed,
+                ..
+            }
+        ),
+        "{end:?}"
+    );
+}

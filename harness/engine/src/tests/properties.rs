@@ -1,0 +1,295 @@
+//! What must hold for every check and limit. They come from the tables of the language, so a new
+//! one is covered without a change here.
+
+use proptest::prelude::*;
+use quorate_model::event::Verdict;
+use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_reports::report::Summary;
+use quorate_steps::check::{Invariant, Traffic, invariant, registry};
+use quorate_syntax::table::Field;
+
+use super::world::{Timeline, Trouble};
+use super::{play, scenario};
+
+/// The places in which a check can stand. A harmless fault comes first, because some checks refer
+/// to one.
+const PLACES: [(&str, &str); 3] = [
+    (
+        "expect",
+        "steps: [FAULT, { hold: 1s }, { expect: { CHECK, within: 30s } }]",
+    ),
+    ("hold", "steps: [FAULT, { hold: { CHECK, for: TIME } }]"),
+    (
+        "always",
+        "always: [{ CHECK }]\nsteps: [FAULT, { hold: TIME }]",
+    ),
+];
+/// It stays active, so that the gate is not repeated: the gate would notice what the check has
+/// missed.
+const FAULT: &str = "{ stop-unit: { on: master1, unit: cron } }";
+
+/// All ways to write a key: with each of its words or else with its example, and not at all if it
+/// is optional.
+fn spellings(field: &Field) -> Vec<String> {
+    let schema = (field.schema)();
+    let words = schema["enum"]
+        .as_array()
+        .or(schema["examples"].as_array())
+        .into_iter()
+        .flatten()
+        .filter_map(|word| word.as_str());
+    let mut spellings: Vec<String> = words
+        .map(|word| format!("{}: {word}, ", field.name))
+        .collect();
+    if spellings.is_empty() {
+        spellings.push(format!("{}, ", field.example));
+    }
+    spellings.extend((!field.required).then(String::new));
+    spellings
+}
+
+/// All checks as scenarios write them, each with its negation.
+fn checks() -> Vec<[String; 2]> {
+    let mut all = Vec::new();
+    for table in registry::INVARIANT
+        .tables
+        .iter()
+        .filter(|table| table.fields[0].name != "not")
+    {
+        let mut checks = table
+            .fields
+            .iter()
+            .fold(vec![String::new()], |starts, field| {
+                let ends = spellings(field);
+                starts
+                    .iter()
+                    .flat_map(|start| ends.iter().map(move |end| format!("{start}{end}")))
+                    .collect()
+            });
+        checks
+            .iter_mut()
+            .for_each(|check| check.truncate(check.len() - ", ".len()));
+        checks.retain(|check| scenario(&text(PLACES[0].1, check, "1s")).is_ok());
+        assert!(
+            !checks.is_empty(),
+            "`{}` needs an example that works with cluster.yaml",
+            table.fields[0].name
+        );
+        all.extend(
+            checks
+                .into_iter()
+                .map(|check| [check.clone(), format!("not: {{ {check} }}")]),
+        );
+    }
+    all
+}
+
+fn text(place: &str, check: &str, time: &str) -> String {
+    place
+        .replace("CHECK", check)
+        .replace("FAULT", FAULT)
+        .replace("TIME", time)
+}
+
+/// The verdict, unless the check cannot stand in this place.
+fn verdict(place: &str, check: &str, time: &str, timeline: &Timeline) -> Option<(Verdict, String)> {
+    let scenario = match scenario(&text(place, check, time)) {
+        Err(problem) if problem.contains("cannot be an invariant") || problem.contains("`for`") => {
+            return None;
+        }
+        scenario => scenario.unwrap(),
+    };
+    let summary = play(&scenario, timeline);
+    Some((summary.verdict, summary.reason))
+}
+
+/// Each check or its negation, whichever is true of a healthy cluster, and then the other one.
+fn true_and_false() -> impl Iterator<Item = [String; 2]> {
+    checks().into_iter().map(
+        |[check, negation]| match verdict(PLACES[0].1, &check, "", &[]) {
+            Some((Passed, _)) => [check, negation],
+            _ => [negation, check],
+        },
+    )
+}
+
+#[test]
+fn on_a_healthy_cluster_a_check_passes_everywhere_and_its_negation_fails_everywhere() {
+    let mut are_true = String::new();
+    for [right, wrong] in true_and_false() {
+        for (name, place) in PLACES {
+            for (check, expected) in [(&right, Passed), (&wrong, Failed)] {
+                let Some((verdict, reason)) = verdict(place, check, "1s", &[]) else {
+                    continue;
+                };
+                assert_eq!(verdict, expected, "{name}: {check}: {reason}");
+            }
+        }
+        are_true += &format!("{right}\n");
+    }
+    insta::assert_snapshot!("true-of-a-healthy-cluster", are_true);
+}
+
+#[test]
+fn without_observers_neither_a_check_nor_its_negation_gets_a_verdict() {
+    for check in checks().into_iter().flatten() {
+        for (name, place) in PLACES {
+            let Some((verdict, reason)) =
+                verdict(place, &check, "1s", &[(0.0..f64::MAX, Trouble::Silent)])
+            else {
+                continue;
+            };
+            assert_eq!(verdict, Broken, "{name}: {check}: {reason}");
+        }
+    }
+}
+
+#[test]
+fn a_check_that_must_stay_true_never_passes_if_its_observers_fall_silent() {
+    for [check, _] in true_and_false() {
+        for (name, place) in &PLACES[1..] {
+            // Until the end, and for a while only.
+            for (time, silence) in [("3s", 22.0..f64::MAX), ("45s", 22.0..60.0)] {
+                let place = place.replace("FAULT, ", "FAULT, { hold: 21s }, ");
+                let Some((verdict, reason)) =
+                    verdict(&place, &check, time, &[(silence.clone(), Trouble::Silent)])
+                else {
+                    continue;
+                };
+                assert_eq!(
+                    verdict, Broken,
+                    "{name}: {check}, silent at {silence:?}: {reason}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn every_limit_passes_on_a_healthy_cluster_however_short_the_scenario() {
+    for limit in invariant::examples() {
+        let (verdict, reason) = verdict(PLACES[2].1, &limit, "1ms", &[]).unwrap();
+        assert_eq!(verdict, Passed, "{limit}: {reason}");
+    }
+}
+
+#[test]
+fn no_limit_passes_if_its_client_falls_silent() {
+    for limit in invariant::examples() {
+        for (time, silence) in [
+            ("1s", -1e-9..f64::MAX),
+            ("1s", 0.0..f64::MAX),
+            ("50s", 49.0..f64::MAX),
+            ("45s", 5.0..40.0),
+        ] {
+            let (verdict, reason) = verdict(
+                PLACES[2].1,
+                &limit,
+                time,
+                &[(silence.clone(), Trouble::Silent)],
+            )
+            .unwrap();
+            // A pod remembers its last crash, so the list at the end covers a gap before it.
+            let has_caught_up = limit.contains("none-crashed") && silence.end < f64::MAX;
+            let expected = if has_caught_up { Passed } else { Broken };
+            assert_eq!(
+                verdict, expected,
+                "{limit}, silent at {silence:?}: {reason}"
+            );
+        }
+    }
+}
+
+/// Whether the numbers of a report exceed a limit.
+fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
+    let requests = |on: &Traffic| match on {
+        Traffic::App(app) => summary
+            .apps
+            .iter()
+            .find(|it| it.name == app.to_string())
+            .map(|it| it.requests.clone()),
+        _ => summary.api.clone(),
+    };
+    let writes = summary.observed.writes.clone().unwrap_or_default();
+    let watch = summary.observed.watch.clone().unwrap_or_default();
+    match limit {
+        Invariant::OutageBelow(Traffic::Writes, bound) => writes.longest_gap >= bound.as_secs_f64(),
+        Invariant::OutageBelow(Traffic::Watch, bound) => watch.longest_gap >= bound.as_secs_f64(),
+        Invariant::OutageBelow(on, bound) => {
+            requests(on).is_some_and(|it| it.longest_outage >= bound.as_secs_f64())
+        }
+        Invariant::ErrorShareBelow(on, bound) => {
+            requests(on).is_some_and(|it| 100.0 * it.failed as f64 / it.samples as f64 >= bound.0)
+        }
+        Invariant::LatencyBelow(on, bound) => {
+            let latency = if *on == Traffic::Writes {
+                writes.latency_ms
+            } else {
+                requests(on).and_then(|it| it.latency_ms)
+            };
+            latency.is_some_and(|it| it.p99 >= bound.as_secs_f64() * 1e3)
+        }
+        Invariant::WritesNoneLost(Traffic::Writes) => writes.lost > Some(0),
+        Invariant::WatchNoneMissed => watch.missed > 0,
+        Invariant::WatchNoneRepeated => watch.repeated > 0,
+        Invariant::WritesNoneLost(_)
+        | Invariant::RefusedAbsent(_)
+        | Invariant::NoneCrashed
+        | Invariant::Stays(_) => false,
+    }
+}
+
+fn troubles() -> impl Strategy<Value = Vec<(std::ops::Range<f64>, Trouble)>> {
+    use Trouble::*;
+    let trouble = prop::sample::select(
+        &[
+            ApiDown,
+            ApiFrozen,
+            ApiFlaky,
+            ApiSlow,
+            ReadOnly,
+            AppDown,
+            WatchStalls,
+            WatchErrs,
+            WriteLost,
+        ][..],
+    );
+    prop::collection::vec(
+        (1.0..15.0, 0.1..35.0, trouble)
+            .prop_map(|(at, lasts, it): (f64, f64, _)| (at..at + lasts, it)),
+        1..4,
+    )
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(8))]
+
+    #[test]
+    fn no_number_of_a_report_contradicts_its_verdict(timeline in troubles()) {
+        for limit in invariant::examples() {
+            let scenario = scenario(&text(PLACES[2].1, &limit, "20s")).unwrap();
+            let summary = play(&scenario, &timeline);
+            let expected = if is_exceeded(&scenario.always[0].invariant, &summary) { Failed } else { Passed };
+            // A run that fails for lack of evidence has no number to compare, and no violation.
+            let is_judged = !(summary.verdict == Failed && summary.reason.starts_with("cannot judge"));
+            if is_judged {
+                prop_assert_eq!(summary.verdict, expected, "{}: {}", limit, summary.reason);
+            }
+            prop_assert_eq!(summary.always[0].violation.is_some(), is_judged && summary.verdict == Failed);
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    #[test]
+    fn an_outage_is_measured_to_half_a_second_whenever_it_happens(at in 1.0..12.0_f64, lasts in 0.0..12.0_f64, hangs: bool) {
+        prop_assume!((lasts - 5.0).abs() > 0.5);
+        let timeline = [(at..at + lasts, if hangs { Trouble::ApiFrozen } else { Trouble::ApiDown })];
+        for limit in ["api: { outage-below: 5s }", "writes: { pause-below: 5s }"] {
+            let (verdict, reason) = verdict(PLACES[2].1, limit, "12s", &timeline).unwrap();
+            prop_assert_eq!(verdict, if lasts > 5.0 { Failed } else { Passed }, "{}: {}", limit, reason);
+        }
+    }
+}

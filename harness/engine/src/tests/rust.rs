@@ -1,0 +1,418 @@
+//! The verdicts of tests that are written in Rust, and ask for their steps one by one.
+
+use std::panic::Location;
+use std::time::Duration;
+
+use futures::future::join;
+use quorate_cluster::topology::LoadOptions;
+use quorate_model::event::Verdict;
+use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
+use quorate_reports::report::Summary;
+use quorate_steps::written::{Check, Fault, Invariant, Procedure, Target};
+use quorate_syntax::Rendering;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::events_of;
+use super::world::Timeline;
+use super::world::Trouble::{ApiDown, Interrupt, NotReady, Stall};
+use crate::scenario::{Declaration, Written};
+use crate::{Line, OwnStep, Server, Taken, TestRequest};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// The end of the link that the library has.
+struct Code(mpsc::UnboundedSender<TestRequest>);
+
+impl Code {
+    async fn ask(
+        &self,
+        request: impl FnOnce(oneshot::Sender<Taken>) -> TestRequest,
+    ) -> Option<Taken> {
+        let (reply, taken) = oneshot::channel();
+        self.0.send(request(reply)).ok()?;
+        taken.await.ok()
+    }
+
+    async fn take(&self, step: Written) -> Option<Taken> {
+        self.ask(|reply| TestRequest::Take { step, reply }).await
+    }
+
+    async fn revert(&self, fault: &Taken) -> Option<Taken> {
+        let at = Location::caller();
+        self.ask(|reply| TestRequest::Revert {
+            of: fault.index,
+            at,
+            reply,
+        })
+        .await
+    }
+
+    /// A step of the test's own with a limit of one minute. It ends after `time` with `result`.
+    async fn own(&self, time: Duration, result: Option<Result<(), String>>) -> Option<Taken> {
+        let (end, ended) = oneshot::channel();
+        let (report, progress) = watch::channel(String::new());
+        report.send_replace("no widget yet".to_owned());
+        let step = OwnStep {
+            title: "a widget".to_owned(),
+            within: MINUTE,
+            at: line(7),
+            known_failure: None,
+            progress,
+            ended,
+        };
+        let work = async {
+            tokio::time::sleep(time).await;
+            result.map(|result| end.send(result))
+        };
+        join(self.ask(|reply| TestRequest::Own { step, reply }), work)
+            .await
+            .0
+    }
+}
+
+fn line(number: u32) -> Line {
+    Line {
+        file: file!().to_owned(),
+        number,
+    }
+}
+
+fn declaration() -> Declaration {
+    Declaration {
+        topology: Written::here("stacked-3"),
+        always: vec![Written::here(Invariant::api_outage_below(MINUTE / 4))],
+        workload: Vec::new(),
+        clients: Vec::new(),
+        announced: Vec::new(),
+        finally: Vec::new(),
+        load: None,
+    }
+}
+
+/// Asserts the verdict of a test that says it has passed when its code ends, whatever has happened.
+#[track_caller]
+fn assert_verdict<T>(
+    code: impl AsyncFnOnce(&Code) -> T,
+    timeline: &Timeline,
+    verdict: Verdict,
+    reason: &str,
+) -> Summary {
+    let scenario = declaration()
+        .load("rust", &LoadOptions::default())
+        .unwrap()
+        .scenario;
+    let events = events_of(&scenario, timeline, async |engine| {
+        let (requests, received) = mpsc::unbounded_channel();
+        let test = async {
+            let test = Code(requests);
+            code(&test).await;
+            let _ = test.0.send(TestRequest::Pass);
+        };
+        let server = Server::new(engine, scenario.test.clone().unwrap(), async |_: &_| Ok(()));
+        join(server.serve(received), test).await.0
+    });
+    let summary = Summary::of(&events);
+    assert!(
+        summary.verdict == verdict && summary.reason.contains(reason),
+        "expected {verdict}: …{reason}…\n but got {}: {}",
+        summary.verdict,
+        summary.reason
+    );
+    summary
+}
+
+#[test]
+fn a_step_can_be_a_known_failure() {
+    for (check, verdict, counts_as) in [
+        (Check::node_not_ready("master1"), Failed, Passed),
+        (Check::node_ready("master1"), Passed, Failed),
+    ] {
+        let step = Written::expect(check, MINUTE).known_failure("https://example.com/1");
+        let summary = assert_verdict(async |test| test.take(step).await, &[], verdict, "");
+        assert_eq!(summary.counts_as(), counts_as);
+    }
+}
+
+#[test]
+fn each_step_is_reported_with_its_line_of_code() {
+    let first = line!();
+    let code = async |test: &Code| {
+        let fault = test
+            .take(Written::here(Fault::kill(Target::EtcdLeader)))
+            .await?;
+        test.revert(&fault).await?;
+        test.take(Written::expect(Check::nodes_ready(), MINUTE))
+            .await
+    };
+    let summary = assert_verdict(code, &[], Passed, "");
+    let titles: Vec<_> = summary
+        .steps
+        .iter()
+        .map(|step| step.title.as_str())
+        .collect();
+    let start = format!("start {}", summary.faults[0].machine);
+    assert_eq!(
+        titles,
+        [
+            "kill etcd-leader",
+            &start,
+            "expect all nodes Ready within 1m"
+        ]
+    );
+    assert!((first + 1..first + 6).contains(&summary.steps[0].line));
+}
+
+#[test]
+fn a_failed_step_fails_the_test_even_if_its_code_ignores_that() {
+    let code = async |test: &Code| {
+        test.take(Written::expect(Check::api_unreachable(), MINUTE))
+            .await
+    };
+    assert_verdict(code, &[], Failed, "step 1 (line ");
+}
+
+#[test]
+fn a_step_counts_even_if_the_code_does_not_wait_for_it() {
+    let code = async |test: &Code| {
+        let step = test.take(Written::expect(Check::api_unreachable(), MINUTE));
+        tokio::time::timeout(Duration::from_secs(1), step).await
+    };
+    assert_verdict(code, &[], Failed, "step 1 (line ");
+}
+
+#[test]
+fn invariants_are_watched_between_the_steps() {
+    let code = async |_: &Code| tokio::time::sleep(MINUTE).await;
+    assert_verdict(code, &[(5.0..10.0, ApiDown)], Passed, "");
+    assert_verdict(code, &[(5.0..30.0, ApiDown)], Failed, "(limit 15s)");
+    assert_verdict(code, &[(5.0..6.0, Interrupt)], Interrupted, "");
+}
+
+#[test]
+fn a_check_that_is_held_sees_a_fault_that_is_injected_meanwhile() {
+    let code = async |test: &Code| {
+        let hold = test.take(Written::hold(Check::node_ready("master2"), 2 * MINUTE));
+        let kill = async {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            test.take(Written::here(Fault::kill("master2"))).await
+        };
+        join(hold, kill).await
+    };
+    assert_verdict(code, &[], Failed, "hold master2 Ready");
+}
+
+#[test]
+fn a_step_that_cannot_work_breaks_the_test_and_injects_nothing() {
+    let twice = async |test: &Code| {
+        test.take(Written::here(Fault::kill(Target::OneMaster)))
+            .await?;
+        test.take(Written::here(Fault::kill(Target::Chosen))).await
+    };
+    assert_eq!(
+        assert_verdict(twice, &[], Broken, "step 2 (line ")
+            .faults
+            .len(),
+        1
+    );
+    let unknown = async |test: &Code| test.take(Written::here(Fault::kill("master9"))).await;
+    assert_verdict(unknown, &[], Broken, "engine/tests/rust.rs:");
+}
+
+#[test]
+fn a_loop_can_repeat_its_faults_and_their_names() {
+    let code = async |test: &Code| {
+        for _ in 0..3 {
+            test.take(Written::here(Fault::kill(
+                Target::NextMaster.named("victim"),
+            )))
+            .await?;
+            test.take(Written::here(Fault::start("victim"))).await?;
+            test.take(Written::expect(Check::node_ready("victim"), MINUTE))
+                .await?;
+        }
+        Some(())
+    };
+    let summary = assert_verdict(code, &[], Passed, "");
+    let mut machines: Vec<_> = summary
+        .faults
+        .iter()
+        .map(|fault| fault.machine.as_str())
+        .collect();
+    machines.dedup();
+    assert_eq!(machines, ["master1", "master2", "master3"]);
+}
+
+#[test]
+fn a_step_of_the_tests_own_must_succeed_in_time() {
+    let own = |time, result: Option<Result<(), &'static str>>| {
+        async move |test: &Code| {
+            test.own(time, result.map(|it| it.map_err(str::to_owned)))
+                .await
+        }
+    };
+    let soon = MINUTE / 2;
+    assert_verdict(own(soon, Some(Ok(()))), &[], Passed, "");
+    assert_verdict(
+        own(soon, Some(Err("no"))),
+        &[],
+        Failed,
+        "step 1 (line 7, a widget): no",
+    );
+    assert_verdict(own(soon, None), &[], Broken, "the test dropped this step");
+    let late = || own(2 * MINUTE, Some(Ok(())));
+    assert_verdict(late(), &[], Failed, "not done within 1m: no widget yet");
+    assert_verdict(
+        late(),
+        &[(10.0..50.0, Stall)],
+        Broken,
+        "did not let Quorate run",
+    );
+}
+
+#[test]
+fn a_failure_between_the_steps_gets_a_step_with_its_line() {
+    let code = async |test: &Code| {
+        test.0.send(TestRequest::Fail {
+            reason: "panicked".to_owned(),
+            at: line(9),
+        })
+    };
+    let summary = assert_verdict(
+        code,
+        &[],
+        Failed,
+        "step 1 (line 9, the test's own code): panicked",
+    );
+    assert_eq!(summary.failure.unwrap().instead, "panicked");
+}
+
+#[test]
+fn an_invalid_test_is_refused_with_its_line_of_code() {
+    let invalid = Declaration {
+        topology: Written::here("stacked-33"),
+        ..declaration()
+    };
+    let problems = invalid.load("rust", &LoadOptions::default()).unwrap_err();
+    let text = problems.render(Rendering::Plain);
+    assert!(text.contains("Written::here(\"stacked-33\")"), "{text}");
+    assert!(text.contains("`stacked-3`"), "{text}");
+}
+
+/// What the library sends if the code panics, or `try_join!` returns an error, while a step of the
+/// test's own is under way: unwinding drops the step, and then `drive` reports the failure.
+#[test]
+fn a_panic_next_to_a_step_of_the_tests_own_fails_the_test() {
+    let code = async |test: &Code| {
+        let step = test.own(MINUTE / 2, Some(Ok(())));
+        let _ = tokio::time::timeout(Duration::from_secs(5), step).await;
+        test.0.send(TestRequest::Fail {
+            reason: "panicked".to_owned(),
+            at: line(9),
+        })
+    };
+    assert_verdict(code, &[], Failed, "(line 9, the test's own code): panicked");
+}
+
+/// `chosen` means the machines that were chosen when the step began.
+#[test]
+fn a_held_check_keeps_its_machines_when_another_step_chooses() {
+    let code = async |test: &Code| {
+        test.take(Written::here(Fault::kill(Target::OneMaster)))
+            .await?;
+        let down = Check::api_unreachable_on(Target::Chosen);
+        let hold = test.take(Written::hold(down, MINUTE));
+        let look = async {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            let command = Procedure::command("true").on(Target::OneMaster);
+            test.take(Written::here(command)).await
+        };
+        join(hold, look).await.0
+    };
+    assert_verdict(code, &[], Passed, "");
+}
+
+/// The reverse: master1 is lost while it must stay Ready, but the check has moved to master2.
+#[test]
+fn a_held_check_does_not_pass_by_looking_at_another_machine() {
+    let code = async |test: &Code| {
+        let choose = || Procedure::command("true").on(Target::NextMaster);
+        test.take(Written::here(choose())).await?;
+        let hold = test.take(Written::hold(Check::node_ready(Target::Chosen), MINUTE));
+        let next = async {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            test.take(Written::here(choose())).await
+        };
+        join(hold, next).await.0
+    };
+    let lost = NotReady("master1");
+    assert_verdict(code, &[(30.0..50.0, lost)], Failed, "master1");
+}
+
+#[test]
+fn always_and_finally_can_use_a_name_that_an_announced_step_gives() {
+    let collect = Procedure::command("true").on("victim");
+    let with_finally = Declaration {
+        finally: vec![Written::here(collect)],
+        announced: vec![Written::here(Fault::kill(
+            Target::OneMaster.named("victim"),
+        ))],
+        ..declaration()
+    };
+    let loaded = with_finally.load("rust", &LoadOptions::default());
+    assert_eq!(loaded.err().map(|it| it.render(Rendering::Plain)), None);
+}
+
+#[test]
+fn a_hold_that_begins_with_a_fault_sees_it() {
+    let code = async |test: &Code| {
+        let hold = test.take(Written::hold(Check::api_reachable_on("master2"), MINUTE));
+        let outage = async {
+            let fault = test.take(Written::here(Fault::kill("master2"))).await?;
+            tokio::time::sleep(Duration::from_secs(15)).await;
+            test.revert(&fault).await
+        };
+        join(hold, outage).await
+    };
+    assert_verdict(code, &[], Failed, "master2");
+}
+
+#[test]
+fn a_step_in_another_file_names_that_file() {
+    let at = Line {
+        file: "tests/common.rs".to_owned(),
+        number: 9999,
+    };
+    let code = async |test: &Code| {
+        test.0.send(TestRequest::Fail {
+            reason: "panicked".to_owned(),
+            at,
+        })
+    };
+    let summary = assert_verdict(code, &[], Failed, "own code at tests/common.rs:9999)");
+    assert_eq!(summary.steps[0].line, declaration().topology.at.line());
+}
+
+#[test]
+fn the_time_of_a_hold_does_not_replace_the_days_of_a_certificate() {
+    let hold = Written::hold(Check::certificates_valid_for_days(300), MINUTE);
+    assert_verdict(
+        async |test: &Code| test.take(hold).await,
+        &[],
+        Broken,
+        "`300d`",
+    );
+}
+
+#[test]
+fn a_second_fault_or_snapshot_of_a_procedure_does_not_replace_the_first() {
+    let command = || Procedure::command("true");
+    for twice in [
+        command()
+            .during(Fault::isolate("master1"))
+            .during(Fault::kill("master2")),
+        command().restores_snapshot().saves_snapshot(),
+    ] {
+        let code = async |test: &Code| test.take(Written::here(twice)).await;
+        assert_verdict(code, &[], Broken, "found a list");
+    }
+}

@@ -1,0 +1,726 @@
+//! Scenarios with the verdict that they must get.
+
+use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
+
+use super::world::Trouble::*;
+use super::{assert_verdict, play, scenario};
+use crate::Inspection;
+
+const EVER: f64 = f64::MAX;
+/// A time before the gate.
+const BEFORE: f64 = -1.0;
+
+#[test]
+fn invariants_hold_from_the_first_step() {
+    let text = "
+        topology: stacked-3
+        always: [{ api: { outage-below: 5s } }]
+        steps:
+          - stop-service: { service: haproxy, on: balancer }
+          - hold: 30s
+          - start-service: { service: haproxy, on: balancer }
+          - expect: { api: reachable, within: 1m }";
+    let reason = "the API did not answer through the balancer for at least 5.0 s (limit 5s); last error: connection refused; failed requests: 21 reached no server";
+    let summary = assert_verdict(text, &[], Failed, reason);
+    assert_eq!(summary.reason, reason);
+    assert!(
+        summary.run.seconds < 10.0,
+        "the run must end as soon as the limit is reached"
+    );
+}
+
+#[test]
+fn a_fault_waits_until_the_invariants_are_watched() {
+    let text = "
+        always: [{ controllers: working }]
+        steps: [{ kill: master2 }, { start: master2 }]";
+    let summary = assert_verdict(text, &[(0.0..10.0, Silent)], Passed, "");
+    assert!(summary.faults[0].begun > 10.0);
+}
+
+#[test]
+fn what_the_cluster_hides_for_too_long_has_failed() {
+    let text = |time| {
+        format!(
+            "always: [{{ nodes: ready }}]\nsteps: [{{ kill: masters }}, {{ hold: {time} }}, {{ start: masters }}]"
+        )
+    };
+    let reason = "cannot judge `all nodes Ready`: nobody could tell for 30s: the API has not reported nodes since";
+    let summary = assert_verdict(&text("90s"), &[], Failed, reason);
+    assert_eq!(summary.always[0].violation, None);
+    assert_eq!(summary.always[0].result.unseen.round(), 30.0);
+    assert_verdict(&text("15s"), &[], Passed, "");
+    let text = "steps: [{ hold: { controllers: working, for: 1m } }]";
+    assert_verdict(
+        text,
+        &[(5.0..40.0, ApiDown)],
+        Failed,
+        "nobody could tell for 30s: the API could not be asked",
+    );
+    assert_verdict(
+        text,
+        &[(5.0..25.0, ApiDown), (30.0..50.0, ApiDown)],
+        Passed,
+        "",
+    );
+}
+
+#[test]
+fn a_watch_that_hangs_is_blamed_on_the_cluster_if_clients_get_no_answer_either() {
+    let text = "steps: [{ hold: 1s }, { expect: { nodes: ready, within: 10s } }]";
+    assert_verdict(
+        text,
+        &[(0.0..EVER, ApiFrozen)],
+        Failed,
+        "nobody could tell: the API has not listed nodes",
+    );
+    let text = "steps: [{ hold: { nodes: ready, for: 1m } }]";
+    assert_verdict(
+        text,
+        &[(5.0..EVER, ApiFrozen)],
+        Failed,
+        "the API has not reported nodes since",
+    );
+    // Requests that failed long ago explain nothing.
+    assert_verdict(
+        text,
+        &[(1.0..3.0, ApiDown), (15.0..EVER, Silent)],
+        Broken,
+        "nobody could tell for 30s",
+    );
+}
+
+#[test]
+fn an_invariant_needs_new_evidence_at_the_end() {
+    let text = "always: [{ nodes: ready }]\nsteps: [{ hold: 5s }, { kill: masters }]";
+    assert_verdict(text, &[], Failed, "nobody could tell for 30s");
+}
+
+#[test]
+fn a_dead_node_does_not_count_as_ready_while_the_api_says_so() {
+    let text =
+        "always: [{ nodes: ready }]\nsteps: [{ kill: worker1 }, { hold: 40s }, { start: worker1 }]";
+    assert_verdict(text, &[], Failed, "nobody has heard from worker1 since");
+    let text = "steps: [{ kill: worker1 }, { expect: { deployment: web, pods: 4, within: 5s } }]";
+    assert_verdict(
+        text,
+        &[],
+        Failed,
+        "but the API still reports them as running",
+    );
+}
+
+#[test]
+fn commands_that_follow_each_other_do_not_make_a_healthy_cluster_fail() {
+    let steps = "{ run: { command: sleep 4, within: 1m } }, ".repeat(15);
+    assert_verdict(
+        &format!("always: [{{ nodes: ready }}, {{ deployment: web, pods: 4 }}]\nsteps: [{steps}]"),
+        &[],
+        Passed,
+        "",
+    );
+}
+
+#[test]
+fn a_time_limit_that_is_too_short_for_evidence_does_not_blame_the_cluster() {
+    let text = "steps: [{ run: { command: sleep 1, within: 1m } }, { expect: { nodes: ready, within: 2s } }]";
+    assert_verdict(
+        text,
+        &[],
+        Broken,
+        "the time was too short to tell: nobody has heard from master1",
+    );
+    assert_verdict(
+        "steps: [{ expect: { writes: stopped, within: 1s } }]",
+        &[(0.0..EVER, ReadOnly)],
+        Broken,
+        "at least 30s",
+    );
+}
+
+#[test]
+fn etcd_is_neither_leaderless_nor_unhealthy_because_quorate_cannot_reach_it() {
+    for check in [
+        "etcd: leaderless",
+        "not: { etcd: healthy }",
+        "not: { etcd: alarmed }",
+        "etcd: healthy",
+    ] {
+        let text = format!("steps: [{{ expect: {{ {check}, within: 30s }} }}]");
+        assert_verdict(
+            &text,
+            &[(0.0..EVER, EtcdUnreached)],
+            Broken,
+            "cannot reach the etcd member on master1",
+        );
+    }
+}
+
+#[test]
+fn a_machine_or_process_that_is_seen_to_be_down_is_evidence() {
+    for fault in [
+        "kill: [master1, master2]",
+        "stop-service: { service: etcd, on: masters }",
+    ] {
+        let text = format!(
+            "
+            steps:
+              - {fault}
+              - expect: {{ not: {{ etcd: healthy }}, within: 10s }}
+              - expect: {{ api: unreachable, within: 10s }}
+              - hold: {{ etcd: leaderless, for: 40s }}
+              - hold: {{ writes: stopped, for: 10s }}"
+        );
+        assert_verdict(&text, &[], Passed, "");
+    }
+}
+
+#[test]
+fn an_error_of_quorate_proves_nothing_either_way() {
+    for check in [
+        "pods: connected, of: sh-cgi",
+        "not: { pods: connected, of: sh-cgi }",
+    ] {
+        let text = format!("steps: [{{ expect: {{ {check}, within: 30s }} }}]");
+        assert_verdict(
+            &text,
+            &[(0.0..EVER, ScriptsFail)],
+            Broken,
+            "nobody could tell: nsenter: command not found",
+        );
+    }
+    let text = "always: [{ dns: resolves }]\nsteps: [{ hold: 1m }]";
+    let summary = assert_verdict(
+        text,
+        &[(5.0..50.0, ScriptsFail)],
+        Broken,
+        "nobody could tell for 30s: nsenter",
+    );
+    assert_eq!(summary.always[0].violation, None);
+    let text = "always: [{ api: { from: worker1, outage-below: 5s } }]\nsteps: [{ hold: 20s }]";
+    assert_verdict(
+        text,
+        &[(5.0..12.0, ScriptsFail)],
+        Broken,
+        " s, nsenter: command not found",
+    );
+    assert_verdict(text, &[(5.0..8.0, ScriptsFail)], Passed, "");
+    assert_verdict(
+        text,
+        &[(0.0..EVER, ScriptsFail)],
+        Broken,
+        "nsenter: command not found",
+    );
+}
+
+#[test]
+fn requests_that_hang_are_an_outage_even_if_none_fails() {
+    let text = "always: [{ api: { outage-below: 1s } }]\nsteps: [{ hold: 5s }, { run: { command: sleep 3, within: 30s } }, { hold: 5s }]";
+    let summary = assert_verdict(
+        text,
+        &[(5.0..8.0, ApiFrozen)],
+        Failed,
+        "for 3.0 s (limit 1s); the requests hung",
+    );
+    assert_eq!(
+        summary.api.map(|api| (api.failed, api.longest_outage)),
+        Some((0, 3.0))
+    );
+}
+
+#[test]
+fn a_share_of_errors_is_no_outage() {
+    let timeline = [(2.0..12.0, ApiFlaky)];
+    let summary = assert_verdict(
+        "always: [{ api: { outage-below: 1s } }]\nsteps: [{ hold: 20s }]",
+        &timeline,
+        Passed,
+        "",
+    );
+    assert_eq!(
+        summary
+            .api
+            .map(|api| (api.longest_outage, api.spells.len())),
+        Some((0.0, 1))
+    );
+    let text = "always: [{ api: { error-share-below: 10% } }]\nsteps: [{ hold: 20s }]";
+    assert_verdict(
+        text,
+        &timeline,
+        Failed,
+        "% of the requests to the API failed (limit 10 %): 14 of ",
+    );
+}
+
+#[test]
+fn an_outage_that_is_under_way_at_the_end_must_end_in_time() {
+    for limit in [
+        "api: { outage-below: 90s }",
+        "writes: { pause-below: 90s }",
+        "watch: { gap-below: 90s }",
+    ] {
+        let text = format!(
+            "always: [{{ {limit} }}]\nsteps: [{{ stop-unit: {{ on: master1, unit: cron }} }}, {{ hold: 5s }}]"
+        );
+        assert_verdict(
+            &text,
+            &[(4.0..EVER, ApiDown)],
+            Failed,
+            "for at least 90.0 s (limit 1m30s)",
+        );
+        assert_verdict(&text, &[(4.0..85.0, ApiDown)], Passed, "");
+    }
+}
+
+#[test]
+fn a_run_that_needs_more_samples_waits_for_them() {
+    let text = "always: [{ writes: { latency-p99-below: 3s } }]\nsteps: [{ expect: { nodes: ready, within: 5m } }]";
+    assert_eq!(
+        assert_verdict(text, &[], Passed, "")
+            .observed
+            .writes
+            .unwrap()
+            .acknowledged,
+        40
+    );
+    let text = "always: [{ api: { latency-p99-below: 3s } }]\nsteps: [{ kill: masters }]";
+    assert_verdict(
+        text,
+        &[],
+        Failed,
+        "of the 40 requests that it needs were answered",
+    );
+}
+
+#[test]
+fn writes_that_nobody_can_read_back_are_not_known_to_be_there() {
+    let text = "always: [{ writes: { none-lost: true } }]\nsteps: [{ kill: masters }]";
+    assert_verdict(text, &[], Failed, "no API server lists the writes");
+    let text = "always: [{ writes: { none-lost: true } }]\nsteps: [{ hold: 1s }]";
+    assert_verdict(text, &[(0.0..EVER, WriteLost)], Failed, "1 lost of ");
+    assert!(
+        assert_verdict("steps: [{ kill: masters }]", &[], Passed, "")
+            .run
+            .seconds
+            < 5.0,
+        "nothing needs the writes"
+    );
+}
+
+#[test]
+fn the_gate_includes_every_api_server() {
+    let text = "steps: [{ isolate: master1 }, { restore: master1 }]";
+    let reason = "the API server on master3 has not been ready";
+    assert_verdict(text, &[(BEFORE..EVER, Unready("master3"))], Broken, reason);
+    assert_verdict(text, &[(0.0..EVER, Unready("master3"))], Failed, reason);
+    assert_verdict(text, &[(0.0..40.0, Unready("master3"))], Passed, "");
+}
+
+#[test]
+fn the_gate_includes_the_workload() {
+    let text = "steps: [{ kill: one-master }, { start: chosen }]";
+    let unwell = Unwell(Inspection::Workload);
+    let summary = assert_verdict(
+        text,
+        &[(BEFORE..EVER, unwell)],
+        Broken,
+        "the cluster is unhealthy: still failing after 3m: Workload",
+    );
+    assert!(summary.faults.is_empty());
+    assert_verdict(
+        text,
+        &[(0.0..EVER, unwell)],
+        Failed,
+        "after the last step: still failing after 6m",
+    );
+    // kubelet waits up to five minutes before it starts a container again.
+    assert_verdict(text, &[(0.0..310.0, unwell)], Passed, "");
+    assert_verdict(
+        text,
+        &[(BEFORE..EVER, NotReady("worker2"))],
+        Broken,
+        "expected all nodes Ready: worker2 has been NotReady",
+    );
+    assert_verdict(
+        text,
+        &[(0.0..EVER, TestsFail)],
+        Failed,
+        "after the last step: expected controllers working",
+    );
+    let clocks = assert_verdict(
+        text,
+        &[(BEFORE..EVER, Unwell(Inspection::Clocks))],
+        Broken,
+        "Clocks is unwell",
+    );
+    assert!(clocks.run.seconds < 5.0, "waiting does not correct a clock");
+}
+
+#[test]
+fn a_pod_that_has_ended_is_no_replica() {
+    assert_verdict(
+        "steps: [{ expect: { deployment: web, pods: 4, within: 1m } }]",
+        &[(0.0..EVER, Evicted)],
+        Passed,
+        "",
+    );
+}
+
+#[test]
+fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
+    for (invariant, missing) in [
+        (
+            "http: { url: 'http://master1/', outage-below: 5s, error-share-below: 1% }",
+            AppDown,
+        ),
+        ("deployment: late, pods: 4", Undeployed),
+    ] {
+        let text = format!(
+            "always: [{{ {invariant}, except: {{ during: start-up }} }}]\nsteps: [{{ run: {{ command: sleep 40, within: 1m }} }}, {{ kill: master2 }}, {{ hold: 20s }}]"
+        );
+        let summary = assert_verdict(&text, &[(BEFORE..50.0, missing)], Passed, "");
+        assert!(summary.faults[0].begun > 50.0, "the fault must wait for it");
+        assert!(summary.apps.iter().all(|app| app.requests.failed == 0));
+        assert_verdict(
+            &text,
+            &[(BEFORE..50.0, missing), (60.0..70.0, missing)],
+            Failed,
+            "",
+        );
+        let never = assert_verdict(
+            &text,
+            &[(BEFORE..EVER, missing)],
+            Broken,
+            "step 2 (line 4, kill master2): cannot watch `",
+        );
+        assert!(never.faults.is_empty());
+        // If it is there already, a command must not break it.
+        assert_verdict(&text, &[(10.0..20.0, missing)], Failed, "");
+        // Only the scenario can ask for that. The command alone changes nothing.
+        let unasked = scenario(&text.replace(", except: { during: start-up }", "")).unwrap();
+        assert_ne!(play(&unasked, &[(BEFORE..50.0, missing)]).verdict, Passed);
+        let without_fault = format!(
+            "always: [{{ {invariant}, except: {{ during: start-up }} }}]\nsteps: [{{ run: {{ command: sleep 1, within: 1m }} }}]"
+        );
+        assert_verdict(
+            &without_fault,
+            &[(BEFORE..EVER, missing)],
+            Broken,
+            "cannot watch `",
+        );
+    }
+}
+
+#[test]
+fn an_application_that_no_step_brings_up_must_work_before_the_first_step() {
+    let text =
+        "always: [{ tcp: { address: 'master1:80', outage-below: 5s } }]\nsteps: [{ hold: 1m }]";
+    let summary = assert_verdict(
+        text,
+        &[(BEFORE..40.0, AppDown)],
+        Broken,
+        "master1:80 never worked: connection refused",
+    );
+    assert_eq!(summary.steps[0].start, None);
+    let text = "always: [{ deployment: web, pods: 3 }]\nsteps: [{ run: { command: sleep 1, within: 1m } }]";
+    assert_verdict(
+        text,
+        &[],
+        Failed,
+        "expected 3 pods of web at all times, but the Deployment `web` has 4 pods",
+    );
+}
+
+#[test]
+fn a_client_without_power_has_no_outage() {
+    let text = |steps| {
+        format!(
+            "always: [{{ api: {{ from: worker1, outage-below: 5s }} }}]\nsteps: [{{ hold: 2s }}, {steps}]"
+        )
+    };
+    assert_verdict(
+        &text("{ kill: worker1 }, { hold: 1m }, { start: worker1 }"),
+        &[],
+        Passed,
+        "",
+    );
+    assert_verdict(&text("{ kill: worker1 }"), &[], Passed, "");
+    // Neither the fault of another machine nor one at another time is an excuse.
+    let fails = [(10.0..20.0, ScriptsFail)];
+    assert_verdict(
+        &text("{ kill: worker2 }, { hold: 30s }"),
+        &fails,
+        Broken,
+        "nsenter",
+    );
+    assert_verdict(
+        &text("{ kill: worker1 }, { start: worker1 }, { hold: 30s }"),
+        &fails,
+        Broken,
+        "nsenter",
+    );
+    assert_verdict(
+        &text("{ hold: 30s }, { kill: worker1 }"),
+        &fails,
+        Broken,
+        "nsenter",
+    );
+    assert_verdict(
+        &text("{ stop-unit: { on: worker1, unit: cron } }, { hold: 30s }"),
+        &fails,
+        Broken,
+        "nsenter",
+    );
+}
+
+#[test]
+fn a_host_that_does_not_let_quorate_run_is_not_blamed_on_the_cluster() {
+    let text = |limit| {
+        format!(
+            "always: [{{ api: {{ outage-below: {limit}, error-share-below: 1% }} }}]\nsteps: [{{ hold: 30s }}]"
+        )
+    };
+    // Requests are under way when it begins, and have run into their time limit when it ends.
+    let timeline = [(4.8..5.1, ApiFrozen), (5.0..11.0, Stall)];
+    assert_verdict(
+        &text("5s"),
+        &timeline,
+        Broken,
+        "the host did not let Quorate run",
+    );
+    assert_eq!(
+        assert_verdict(&text("15s"), &timeline, Passed, "")
+            .api
+            .unwrap()
+            .failed,
+        0
+    );
+    let text = "steps: [{ expect: { node: worker1, is: not-ready, within: 10s } }]";
+    assert_verdict(
+        text,
+        &[(5.0..12.0, Stall), (8.0..EVER, NotReady("worker1"))],
+        Broken,
+        "for a part of this time",
+    );
+    assert_verdict(text, &[(2.0..3.5, Stall)], Failed, "worker1 is still Ready");
+}
+
+#[test]
+fn hold_notices_a_single_moment_in_which_its_check_is_false() {
+    let text = "steps: [{ hold: { api: reachable, for: 20s } }]";
+    assert_verdict(
+        text,
+        &[(10.0..10.25, ApiDown)],
+        Failed,
+        "connection refused; 1 of 41 requests since",
+    );
+    let text = "steps: [{ hold: { nodes: ready, for: 20s } }]";
+    assert_verdict(
+        text,
+        &[(10.0..10.25, NotReady("master1"))],
+        Failed,
+        "master1 has been NotReady",
+    );
+}
+
+#[test]
+fn hold_waits_for_its_first_evidence_but_never_passes_over_a_false_answer() {
+    let text = "steps: [{ hold: { dns: resolves, for: 10s } }]";
+    let summary = assert_verdict(text, &[(0.0..20.0, ScriptsFail)], Passed, "");
+    assert!(summary.steps[0].seconds > Some(30.0));
+    assert_verdict(text, &[(0.0..0.5, TestsFail)], Failed, "the test failed");
+    assert_verdict(
+        text,
+        &[(5.0..15.0, ScriptsFail), (15.0..20.0, TestsFail)],
+        Failed,
+        "the test failed",
+    );
+}
+
+#[test]
+fn expect_gives_a_check_exactly_its_time() {
+    let text = "steps: [{ expect: { node: worker1, is: not-ready, within: 10s } }]";
+    assert_verdict(text, &[(9.5..9.75, NotReady("worker1"))], Passed, "");
+    assert_verdict(
+        text,
+        &[(10.5..EVER, NotReady("worker1"))],
+        Failed,
+        "step 1 (line 3, expect worker1 NotReady within 10s): worker1 is still Ready (since ",
+    );
+}
+
+#[test]
+fn an_invariant_about_chosen_machines_applies_from_the_choice() {
+    let text =
+        |steps| format!("always: [{{ node: chosen, is: ready }}]\nsteps: [{{ hold: 1m }}{steps}]");
+    assert_verdict(
+        &text(", { restart-service: { service: kubelet, on: one-worker } }"),
+        &[],
+        Passed,
+        "",
+    );
+    assert_verdict(
+        &text(", { kill: one-worker }, { hold: 1m }"),
+        &[],
+        Failed,
+        "nobody has heard from worker",
+    );
+    assert_verdict(&text(""), &[], Broken, "no machine has been chosen");
+}
+
+#[test]
+fn a_violation_stops_an_upgrade_and_further_faults_but_not_a_command() {
+    let text = |step| {
+        format!("always: [{{ api: {{ outage-below: 5s }} }}]\nsteps: [{step}, {{ kill: master2 }}]")
+    };
+    for (step, seconds) in [
+        ("{ upgrade: master1 }", 10.0),
+        ("{ run: { command: sleep 60, within: 2m } }", 60.0),
+    ] {
+        let summary = assert_verdict(&text(step), &[(5.0..15.0, ApiDown)], Failed, "(limit 5s)");
+        assert_eq!(summary.steps[0].seconds.map(f64::round), Some(seconds));
+        assert!(
+            summary.always[0].violation.as_ref().unwrap().at < 12.0 && summary.faults.is_empty()
+        );
+    }
+}
+
+#[test]
+fn a_command_can_fail_run_during_a_fault_or_repair_one() {
+    assert_verdict(
+        "steps: [{ run: { command: 'false', within: 1m } }]",
+        &[],
+        Failed,
+        "step 1 (line 3, run `false`): `false` failed",
+    );
+    let during = assert_verdict(
+        "steps: [{ run: { command: sleep 7, within: 1m, while: { kill: worker1 } } }]",
+        &[],
+        Passed,
+        "",
+    );
+    assert_eq!(
+        during.faults[0]
+            .over
+            .map(|over| (over - during.faults[0].begun).round()),
+        Some(7.0)
+    );
+    let repair = |on| {
+        format!(
+            "steps: [{{ isolate: worker1 }}, {{ run: {{ command: 'true', within: 1m, repairs: {on} }} }}]"
+        )
+    };
+    assert_verdict(&repair("worker1"), &[], Failed, "not repaired: isolate");
+    assert_verdict(&repair("worker2"), &[], Passed, "");
+}
+
+#[test]
+fn an_interrupted_run_has_no_verdict() {
+    for step in [
+        "hold: 1m",
+        "expect: { etcd: leaderless, within: 1m }",
+        "run: { command: sleep 60, within: 2m }",
+    ] {
+        let summary = assert_verdict(
+            &format!("steps: [{{ {step} }}]"),
+            &[(5.0..EVER, Interrupt)],
+            Interrupted,
+            "",
+        );
+        assert!(summary.run.seconds < 10.0);
+    }
+}
+
+#[test]
+fn targets_are_chosen_when_their_step_runs() {
+    let hit = |steps: &str| {
+        let summary = assert_verdict(&format!("steps: [{steps}]"), &[], Passed, "");
+        summary
+            .faults
+            .iter()
+            .map(|fault| fault.machine.as_str())
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    for (steps, expected) in [
+        (
+            "{ kill: etcd-leader }, { kill: etcd-leader }",
+            "master1 master2",
+        ),
+        (
+            "{ isolate: master2 }, { kill: not-etcd-leader }",
+            "master2 master3",
+        ),
+        (
+            "{ kill: scheduler-leader }, { kill: scheduler-leader }",
+            "master3 master2",
+        ),
+        (
+            "{ stop-service: { service: etcd, on: master1 } }, { kill: controller-manager-leader }",
+            "master1 master1",
+        ),
+        (
+            "{ kill: vip-holder }, { kill: vip-holder }",
+            "balancer1 balancer2",
+        ),
+        (
+            "{ kill: worker-of web }, { kill: worker-of web }",
+            "worker1 worker2",
+        ),
+        ("{ kill: dns-master }", "master2"),
+        (
+            "{ reboot: next-master }, { run: { command: 'true', on: next-master, within: 1m } }, { reboot: next-master }",
+            "master1 master3",
+        ),
+        (
+            "{ reboot: master1 }, { isolate: master1 }, { kill: next-master }",
+            "master1 master1 master2",
+        ),
+        (
+            "{ isolate: master1 }, { kill: majority }",
+            "master1 master2 master3",
+        ),
+        (
+            "{ kill: one-worker as lost }, { kill: etcd-leader }, { start: lost }",
+            "worker2 master1 worker2",
+        ),
+    ] {
+        assert_eq!(hit(steps), expected, "{steps}");
+    }
+    for (steps, reason) in [
+        (
+            "{ stop-service: { service: etcd, on: [master1, master2] } }, { kill: etcd-leader }",
+            "`etcd-leader`: there was none for 30s",
+        ),
+        (
+            "{ kill: worker-of db }",
+            "none of the healthy workers runs a pod of db",
+        ),
+        (
+            "{ isolate: [master2, master3] }, { kill: not-etcd-leader }",
+            "too few machines without an active fault (0 of the 1 needed)",
+        ),
+    ] {
+        assert_verdict(&format!("steps: [{steps}]"), &[], Broken, reason);
+    }
+}
+
+#[test]
+fn a_limit_that_nobody_could_measure_is_refused() {
+    for (limit, least) in [
+        ("api: { outage-below: 499ms }", "500ms"),
+        ("api: { connection: reused, outage-below: 1s }", "2s"),
+        ("watch: { gap-below: 500ms }", "1s"),
+    ] {
+        let text = format!("always: [{{ {limit} }}]\nsteps: [{{ hold: 1s }}]");
+        assert!(
+            scenario(&text)
+                .unwrap_err()
+                .contains(&format!("-below: {least}` or more")),
+            "{limit}"
+        );
+    }
+    let shortest =
+        scenario("always: [{ api: { outage-below: 500ms } }]\nsteps: [{ hold: 5s }]").unwrap();
+    assert_eq!(play(&shortest, &[(2.0..2.8, ApiFrozen)]).verdict, Failed);
+}

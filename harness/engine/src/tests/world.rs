@@ -1,0 +1,1015 @@
+//! A scripted world: a healthy cluster, to which the faults of the scenario and the troubles of a
+//! timeline happen.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::ops::Range;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use quorate_model::event::{
+    Etcd, EtcdHash, Exit, Pod, Ready, Readyz, Silence, StreamState, What, WriteOutcome,
+    WritesAudit, names,
+};
+use quorate_model::history::History;
+use quorate_model::record::Recorder;
+use quorate_model::{
+    App, Doubt, Judgement, MachineName, Obstacle, Peers, Replicated, Selector, Service, State, Verb,
+};
+use quorate_observe::probe::locate::{Holder, RunningPod};
+use quorate_steps::check::{Check, Tested};
+use quorate_steps::fault::active::ActiveFaults;
+use quorate_steps::fault::{Ended, VerbExt};
+use quorate_steps::procedure::Procedure;
+use serde_json::Value as Json;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::failure::{Failure, Result};
+use crate::scenario::Scenario;
+use crate::{Inspection, World};
+
+const TICK: Duration = Duration::from_millis(250);
+/// How many seconds clients wait for an answer.
+const TIMEOUT: f64 = 4.0;
+/// After this many seconds without a report of its kubelet, a node is NotReady.
+const GRACE: f64 = 45.0;
+
+/// What happens besides the faults of the scenario.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Trouble {
+    /// All requests to the API fail at once.
+    ApiDown,
+    /// All requests to the API hang.
+    ApiFrozen,
+    /// Every third request to the API fails.
+    ApiFlaky,
+    /// The API answers after 2.5 s.
+    ApiSlow,
+    /// The API answers reads, but rejects writes.
+    ReadOnly,
+    /// All requests to applications fail.
+    AppDown,
+    /// A client that writes to an application does not recover from a fault of its machine.
+    ClientsStuck,
+    /// The container `app` on this node exits once.
+    Exits(&'static str),
+    /// An application has stored a write that it has refused.
+    RefusedPresent,
+    /// The long watch delivers nothing.
+    WatchStalls,
+    /// The long watch misses a write, and repeats another one.
+    WatchErrs,
+    /// An acknowledged write is missing.
+    WriteLost,
+    /// The API reports this node as NotReady.
+    NotReady(&'static str),
+    /// The API server of this master is shutting down.
+    Unready(&'static str),
+    /// The Deployment `web` has an evicted pod.
+    Evicted,
+    /// The Deployment `late` has no pods.
+    Undeployed,
+    /// Checks with a test of their own are false.
+    TestsFail,
+    /// This part of the gate is not well.
+    Unwell(Inspection),
+    /// Quorate cannot reach etcd, not even over ssh.
+    EtcdUnreached,
+    /// Quorate's own scripts fail on the machines.
+    ScriptsFail,
+    /// The injection of a fault does not end.
+    FaultsHang,
+    /// Injections and reverts take three seconds.
+    FaultsSlow,
+    /// The injection of a fault fails.
+    FaultsFail,
+    /// No API server lists the writes.
+    WritesUnlisted,
+    /// No observer reports anything, and no test ends.
+    Silent,
+    /// The host does not let Quorate run.
+    Stall,
+    /// The user presses Ctrl-C.
+    Interrupt,
+}
+
+/// Troubles with their times, in seconds since the cluster passed the gate. One that begins before
+/// that is there from the start.
+pub(super) type Timeline = [(Range<f64>, Trouble)];
+
+/// Somebody who sends requests.
+#[derive(Clone, Copy, PartialEq)]
+enum Client<'a> {
+    Api,
+    Writer,
+    App(&'a App),
+}
+
+pub(super) struct Script<'a> {
+    scenario: &'a Scenario,
+    /// The clients of its applications.
+    clients: &'a [App],
+    timeline: &'a Timeline,
+    recorder: &'a Recorder,
+    cancel: &'a CancellationToken,
+    /// When the timeline begins, in seconds since the run started.
+    pub(super) begun: Cell<Option<f64>>,
+    faults: RefCell<ActiveFaults<MachineName>>,
+    /// When each fault was injected, and when each machine booted.
+    steps: RefCell<Vec<(MachineName, Verb, f64)>>,
+    /// The applications that have a client.
+    apps: RefCell<BTreeSet<&'a App>>,
+    rebooting: RefCell<Vec<MachineName>>,
+    /// The machines that have been off or cut off.
+    disconnected: RefCell<BTreeSet<MachineName>>,
+    /// The exits of containers that the API has yet to report.
+    exits: RefCell<Vec<Exit>>,
+    /// The result of [`Self::changes`] when the states were last reported.
+    reported_changes: Cell<usize>,
+    is_refreshed: Cell<bool>,
+    is_writing: Cell<bool>,
+    acknowledged: Cell<usize>,
+}
+
+impl<'a> Script<'a> {
+    pub(super) fn new(
+        scenario: &'a Scenario,
+        timeline: &'a Timeline,
+        recorder: &'a Recorder,
+        cancel: &'a CancellationToken,
+    ) -> Self {
+        Self {
+            scenario,
+            clients: Vec::from_iter(scenario.clients.iter().flat_map(|it| it.clients())).leak(),
+            timeline,
+            recorder,
+            cancel,
+            begun: Cell::default(),
+            faults: RefCell::default(),
+            steps: RefCell::default(),
+            apps: RefCell::new(scenario.limited_apps().collect()),
+            rebooting: RefCell::default(),
+            disconnected: RefCell::default(),
+            exits: RefCell::default(),
+            reported_changes: Cell::default(),
+            is_refreshed: Cell::new(true),
+            is_writing: Cell::new(true),
+            acknowledged: Cell::default(),
+        }
+    }
+
+    /// The time on the timeline.
+    fn elapsed(&self) -> f64 {
+        self.begun
+            .get()
+            .map_or(-f64::MIN_POSITIVE, |begun| self.recorder.now() - begun)
+    }
+
+    /// When a trouble ends, in seconds from now, if it is under way.
+    fn rest_of(&self, trouble: Trouble) -> Option<f64> {
+        self.timeline
+            .iter()
+            .find(|(time, it)| *it == trouble && time.contains(&self.elapsed()))
+            .map(|(time, _)| time.end - self.elapsed())
+    }
+
+    fn has(&self, trouble: Trouble) -> bool {
+        self.rest_of(trouble).is_some()
+    }
+
+    fn is_off(&self, machine: &MachineName) -> bool {
+        self.faults.borrow().on(machine).any(Verb::halts)
+    }
+
+    /// Whether a fault of one machine drops its packets to or from another.
+    fn drops(&self, on: &MachineName, other: &MachineName) -> bool {
+        self.faults.borrow().on(on).any(|fault| match fault {
+            Verb::Partition {
+                from: Peers::Machines(peers),
+                ..
+            } => peers.contains(other),
+            Verb::Isolate | Verb::ChangeAddress => on != other,
+            _ => false,
+        })
+    }
+
+    /// Whether a machine cannot reach the primary of applications, or no quorum of etcd.
+    fn is_cut_off(&self, machine: &MachineName) -> bool {
+        let is_apart = |other| self.drops(machine, other) || self.drops(other, machine);
+        let topology = &self.scenario.topology;
+        let lost = topology.members().filter(|it| is_apart(&it.name)).count();
+        2 * lost >= topology.members().count() || self.workers().last().is_some_and(is_apart)
+    }
+
+    fn can_write(&self, machine: &MachineName) -> bool {
+        !(self.disconnected.borrow().contains(machine)
+            && (self.has(Trouble::ClientsStuck) || self.is_cut_off(machine)))
+    }
+
+    /// A fault as real events have it: a partition names its peers.
+    fn resolved(&self, verb: &Verb, on: &[MachineName]) -> Verb {
+        let mut verb = verb.clone();
+        if let Verb::Partition { from, .. } = &mut verb {
+            let machines = self.scenario.topology.machines.values();
+            let peers =
+                machines.filter(|it| !on.contains(&it.name) && from.include(&it.name, it.role));
+            *from = Peers::Machines(peers.map(|it| it.name.clone()).collect());
+        }
+        verb
+    }
+
+    /// Ends a container, which has run since its machine last booted.
+    fn exit(&self, node: &str, container: &str) {
+        let steps = self.steps.borrow();
+        let boot = steps
+            .iter()
+            .rfind(|(on, verb, _)| on.as_str() == node && boots(verb));
+        let age = self.recorder.now() - boot.map_or(0.0, |(.., at)| at + 0.005);
+        let ended = self.recorder.wall();
+        self.exits.borrow_mut().push(Exit {
+            pod: format!("{container}-{node}"),
+            container: container.to_owned(),
+            node: node.to_owned(),
+            code: 137,
+            started: Some(ended - Duration::from_secs_f64(age.max(0.0))),
+            ended,
+        });
+    }
+
+    /// Ends the containers whose time has come after `since`, and records what the API shows.
+    fn report_exits(&self, since: f64) {
+        for (time, trouble) in self.timeline {
+            if let Trouble::Exits(node) = trouble
+                && since < time.start
+                && time.start <= self.elapsed()
+            {
+                self.exit(node, "app");
+            }
+        }
+        if !self.exits.borrow().is_empty() && self.is_api_up() && !self.has(Trouble::ApiFrozen) {
+            for exit in self.exits.take() {
+                self.recorder.record(What::Exit(exit));
+            }
+        }
+    }
+
+    /// A number that grows whenever a state may have changed.
+    fn changes(&self) -> usize {
+        let (now, elapsed) = (self.recorder.now(), self.elapsed());
+        let edges = self
+            .timeline
+            .iter()
+            .flat_map(|(time, _)| [time.start, time.end]);
+        let steps = self.steps.borrow();
+        let noticed = steps.iter().filter(|(.., at)| now - at > GRACE).count();
+        let renewals = (now / 10.0) as usize;
+        edges.filter(|it| *it <= elapsed).count() + steps.len() + noticed + renewals
+    }
+
+    fn runs(&self, service: Service, machine: &MachineName) -> bool {
+        !self.is_off(machine)
+            && !self
+                .faults
+                .borrow()
+                .on(machine)
+                .any(|fault| *fault == Verb::StopService { service })
+    }
+
+    /// When a step last did this to a machine.
+    fn last(&self, machine: &MachineName, is_meant: impl Fn(&Verb) -> bool) -> Option<f64> {
+        self.steps
+            .borrow()
+            .iter()
+            .rfind(|(on, verb, _)| on == machine && is_meant(verb))
+            .map(|(.., at)| *at)
+    }
+
+    /// The machine of the etcd leader, if there is a quorum.
+    fn leader(&self) -> Option<&MachineName> {
+        let members = || {
+            self.scenario
+                .topology
+                .members()
+                .map(|machine| &machine.name)
+        };
+        let mut running = members().filter(|name| self.runs(Service::Etcd, name));
+        let leader = running.next();
+        leader.filter(|_| 2 * (running.count() + 1) > members().count())
+    }
+
+    fn is_api_up(&self) -> bool {
+        let mut balancers = self.scenario.topology.balancers();
+        !self.has(Trouble::ApiDown)
+            && self.leader().is_some()
+            && balancers.any(|it| self.runs(Service::Haproxy, &it.name))
+    }
+
+    /// Records what the observers see, four times a second.
+    pub(super) async fn observe(&self) -> Infallible {
+        let mut waiting = Vec::new();
+        let mut reported = Vec::new();
+        let mut gap = None;
+        let mut tick = 0;
+        let mut observed = f64::MIN;
+        loop {
+            if let Some(rest) = self.rest_of(Trouble::Stall) {
+                tokio::time::advance(Duration::from_secs_f64(rest + 0.001)).await;
+            }
+            if self.has(Trouble::Interrupt) {
+                self.cancel.cancel();
+            }
+            if self.has(Trouble::Silent) {
+                waiting.clear();
+            } else {
+                self.send(tick, &mut waiting);
+                self.stream(tick, &mut gap);
+                self.report_exits(observed);
+                observed = self.elapsed();
+                self.report(tick, &mut reported);
+            }
+            tick += 1;
+            sleep(TICK).await;
+        }
+    }
+
+    /// Lets each client send a request, and ends those that are answered or have waited too long.
+    fn send(&self, tick: usize, waiting: &mut Vec<(Client<'a>, f64, usize)>) {
+        let now = self.recorder.now();
+        let apps = self
+            .apps
+            .borrow()
+            .clone()
+            .into_iter()
+            .filter(|app| !matches!(app, App::Client(..)))
+            .chain(self.clients)
+            .map(Client::App);
+        for client in [Client::Api, Client::Writer].into_iter().chain(apps) {
+            let sends = match client {
+                Client::Writer => {
+                    self.is_writing.get() && waiting.iter().all(|(other, ..)| *other != client)
+                }
+                Client::App(App::ReusedConnection) => tick.is_multiple_of(4),
+                Client::App(
+                    App::FromPod(_, on) | App::ApiFromPod(on) | App::Client(_, Some(on)),
+                ) if self.is_off(on) || self.rebooting.borrow().contains(on) => false,
+                Client::App(app @ (App::FromPod(..) | App::ApiFromPod(_) | App::Client(..)))
+                    if self.has(Trouble::ScriptsFail) =>
+                {
+                    self.recorder.record(What::Unsent {
+                        client: app.to_string(),
+                        doubt: script_error(),
+                    });
+                    false
+                }
+                _ => true,
+            };
+            if sends && !waiting.contains(&(client, now, tick)) {
+                waiting.push((client, now, tick));
+            }
+        }
+        waiting.retain(|&(client, sent, number)| {
+            let answer = self.answer(client, now - sent, number);
+            answer
+                .map(|answer| self.record_request(client, now - sent, number, answer))
+                .is_none()
+        });
+    }
+
+    /// How a request ends that has waited so many seconds, if it ends now.
+    fn answer(
+        &self,
+        client: Client<'_>,
+        waited: f64,
+        number: usize,
+    ) -> Option<Result<(), &'static str>> {
+        let is_app = matches!(client, Client::App(app) if !app.address().is_empty() || matches!(app, App::Client(..)));
+        let is_cut_off =
+            matches!(client, Client::App(App::Client(_, Some(on))) if !self.can_write(on));
+        Some(match () {
+            () if waited >= TIMEOUT => Err("no answer within 4s"),
+            () if is_app => {
+                if self.has(Trouble::AppDown) || is_cut_off {
+                    Err("connection refused")
+                } else {
+                    Ok(())
+                }
+            }
+            () if self.has(Trouble::ApiFrozen) || self.has(Trouble::ApiSlow) && waited < 2.5 => {
+                return None;
+            }
+            () if !self.is_api_up() || self.has(Trouble::ApiFlaky) && number.is_multiple_of(3) => {
+                Err("connection refused")
+            }
+            () if client == Client::Writer && self.has(Trouble::ReadOnly) => {
+                Err("database space exceeded")
+            }
+            () => Ok(()),
+        })
+    }
+
+    fn record_request(
+        &self,
+        client: Client<'_>,
+        waited: f64,
+        number: usize,
+        answer: Result<(), &str>,
+    ) {
+        let ok = answer.is_ok();
+        let error = answer.err().map(str::to_owned);
+        let latency_ms = waited * 1e3;
+        self.recorder.record(match client {
+            Client::Api => {
+                let masters = self
+                    .scenario
+                    .topology
+                    .masters()
+                    .filter(|it| self.runs(Service::KubeApiserver, &it.name));
+                let masters: Vec<_> = masters.collect();
+                let server = masters
+                    .iter()
+                    .cycle()
+                    .nth(number % 6)
+                    .filter(|_| ok)
+                    .map(|it| it.name.to_string());
+                What::ApiSample {
+                    ok,
+                    status: None,
+                    latency_ms,
+                    server,
+                    error,
+                }
+            }
+            Client::Writer => {
+                self.acknowledged
+                    .set(self.acknowledged.get() + usize::from(ok));
+                What::Write {
+                    seq: number as u64,
+                    object: String::new(),
+                    acknowledged: ok,
+                    revision: None,
+                    latency_ms,
+                    error,
+                }
+            }
+            Client::App(App::Client(of, from)) => What::ClientWrite {
+                of: of.clone(),
+                from: from.clone(),
+                outcome: if ok {
+                    WriteOutcome::Acknowledged
+                } else {
+                    WriteOutcome::Unknown
+                },
+                latency_ms,
+                server: None,
+                error,
+            },
+            Client::App(app) => What::AppSample {
+                app: app.to_string(),
+                ok,
+                latency_ms,
+                error,
+            },
+        });
+    }
+
+    /// Records when the long watch stops or resumes. `gap` says since when it has stopped.
+    fn stream(&self, tick: usize, gap: &mut Option<f64>) {
+        let now = self.recorder.now();
+        let delivers = self.is_api_up() && !self.has(Trouble::WatchStalls);
+        if delivers && (tick == 0 || gap.is_some() || self.has(Trouble::WatchErrs)) {
+            self.record_stream(
+                StreamState::Delivers,
+                gap.take().map_or(0.0, |since| now - since),
+            );
+        } else if !delivers && gap.is_none() {
+            *gap = Some(now);
+            self.record_stream(StreamState::Stalls, 0.0);
+        }
+    }
+
+    fn record_stream(&self, state: StreamState, gap: f64) {
+        let now = self
+            .begun
+            .get()
+            .map_or(0.0, |begun| self.recorder.now() - begun);
+        let errors = u64::from(
+            self.timeline
+                .iter()
+                .any(|(time, it)| *it == Trouble::WatchErrs && time.start <= now),
+        );
+        let stream = What::Stream {
+            state,
+            gap,
+            revision: 1,
+            delivered: 1,
+            missed: errors,
+            repeated: errors,
+            relisted: 0,
+            error: None,
+        };
+        self.recorder.record(stream);
+    }
+
+    /// Records the states that have changed, and all of them every five seconds and after a
+    /// refresh.
+    fn report(&self, tick: usize, reported: &mut Vec<What>) {
+        let is_due = self.is_refreshed.take() || tick.is_multiple_of(20);
+        let changes = self.changes();
+        let is_changing = self.reported_changes.replace(changes) != changes;
+        if !is_due && !is_changing {
+            return;
+        }
+        let states = [self.servers(), self.objects()].concat();
+        // Watches say that they are up to date, but do not repeat their objects.
+        let is_repeated = |state: &What| {
+            !matches!(
+                state,
+                What::Node { .. } | What::Pod(_) | What::NodeLease { .. }
+            )
+        };
+        for (index, state) in states.iter().enumerate() {
+            if reported.get(index) != Some(state) || is_due && is_repeated(state) {
+                self.recorder.record(state.clone());
+            }
+        }
+        *reported = states;
+    }
+
+    /// What Quorate sees without the API.
+    fn servers(&self) -> Vec<What> {
+        let topology = &self.scenario.topology;
+        let mut states = Vec::new();
+        let mut hash = EtcdHash {
+            revision: 1,
+            hashes: [].into(),
+            behind: [].into(),
+        };
+        for name in topology.members().map(|machine| &machine.name) {
+            let machine = name.to_string();
+            let silent = |silence, error: &str| Etcd {
+                error: Some(error.to_owned()),
+                silence: Some(silence),
+                machine: name.to_string(),
+                ..Etcd::default()
+            };
+            states.push(What::Etcd(
+                if self.is_off(name) || self.has(Trouble::EtcdUnreached) {
+                    silent(Silence::Unreached, "no answer within 2s")
+                } else if self.runs(Service::Etcd, name) {
+                    hash.hashes.insert(machine.clone(), 7);
+                    let leader = self.leader().map(ToString::to_string);
+                    let members = Some(topology.members().count());
+                    Etcd {
+                        healthy: leader.is_some(),
+                        member: Some(machine.clone()),
+                        machine,
+                        leader,
+                        members,
+                        ..Etcd::default()
+                    }
+                } else {
+                    silent(Silence::Down, "connection refused")
+                },
+            ));
+        }
+        states.push(What::EtcdHash(hash));
+        states.extend(topology.masters().map(|machine| {
+            let is_stopping = self.timeline.iter().any(|(_, trouble)| {
+                matches!(trouble, Trouble::Unready(name) if *name == machine.name.as_str())
+                    && self.has(*trouble)
+            });
+            let ready = self.runs(Service::KubeApiserver, &machine.name)
+                && self.leader().is_some()
+                && !is_stopping;
+            What::Readyz(Readyz {
+                machine: machine.name.to_string(),
+                ready,
+                status: None,
+                error: (!ready).then(|| "no answer".to_owned()),
+            })
+        }));
+        let running = topology
+            .address_candidates()
+            .filter(|it| topology.virtual_address().is_some() && !self.is_off(&it.name));
+        states.extend((0..).zip(running).map(|(index, it)| What::VirtualAddress {
+            machine: it.name.to_string(),
+            held: index == 0,
+        }));
+        states
+    }
+
+    /// What the watches see.
+    fn objects(&self) -> Vec<What> {
+        let watches = [
+            names::NODES,
+            names::LEASES,
+            names::COMPONENT_LEASES,
+            names::OTHER_LEASES,
+            names::DAEMON_SETS,
+            names::PODS,
+            names::CONTAINERS,
+        ];
+        let watches = |error: Option<&str>| {
+            watches.map(|of| What::Watch {
+                of: of.into(),
+                connected: error.is_none(),
+                error: error.map(str::to_owned),
+            })
+        };
+        if !self.is_api_up() {
+            return watches(Some("connection refused")).into();
+        }
+        if self.has(Trouble::ApiFrozen) {
+            return Vec::new();
+        }
+        [
+            self.nodes(),
+            self.leases(),
+            self.pods(),
+            watches(None).into(),
+        ]
+        .concat()
+    }
+
+    fn nodes(&self) -> Vec<What> {
+        let now = self.recorder.now();
+        let each = self.scenario.topology.nodes().flat_map(|machine| {
+            let name = &machine.name;
+            let stops = |verb: &Verb| {
+                verb.halts()
+                    || *verb
+                        == Verb::StopService {
+                            service: Service::Kubelet,
+                        }
+            };
+            let stopped = self
+                .last(name, stops)
+                .filter(|_| !self.runs(Service::Kubelet, name));
+            let is_reported = |(_, it): &(_, Trouble)| {
+                matches!(it, Trouble::NotReady(node) if *node == name.as_str()) && self.has(*it)
+            };
+            let is_lost =
+                stopped.is_some_and(|at| now - at > GRACE) || self.timeline.iter().any(is_reported);
+            let ready = if is_lost { Ready::Unknown } else { Ready::True };
+            // Every ten seconds.
+            let age = now - (stopped.unwrap_or(now) / 10.0).floor() * 10.0;
+            [
+                What::Node {
+                    node: name.to_string(),
+                    ready,
+                    reason: "scripted".to_owned(),
+                    roles: Vec::new(),
+                },
+                What::NodeLease {
+                    node: name.to_string(),
+                    renewed: self.recorder.wall()
+                        - Duration::from_millis((age * 1e3).round() as u64),
+                },
+            ]
+        });
+        each.collect()
+    }
+
+    fn leases(&self) -> Vec<What> {
+        let each = [Service::KubeControllerManager, Service::KubeScheduler].map(|service| {
+            // They begin at different ends, so that nobody can confuse them.
+            let mut running = self
+                .scenario
+                .topology
+                .masters()
+                .filter(|it| self.runs(service, &it.name));
+            let holder = if service == Service::KubeScheduler {
+                running.last()
+            } else {
+                running.next()
+            };
+            let machine = holder.map(|machine| machine.name.to_string());
+            What::ComponentLease {
+                component: service.to_string(),
+                machine,
+                holder: String::new(),
+                transitions: 0,
+                acquired: None,
+            }
+        });
+        let own = What::Lease {
+            lease: "operators/my-lease".to_owned(),
+            holder: self.lease_holder().map(ToString::to_string),
+        };
+        each.into_iter().chain([own]).collect()
+    }
+
+    /// The first worker that runs holds the Lease of an operator.
+    fn lease_holder(&self) -> Option<&MachineName> {
+        self.workers().find(|worker| !self.is_off(worker))
+    }
+
+    /// `sh-cgi` runs on each master. All other workloads have four pods on the workers.
+    fn pods(&self) -> Vec<What> {
+        let pod = |owner: &str, index: usize, on: &MachineName, phase: &str| {
+            let booted = self.last(on, boots).unwrap_or(0.0);
+            let age = Duration::from_millis(((self.recorder.now() - booted) * 1e3).round() as u64);
+            What::Pod(Pod {
+                owner: owner.to_owned(),
+                pod: format!("{owner}-{index}"),
+                node: Some(on.to_string()),
+                phase: phase.to_owned(),
+                ready: phase == "Running",
+                terminating: false,
+                address: None,
+                started: Some(self.recorder.wall() - age),
+            })
+        };
+        let topology = &self.scenario.topology;
+        let mut pods = vec![What::DaemonSet {
+            name: "sh-cgi".to_owned(),
+            exists: true,
+            desired: 0,
+            ready: 0,
+        }];
+        pods.extend(
+            topology
+                .masters()
+                .enumerate()
+                .map(|(index, it)| pod("sh-cgi", index, &it.name, "Running")),
+        );
+        for (index, worker) in self.workers().enumerate() {
+            pods.push(pod(
+                &Replicated::Deployment.owner("web"),
+                index,
+                worker,
+                "Running",
+            ));
+            pods.push(pod(
+                &Replicated::StatefulSet.owner("db"),
+                index,
+                worker,
+                "Running",
+            ));
+            let phase = if self.has(Trouble::Undeployed) {
+                "absent"
+            } else {
+                "Running"
+            };
+            pods.push(pod(
+                &Replicated::Deployment.owner("late"),
+                index,
+                worker,
+                phase,
+            ));
+        }
+        let evicted = self.workers().next().filter(|_| self.has(Trouble::Evicted));
+        pods.extend(
+            evicted.map(|worker| pod(&Replicated::Deployment.owner("web"), 9, worker, "Failed")),
+        );
+        pods
+    }
+
+    /// The workers of four pods. The first has three of them.
+    fn workers(&self) -> impl Iterator<Item = &MachineName> {
+        let workers: Vec<_> = self
+            .scenario
+            .topology
+            .of_role(quorate_model::Role::Worker)
+            .map(|it| &it.name)
+            .collect();
+        [0, 0, 0, 1]
+            .into_iter()
+            .filter_map(move |index| workers.get(index).copied())
+    }
+
+    /// Waits while no observer works.
+    async fn unless_silent(&self) {
+        while self.has(Trouble::Silent) {
+            sleep(TICK).await;
+        }
+    }
+}
+
+fn boots(verb: &Verb) -> bool {
+    matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash)
+}
+
+fn script_error() -> Doubt {
+    Doubt::new(Obstacle::Quorate, "nsenter: command not found")
+}
+
+#[async_trait(?Send)]
+impl World for Script<'_> {
+    fn refresh(&self) {
+        self.is_refreshed.set(true);
+    }
+
+    fn use_app(&self, app: &App) -> Result<()> {
+        if !self.apps.borrow().contains(app) {
+            self.apps
+                .borrow_mut()
+                .insert(Box::leak(Box::new(app.clone())));
+        }
+        Ok(())
+    }
+
+    async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
+        let begun = self.recorder.wall();
+        // Steps end between two ticks of the observers.
+        sleep(Duration::from_millis(10)).await;
+        if let Some(rest) = self.rest_of(Trouble::FaultsHang) {
+            sleep(Duration::from_secs_f64(rest)).await;
+        }
+        if self.has(Trouble::FaultsFail) {
+            return Err(Failure::Broken("the fault had no effect".to_owned()));
+        }
+        if self.has(Trouble::FaultsSlow) {
+            if boots(verb) {
+                self.rebooting.replace(on.to_vec());
+            }
+            sleep(Duration::from_secs(3)).await;
+            self.rebooting.take();
+        }
+        let verb = &self.resolved(verb, on);
+        for name in on {
+            if boots(verb) || verb.as_str() == "kill-pod" {
+                self.exit(name.as_str(), "web");
+            }
+            let was_off = self.is_off(name);
+            let reverted = self.faults.borrow_mut().revert(name, verb);
+            self.faults.borrow_mut().add(name.clone(), verb);
+            self.steps
+                .borrow_mut()
+                .push((name.clone(), verb.clone(), self.recorder.now()));
+            if was_off != self.is_off(name) {
+                let state = if was_off {
+                    State::Running
+                } else {
+                    State::Stopped
+                };
+                self.recorder.record(What::Machine {
+                    machine: name.to_string(),
+                    state,
+                    proof: String::new(),
+                    since: None,
+                });
+            }
+            let machine = name.to_string();
+            self.recorder.record(What::Fault {
+                step: Some(step),
+                machine,
+                verb: verb.clone(),
+                reverted,
+                begun,
+                proof: String::new(),
+            });
+        }
+        let machines = self.scenario.topology.machines.keys();
+        let disconnected = machines.filter(|it| self.is_off(it) || self.is_cut_off(it));
+        self.disconnected.borrow_mut().extend(disconnected.cloned());
+        Ok(())
+    }
+
+    async fn revert(&self, on: &[MachineName]) -> Ended {
+        let faults = self.faults.borrow();
+        let reverted = on
+            .iter()
+            .flat_map(|name| faults.on(name))
+            .map(|verb| verb.as_str().to_owned())
+            .collect();
+        Ended {
+            reverted,
+            ..Ended::default()
+        }
+    }
+
+    async fn wind_down(&self, _: &Result<()>) {
+        self.faults.take();
+    }
+
+    /// `sleep SECONDS` takes this long, `false` fails, and an upgrade takes a minute.
+    async fn run(
+        &self,
+        _: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+        cancel: &CancellationToken,
+    ) -> Result<()> {
+        let seconds = procedure
+            .command
+            .strip_prefix("sleep ")
+            .and_then(|seconds| seconds.parse().ok());
+        let seconds = seconds.unwrap_or(if procedure.upgrade.is_some() {
+            60.0
+        } else {
+            0.01
+        });
+        let ended = cancel
+            .run_until_cancelled(sleep(Duration::from_secs_f64(seconds)))
+            .await;
+        let all: Vec<_> = self.scenario.topology.machines.keys().cloned().collect();
+        self.recorder.record(What::Procedure {
+            machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect(),
+        });
+        ended.ok_or(Failure::Interrupted)?;
+        if procedure.command == "false" {
+            Err(Failure::Failed("`false` failed".to_owned()))
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn test(&self, _: &Check, _: History, _: &CancellationToken) -> Tested {
+        sleep(Duration::from_millis(100)).await;
+        self.unless_silent().await;
+        let judgement = match () {
+            () if self.has(Trouble::ScriptsFail) => script_error().into(),
+            () if !self.is_api_up() => {
+                Judgement::unknown(Obstacle::Cluster, "the API could not be asked")
+            }
+            () => Judgement::unless(
+                self.has(Trouble::TestsFail)
+                    .then(|| "the test failed".to_owned()),
+            ),
+        };
+        (judgement, Json::Null)
+    }
+
+    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>> {
+        Ok(match workload {
+            Some("web") => self.workers().map(ToString::to_string).collect(),
+            Some(_) => Vec::new(),
+            None => vec!["master2".to_owned()],
+        })
+    }
+
+    /// `app=web` runs on the workers, and `role=primary` on the last of them.
+    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+        if !self.is_api_up() {
+            return Err(Doubt::new(Obstacle::Cluster, "connection refused"));
+        }
+        let machines = match selector.labels.as_str() {
+            "app=web" => self.workers().collect(),
+            "role=primary" => Vec::from_iter(self.workers().last()),
+            _ => Vec::new(),
+        };
+        let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
+            namespace: "default".to_owned(),
+            name: format!("pod-{index}"),
+            machine: machine.to_string(),
+        });
+        Ok(pods.collect())
+    }
+
+    async fn holder(&self, _: &str) -> Result<Holder, Doubt> {
+        let holder = self.lease_holder().map(|worker| Holder {
+            identity: format!("{worker}_5c1e"),
+            machine: worker.to_string(),
+        });
+        holder.ok_or_else(|| Doubt::new(Obstacle::Cluster, "nobody holds the Lease"))
+    }
+
+    async fn inspections(&self) -> Vec<Inspection> {
+        vec![Inspection::Clocks, Inspection::Workload]
+    }
+
+    async fn inspect(&self, inspection: Inspection) -> Result<()> {
+        if self.has(Trouble::Unwell(inspection)) {
+            Err(Failure::Failed(format!("{inspection:?} is unwell")))
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn stop_writing(&self) -> Result<()> {
+        self.is_writing.set(false);
+        sleep(TICK).await;
+        if !self.has(Trouble::Silent) && self.is_api_up() && !self.has(Trouble::WatchStalls) {
+            self.record_stream(StreamState::Delivers, 0.0);
+        } else if !self.has(Trouble::Silent) {
+            self.record_stream(StreamState::Stalls, 0.0);
+        }
+        Ok(())
+    }
+
+    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt> {
+        if self.leader().is_none() || self.has(Trouble::WritesUnlisted) {
+            return Err(Doubt::new(
+                Obstacle::Cluster,
+                "no API server lists the writes",
+            ));
+        }
+        let lost = usize::from(self.has(Trouble::WriteLost));
+        let acknowledged = self.acknowledged.get();
+        let audit = WritesAudit {
+            server: "master1".to_owned(),
+            acknowledged,
+            of: of.map(str::to_owned),
+            lost,
+            refused_present: usize::from(of.is_some() && self.has(Trouble::RefusedPresent)),
+            ..WritesAudit::default()
+        };
+        if !self.has(Trouble::Silent) {
+            self.recorder.record(What::WritesAudit(audit));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! Follows one check through time. `expect`, `hold` and `always` differ only in what they wait for.
+
+use quorate_model::event::rounded;
+use quorate_model::history::History;
+use quorate_model::slowness::slowness;
+use quorate_model::{Doubt, Judgement, Obstacle, Topology};
+use quorate_steps::check;
+use quorate_steps::check::{Check, TOLERANCE, Violation};
+
+/// What has been seen of a check. Times are in seconds since the run started.
+#[derive(Debug, Clone)]
+pub(super) struct Tracker {
+    check: Check,
+    /// Only what was seen from then on counts.
+    pub(super) since: f64,
+    /// The latest answer.
+    pub(super) latest: Judgement,
+    /// Since when that has been the answer.
+    pub(super) latest_since: f64,
+    /// When it was first seen to be true.
+    pub(super) first_true: Option<f64>,
+    /// Whether it must hold from the start. Otherwise it must hold once it has been true.
+    applies_at_once: bool,
+    /// When there was last evidence, or no need for any.
+    last_evidence: f64,
+    /// The longest time without evidence since it was first true, in seconds.
+    pub(super) unseen: f64,
+    /// The first time that it did not hold.
+    pub(super) breach: Option<Breach>,
+}
+
+/// Why something that must hold does not.
+#[derive(Debug, Clone)]
+pub(super) enum Breach {
+    /// It was seen to be false.
+    False(Violation),
+    /// Nobody could look for too long.
+    Unseen(Doubt),
+}
+
+impl Tracker {
+    /// Follows a check that must hold from `since` on.
+    pub(super) fn at_once(check: Check, since: f64) -> Self {
+        Self {
+            applies_at_once: true,
+            ..Self::once_true(check, since)
+        }
+    }
+
+    /// Follows a check that must hold once it has been true.
+    pub(super) fn once_true(check: Check, since: f64) -> Self {
+        Self {
+            check,
+            since,
+            latest: Judgement::unknown(Obstacle::TooEarly, "nobody has looked yet"),
+            latest_since: since,
+            first_true: None,
+            applies_at_once: false,
+            last_evidence: since,
+            unseen: 0.0,
+            breach: None,
+        }
+    }
+
+    /// Judges it again, unless it has been breached.
+    pub(super) fn update(&mut self, topology: &Topology, history: &History) {
+        if self.breach.is_some() {
+            return;
+        }
+        let now = history.now;
+        self.note(
+            check::judge(&self.check, topology, history, self.since),
+            now,
+        );
+        let applies = (self.applies_at_once || self.first_true.is_some())
+            && !self.check.awaits_choice(topology, history);
+        match &self.latest {
+            Judgement::False(reason) if applies => {
+                let began = Some(now);
+                self.breach = Some(Breach::False(Violation {
+                    message: reason.clone(),
+                    began,
+                }));
+            }
+            Judgement::Unknown(doubt) if applies => {
+                // An answer counts for a while, so its evidence may be older than the last `True`.
+                self.last_evidence = doubt.since.unwrap_or(self.last_evidence).max(self.since);
+                let unseen = rounded(now - self.last_evidence);
+                if self.first_true.is_some() {
+                    self.unseen = self.unseen.max(unseen);
+                }
+                if unseen >= (TOLERANCE * slowness()).as_secs_f64() {
+                    self.breach = Some(Breach::Unseen(doubt.clone().since(self.last_evidence)));
+                }
+            }
+            _ => self.last_evidence = now,
+        }
+    }
+
+    fn note(&mut self, judgement: Judgement, now: f64) {
+        if judgement == Judgement::True {
+            self.first_true.get_or_insert(now);
+        }
+        if judgement != self.latest {
+            self.latest = judgement;
+            self.latest_since = now;
+        }
+    }
+}

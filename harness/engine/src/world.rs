@@ -1,0 +1,96 @@
+//! What the engine needs from a cluster. The real one is in `run`, and the tests of verdicts have a
+//! scripted one.
+
+use async_trait::async_trait;
+use quorate_model::history::History;
+use quorate_model::{App, Doubt, MachineName, Selector, Verb};
+use quorate_observe::probe::locate::{Holder, RunningPod};
+use quorate_steps::check::{Check, Tested};
+use quorate_steps::fault::Ended;
+use quorate_steps::procedure::Procedure;
+use tokio_util::sync::CancellationToken;
+
+use crate::failure::Result;
+
+/// A cluster with its observers, which record what they see as events. So do faults and procedures.
+#[async_trait(?Send)]
+pub trait World {
+    /// Makes every observer report the current state again, even if nothing has changed.
+    fn refresh(&self);
+
+    /// Starts the client of an application, unless it runs already.
+    fn use_app(&self, app: &App) -> Result<()>;
+
+    /// Injects or reverts a fault, and proves that.
+    async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()>;
+
+    /// Reverts all faults on these machines.
+    async fn revert(&self, on: &[MachineName]) -> Ended;
+
+    /// Looks for the cause of a failure, and then reverts all faults.
+    async fn wind_down(&self, ended: &Result<()>);
+
+    /// Runs the procedure of a step, on these machines or on this host.
+    async fn run(
+        &self,
+        step: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+        cancel: &CancellationToken,
+    ) -> Result<()>;
+
+    /// Tests the cluster once for a check that needs a test. `history` is what is known so far.
+    async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested;
+
+    /// The machine of each running pod of a workload, or of the cluster's DNS.
+    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>>;
+
+    /// The running pods that a selector matches.
+    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt>;
+
+    /// Who holds a Lease.
+    async fn holder(&self, lease: &str) -> Result<Holder, Doubt>;
+
+    /// The parts of the gate that apply to this cluster, besides its checks.
+    async fn inspections(&self) -> Vec<Inspection>;
+
+    /// Looks once at a part of the cluster.
+    async fn inspect(&self, inspection: Inspection) -> Result<()>;
+
+    /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given
+    /// up.
+    async fn stop_writing(&self) -> Result<()>;
+
+    /// Reads back all writes to an application, or to the API, and records what is missing.
+    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt>;
+}
+
+/// A part of the gate that the observers do not see.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Inspection {
+    /// The clocks of the machines agree with the host's.
+    Clocks,
+    /// The container runtime of each node runs.
+    Runtimes,
+    /// The programs of the control plane have been running for a moment.
+    ControlPlanes,
+    /// No connection between etcd members is stuck.
+    Peers,
+    /// The cluster's DNS works.
+    Dns,
+    /// The workloads of the topology and the scenario have all their pods.
+    Workload,
+}
+
+impl Inspection {
+    pub(super) fn title(self) -> &'static str {
+        match self {
+            Self::Clocks => "check the clocks",
+            Self::Runtimes => "check the container runtimes",
+            Self::ControlPlanes => "check the control planes",
+            Self::Peers => "check the connections of etcd",
+            Self::Dns => "check the DNS",
+            Self::Workload => "check the workload",
+        }
+    }
+}

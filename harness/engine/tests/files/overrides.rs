@@ -1,0 +1,127 @@
+//! Tests what the command line changes in a scenario, and scenarios that are made from others.
+
+use std::fs;
+use std::path::Path;
+
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::{Scenario, Template, load_text};
+use quorate_syntax::Rendering;
+
+const GRACE: &str = "kubernetes.kubeadm.controllerManager.extraArgs.node-monitor-grace-period=20s";
+
+/// Loads a scenario with these keys, beside a chart and configurations of kubeadm and HAProxy.
+fn load(keys: &str, topology: Option<&str>, set: &[&str]) -> Result<Scenario, String> {
+    let folder = tempfile::tempdir().unwrap();
+    let kubeadm = "controllerManager: { extraArgs: { node-monitor-grace-period: 50s, concurrent-gc-syncs: \"7\" } }";
+    fs::write(folder.path().join("kubeadm.yaml"), kubeadm).unwrap();
+    let haproxy = "defaults\n  mode tcp\nlisten api\n  bind *:6443\n  server a 172.27.11.10:6443 check fall {{ fall }}\n";
+    fs::write(folder.path().join("haproxy.cfg"), haproxy).unwrap();
+    fs::create_dir(folder.path().join("shop")).unwrap();
+    fs::write(folder.path().join("shop/Chart.yaml"), "name: shop").unwrap();
+    let options = LoadOptions {
+        topology: topology.map(Into::into),
+        overrides: set.iter().map(|it| it.parse().unwrap()).collect(),
+        ..LoadOptions::default()
+    };
+    let text = format!("name: shop\n{keys}\nsteps: [{{ hold: 1s }}]");
+    let loaded = load_text(&text, Path::new("shop.yaml"), folder.path(), &options);
+    loaded
+        .map(|it| it.scenario)
+        .map_err(|problems| problems.render(Rendering::Plain))
+}
+
+#[test]
+fn a_value_is_added_to_the_users_own_kubeadm_file() {
+    let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: kubeadm.yaml } }";
+    let scenario = load(keys, None, &[GRACE]).unwrap();
+    let settings = scenario.topology.kubeadm().unwrap().settings.iter();
+    let words: Vec<&str> = settings.map(|it| it.words.as_str()).collect();
+    let last = words.iter().rfind(|it| it.contains("grace-period"));
+    assert!(last.unwrap().contains("20s"), "{words:?}");
+    assert!(words.iter().any(|it| it.contains("gc-syncs")), "{words:?}");
+}
+
+#[test]
+fn a_flag_of_the_control_plane_stays_out_of_the_document_for_kubelet() {
+    let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: { kind: KubeletConfiguration, maxPods: 50 } } }";
+    let scenario = load(keys, None, &[GRACE]).unwrap();
+    load(keys, None, &["kubernetes.kubeadm.shutdownGracePeriod=30s"]).unwrap();
+    let mut settings = scenario.topology.kubeadm().unwrap().settings.iter();
+    let grace = settings.find(|it| it.words.contains("grace-period"));
+    assert_eq!(
+        grace.unwrap().program.to_string(),
+        "kube-controller-manager"
+    );
+}
+
+#[test]
+fn a_setting_that_the_balancer_ignores_is_refused() {
+    let own = "topology: { extends: stacked-3, load-balancer: { haproxy: haproxy.cfg } }";
+    load(own, None, &["load-balancer.fall=1"]).unwrap();
+    for keys in [own, "topology: stacked-3-local-balancers"] {
+        let error = load(keys, None, &["load-balancer.check=readyz"]).unwrap_err();
+        assert!(error.contains("does not use `check`"), "{error}");
+    }
+}
+
+#[test]
+fn a_value_reaches_the_chart_of_the_scenario() {
+    let keys = "topology: stacked-3\nworkload: [{ chart: ./shop, set: { hosts: \"a,b\" } }]";
+    let scenario = load(keys, None, &["workload.0.set.db.replicas=3"]).unwrap();
+    let chart = format!("{:?}", scenario.workload.parts[0].source);
+    assert!(
+        chart.contains(r#"["hosts=a\\,b", "db.replicas=3"]"#),
+        "{chart}"
+    );
+}
+
+#[test]
+fn another_topology_gets_the_values_and_must_be_large_enough() {
+    let keys = "topology: stacked-3";
+    let scenario = load(keys, Some("stacked-5"), &["machines.master5.cpus=4"]).unwrap();
+    assert_eq!(scenario.topology.masters().last().unwrap().cpus, 4);
+    let error = load(keys, Some("single"), &[]).unwrap_err();
+    assert!(error.contains("needs 3 masters"), "{error}");
+}
+
+#[test]
+fn mistakes_are_shown_in_the_command_line() {
+    for (set, expected) in [
+        ("load-balancer.chek=readyz", "<command line>:1:15"),
+        ("load-balancer.check=redy", "<command line>:1:21"),
+        ("extends=stacked-5", "with `--topology`"),
+        ("domain.name=x", "is not a mapping"),
+        ("workload.1.set.replicas=3", "write a number from 0 to 0"),
+    ] {
+        let keys = "topology: stacked-3\nworkload: [{ chart: ./shop }]";
+        let error = load(keys, None, &[set]).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn a_template_keeps_everything_but_the_faults_and_what_follows() {
+    let load = |text: &str| {
+        let loaded = load_text(
+            text,
+            Path::new("a.yaml"),
+            Path::new(""),
+            &LoadOptions::default(),
+        );
+        loaded.unwrap().scenario
+    };
+    let scenario = load(
+        "name: old\ntopology: stacked-3\nalways:\n  - node: master1\n    is: ready\nsteps:\n  - run:\n      \
+         within: 1m\n      command: |\n        echo \"a: b\" # c\n        true\n  - kill: master2\n  - hold: 1h",
+    );
+    let text = Template::of(&scenario)
+        .unwrap()
+        .fill("new", "Why.", &["pause: master3".to_owned()]);
+    let filled = load(&text);
+    assert_eq!(filled.invariants(), scenario.invariants());
+    assert_eq!(filled.steps.len(), 2);
+    assert!(
+        text.contains(r#"command: "echo \"a: b\" # c\ntrue\n""#),
+        "{text}"
+    );
+}

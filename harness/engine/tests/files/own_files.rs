@@ -1,0 +1,293 @@
+//! A cluster is what the user's files say, or a message says why it is not.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use quorate_cluster::balancer::Balancer;
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::plan::load;
+use quorate_engine::scenario::Loaded;
+use quorate_model::{Recipe, Service};
+use quorate_syntax::{Problems, Rendering};
+
+/// A folder with the files of a user.
+struct Folder(tempfile::TempDir);
+
+impl Folder {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    fn with(self, name: &str, content: impl AsRef<[u8]>) -> Self {
+        let path = self.0.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, content).unwrap();
+        self
+    }
+
+    /// Loads a scenario with these keys in its topology.
+    fn load(&self, keys: &str, step: &str) -> Result<Loaded, Problems> {
+        let path = self.0.path().join("scenario.yaml");
+        let topology = format!("{{ extends: stacked-3-vip-on-masters, {keys} }}");
+        let steps = format!("[expect: {{ nodes: ready, within: 5m }}, {step}]");
+        fs::write(
+            &path,
+            format!("name: a\ntopology: {topology}\nsteps: {steps}\n"),
+        )
+        .unwrap();
+        load(&path, &LoadOptions::default())
+    }
+
+    /// The recipe of a topology that has no errors and no warnings.
+    fn recipe(&self, keys: &str) -> Recipe {
+        let loaded = self.load(keys, STEP).unwrap();
+        assert!(loaded.warnings.is_empty(), "{:?}", loaded.warnings);
+        loaded.scenario.topology.recipe().unwrap().clone()
+    }
+
+    fn errors(&self, keys: &str) -> Problems {
+        self.load(keys, STEP).unwrap_err()
+    }
+}
+
+const STEP: &str = "hold: 1s";
+
+#[track_caller]
+fn assert_one(problems: &Problems, message: &str) {
+    let shown = problems.render(Rendering::Plain);
+    let [only] = problems.iter().collect::<Vec<_>>()[..] else {
+        panic!("expected only `{message}`: {shown}")
+    };
+    assert!(only.message().contains(message), "{message}: {shown}");
+    assert!(only.position().is_some() && only.help().is_some());
+}
+
+fn keepalived(check: &str) -> Folder {
+    let instance = "virtual_router_id 1\nvirtual_ipaddress { 192.0.2.1 }\ntrack_script { a }";
+    let text =
+        format!("vrrp_script a {{\nscript \"{check}\"\n}}\nvrrp_instance b {{\n{instance}\n}}");
+    Folder::new().with("k.conf", text)
+}
+
+const ALONE: &str = "load-balancer: { keepalived: k.conf }";
+
+#[test]
+fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
+    let haproxy =
+        "listen api\n mode tcp\n bind :8443\n server a 192.0.2.2:6443\n server b 192.0.2.3:6443\n";
+    let folder = keepalived("curl -k https://localhost:6443").with("h.cfg", haproxy);
+    for (keys, program, port) in [
+        (ALONE, None, 6443),
+        (
+            "load-balancer: { keepalived: k.conf, haproxy: h.cfg }",
+            Some(Service::Haproxy),
+            8443,
+        ),
+        ("", Some(Service::Haproxy), 8443),
+    ] {
+        let topology = folder.load(keys, STEP).unwrap().scenario.topology;
+        let balancer = Balancer::of(&topology, &topology.recipe().unwrap().load_balancer).unwrap();
+        assert_eq!((balancer.program, balancer.port), (program, port), "{keys}");
+    }
+}
+
+#[test]
+fn what_needs_a_proxy_is_refused_without_one() {
+    assert_one(
+        &keepalived("pgrep haproxy").errors(ALONE),
+        "haproxy does not run",
+    );
+    assert_one(
+        &keepalived("nc -z localhost 8443").errors(ALONE),
+        "nothing listens on port 8443",
+    );
+    let folder = keepalived("pgrep kube-apiserver");
+    assert_one(
+        &folder.errors("load-balancer: { keepalived: k.conf, fall: 1 }"),
+        "a setting of HAProxy",
+    );
+    for (step, message) in [
+        (
+            "stop-service: { service: haproxy, on: master1 }",
+            "without a proxy",
+        ),
+        (
+            "stop-service: { service: nginx, on: master1 }",
+            "without a proxy",
+        ),
+        ("expect: { api: balanced, within: 1m }", "go to one master"),
+    ] {
+        let (Ok(problems) | Err(problems)) = folder.load(ALONE, step).map(|it| it.warnings);
+        assert_one(&problems, message);
+    }
+}
+
+#[test]
+fn a_cluster_starts_with_the_version_of_the_kubeadm_file() {
+    for (written, other, upgrades, expected) in [
+        ("v1.33.4", "", false, "1.33.4"),
+        ("1.33.4+vendor.1", "", false, "1.33.4"),
+        ("stable-1.33", "", false, "1.33"),
+        ("stable", "", false, ""),
+        ("v1.33.4", "version: 1.33", false, "1.33.4"),
+        ("v1.33.4", "version: 1.31", false, "1.31"),
+        ("v1.28.2", "version: 1.31", false, "1.31"),
+        ("v1.33.4", "", true, "1.34"),
+    ] {
+        let kubeadm =
+            format!("kubernetesVersion: {written}, etcd: {{ local: {{ imageTag: 3.5.21-0 }} }}");
+        let keys = format!("kubernetes: {{ kubeadm: {{ {kubeadm} }}, {other} }}");
+        let kubernetes = Folder::new().recipe(&keys).kubernetes;
+        assert_eq!(
+            kubernetes.first_choice(upgrades),
+            expected.parse().ok(),
+            "{keys}"
+        );
+        assert_eq!(kubernetes.kubeadm.versions.etcd, "3.5.21".parse().ok());
+        assert!(kubernetes.kubeadm.cluster.is_null());
+    }
+}
+
+#[test]
+fn a_version_that_cannot_be_taken_gets_a_warning() {
+    for (written, message) in [
+        ("v1.28.2", "does not support"),
+        ("$VERSION", "not a version"),
+    ] {
+        let keys = format!("kubernetes: {{ kubeadm: {{ kubernetesVersion: {written} }} }}");
+        assert_one(&Folder::new().load(&keys, STEP).unwrap().warnings, message);
+    }
+}
+
+fn object(name: &str) -> String {
+    format!("{{ apiVersion: v1, kind: ConfigMap, metadata: {{ name: {name} }} }}")
+}
+
+#[test]
+fn a_folder_is_installed_with_its_subfolders() {
+    let definition = "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\n\
+                      metadata: { name: c }\nspec: { group: a.example, names: { kind: Widget } }";
+    let folder = Folder::new()
+        .with(
+            "app/a.yaml",
+            "{ apiVersion: a.example/v1, kind: Widget, metadata: { name: a } }",
+        )
+        .with("app/db/deep/b.yml", object("b"))
+        .with("app/setup/c.yaml", definition)
+        .with("app/.github/check.yml", "on: push");
+    symlink("..", folder.0.path().join("app/db/circle")).unwrap();
+    let workload = folder.recipe("workload: app").workload;
+    let objects = &workload.parts[0].manifest().unwrap().objects;
+    assert_eq!(
+        objects.iter().map(|it| &it.name).collect::<Vec<_>>(),
+        ["a", "b", "c"]
+    );
+
+    let outside = Folder::new();
+    symlink(outside.0.path(), folder.0.path().join("app/link")).unwrap();
+    assert_one(&folder.errors("workload: app"), "leads outside");
+}
+
+#[test]
+fn subfolders_that_cannot_be_applied_together_must_be_listed() {
+    for (file, message) in [
+        ("app/b/kustomization.yaml", "Kustomize or Helm: `app/b`"),
+        ("app/b/Chart.yaml", "Kustomize or Helm: `app/b`"),
+        ("app/b/a.yaml", "`a` is also in"),
+    ] {
+        let folder = Folder::new()
+            .with("app/a.yaml", object("a"))
+            .with(file, object("a"));
+        assert_one(&folder.errors("workload: app"), message);
+        folder.recipe("workload: app/b");
+    }
+}
+
+#[test]
+fn manifests_that_a_kustomization_leaves_out_get_a_warning() {
+    let folder = Folder::new()
+        .with(
+            "app/kustomization.yaml",
+            "namespace: db\nresources: [./a.yaml]",
+        )
+        .with("app/a.yaml", object("a"))
+        .with("app/values.yaml", "replicas: 1")
+        .with(
+            "app/db/kustomization.yaml",
+            "resources: [b.yaml]\npatches: [path: c.yaml]",
+        )
+        .with("app/db/b.yaml", object("b"))
+        .with("app/db/c.yaml", object("b"));
+    let warnings = folder.load("workload: app", STEP).unwrap().warnings;
+    assert_one(&warnings, "them: `app/db/b.yaml`, `app/db/c.yaml`");
+    folder.recipe("workload: [app, app/db]");
+    folder
+        .with("app/kustomization.yaml", "resources: [a.yaml, db]")
+        .recipe("workload: app");
+}
+
+#[test]
+fn kube_vip_is_a_static_program_in_the_repository() {
+    const KEYS: &str = "load-balancer: { kube-vip: program }";
+    let dynamic = fs::read("/bin/bash").unwrap();
+    // Without its segments, it names no dynamic linker.
+    let good = &dynamic[..64];
+    let inside = Folder::new().with("program", good);
+    assert_eq!(inside.recipe(KEYS).load_balancer.program, None);
+
+    let mut foreign = good.to_vec();
+    foreign[18] = 0;
+    for (content, message) in [
+        (object("a").as_bytes(), "is a manifest"),
+        (&b"#!/bin/sh"[..], "is not a program"),
+        (&good[..20], "is not a program"),
+        (&foreign[..], "is not built for"),
+        (&dynamic[..], "is not statically linked"),
+    ] {
+        assert_one(
+            &Folder::new().with("program", content).errors(KEYS),
+            message,
+        );
+    }
+    let other = Folder::new();
+    assert_one(&other.errors(KEYS), "there is no file");
+    symlink(
+        inside.0.path().join("program"),
+        other.0.path().join("program"),
+    )
+    .unwrap();
+    assert_one(&other.errors(KEYS), "outside the repository");
+}
+
+#[test]
+fn a_file_of_another_installer_gets_one_error_without_its_secrets() {
+    const KEYS: &str = "kubernetes: { kubeadm: theirs }";
+    for (text, name) in [
+        (
+            "---\nkube_version: {{ a }}\nkube_token: hunter2",
+            "kubespray",
+        ),
+        ("[all]\nnode1\n[kube_control_plane]\nnode1", "kubespray"),
+        ("all:\n  children:\n    kube_node: {}", "kubespray"),
+        ("token: hunter2\ntls-san: [a]\ncni: cilium", "RKE2"),
+        (
+            "version: v1alpha1\nmachine:\n  token: hunter2\n---\nkind: HostnameConfig",
+            "Talos",
+        ),
+        ("cluster:\n  secret: hunter2\n  etcd: {}", "Talos"),
+    ] {
+        let folder = Folder::new().with("theirs", text);
+        let as_scenario = load(&folder.0.path().join("theirs"), &LoadOptions::default());
+        for problems in [folder.errors(KEYS), as_scenario.unwrap_err()] {
+            assert_one(&problems, name);
+            assert!(!problems.render(Rendering::Plain).contains("hunter2"));
+        }
+    }
+    let unknown = Folder::new().with("theirs", "a: 1\nb: 2\nc: 3");
+    assert_one(&unknown.errors(KEYS), "not a ClusterConfiguration");
+    let mistaken = Folder::new().with("theirs", "kind: ClusterConfiguration\ntoken: a");
+    assert_one(
+        &mistaken.load(KEYS, STEP).unwrap().warnings,
+        "unknown field",
+    );
+}

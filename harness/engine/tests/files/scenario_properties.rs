@@ -1,0 +1,368 @@
+//! Tests how files are read: the files that ship with Quorate, and random text.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use proptest::prelude::*;
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::{Action, load, load_topology, validate};
+use quorate_model::Target;
+use quorate_steps::check::EtcdIs;
+use quorate_syntax::Rendering;
+
+fn shipped_files() -> Vec<PathBuf> {
+    ["../../scenarios", "../../scenarios/topologies"]
+        .iter()
+        .flat_map(|folder| Path::new(folder).read_dir().unwrap())
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| {
+            path.extension()
+                .is_some_and(|extension| extension == "yaml")
+        })
+        .collect()
+}
+
+/// Validates a file with this content. Every problem must have a message of one line and a fix.
+fn check(content: &[u8]) {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("x.yaml");
+    fs::write(&path, content).unwrap();
+    let problems = match validate(&path, &LoadOptions::default()) {
+        Ok((_, warnings)) => warnings,
+        Err(problems) => {
+            assert!(problems.has_errors());
+            problems
+        }
+    };
+    for rendering in [Rendering::Plain, Rendering::Fancy] {
+        let text = problems.render(rendering);
+        assert!(
+            problems
+                .iter()
+                .all(|problem| problem.message().lines().count() == 1),
+            "{text}"
+        );
+        assert!(
+            problems.iter().all(|problem| problem.help().is_some()),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn every_shipped_file_is_valid_and_names_its_schema() {
+    for path in shipped_files() {
+        let (_, warnings) = validate(&path, &LoadOptions::default())
+            .unwrap_or_else(|e| panic!("{}", e.render(Rendering::Plain)));
+        assert!(warnings.is_empty(), "{}", warnings.render(Rendering::Plain));
+        let text = fs::read_to_string(&path).unwrap();
+        let schema = text
+            .lines()
+            .next()
+            .unwrap()
+            .strip_prefix("# yaml-language-server: $schema=")
+            .unwrap();
+        assert!(
+            path.parent().unwrap().join(schema).is_file(),
+            "{}: {schema}",
+            path.display()
+        );
+    }
+}
+
+#[test]
+fn a_network_that_is_asked_for_moves_every_machine() {
+    let options = LoadOptions {
+        network: Some("10.9.8.0/24".parse().unwrap()),
+        kubernetes_version: Some("v1.30.2".parse().unwrap()),
+        network_plugin: Some("calico:3.30.0".parse().unwrap()),
+        ..LoadOptions::default()
+    };
+    let topology = load(Path::new("../../scenarios/kill-master2.yaml"), &options)
+        .unwrap()
+        .scenario
+        .topology;
+    let addresses: Vec<_> = topology
+        .machines
+        .values()
+        .map(|machine| machine.ip.to_string())
+        .collect();
+    assert_eq!(
+        addresses,
+        ["10.9.8.200", "10.9.8.10", "10.9.8.20", "10.9.8.30"]
+    );
+    let recipe = topology.recipe().unwrap();
+    assert_eq!(recipe.kubernetes.version, "1.30.2".parse().ok());
+    assert_eq!(
+        recipe.kubernetes.network_plugin.to_string(),
+        "calico:3.30.0"
+    );
+    let wrong = LoadOptions {
+        network: Some("10.9.0.0/16".parse().unwrap()),
+        ..LoadOptions::default()
+    };
+    let problems = load(Path::new("../../scenarios/kill-master2.yaml"), &wrong).unwrap_err();
+    insta::assert_snapshot!(problems.render(Rendering::Plain));
+}
+
+#[test]
+fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    write("repair.sh", "ssh 172.27.11.20 reboot\n");
+    write("by-name.sh", "ssh \"$IP_MASTER2\" reboot\n");
+    write(
+        "fixed.cfg",
+        "listen api\n  bind *:6443\n  server master1 172.27.11.10:6443\n",
+    );
+    write(
+        "fixed.yaml",
+        "apiVersion: v1\nkind: Endpoints\nmetadata: { name: a }\nsubsets: [{ addresses: [{ ip: 172.27.11.30 }] }]\n",
+    );
+    let http = |host: &str| {
+        format!("always: [{{ http: {{ url: \"http://{host}:30080/\", outage-below: 1m }} }}]")
+    };
+    for (topology, more, may_move) in [
+        ("", "", true),
+        (
+            "machines: { w1: { role: worker, ip: 172.27.11.90, memory: 1GiB, cpus: 1 } }",
+            "",
+            true,
+        ),
+        ("network: 172.27.11.0/24", "", false),
+        ("", &http("master1"), true),
+        ("", &http("172.27.11.10"), false),
+        ("", &http("172.27.11.11"), true),
+        ("load-balancer: { haproxy: fixed.cfg }", "", false),
+        ("workload: fixed.yaml", "", false),
+        ("", "  - run: { command: ./by-name.sh 1, within: 1m }", true),
+        ("", "  - run: { command: ./repair.sh 1, within: 1m }", false),
+        (
+            "",
+            "  - run: { command: ping 172.27.11.20, within: 1m }",
+            false,
+        ),
+    ] {
+        let steps = "steps:\n  - expect: { nodes: ready, within: 5m }";
+        let (before, after) = if more.starts_with("always") {
+            (more, "")
+        } else {
+            ("", more)
+        };
+        write(
+            "x.yaml",
+            &format!(
+                "name: x\ntopology:\n  extends: stacked-3\n  {topology}\n{before}\n{steps}\n{after}\n"
+            ),
+        );
+        let load = |options| load(&folder.path().join("x.yaml"), &options).unwrap();
+        let recipe = load(LoadOptions::default())
+            .scenario
+            .topology
+            .recipe()
+            .unwrap()
+            .clone();
+        assert_eq!(recipe.any_network, may_move, "{topology}{more}");
+        let elsewhere = LoadOptions {
+            network: Some("10.9.8.0/24".parse().unwrap()),
+            ..LoadOptions::default()
+        };
+        let warnings = load(elsewhere).warnings.render(Rendering::Plain);
+        let is_outdated = !may_move && !topology.starts_with("network");
+        assert_eq!(
+            warnings.contains("but the address of"),
+            is_outdated,
+            "{topology}{more}: {warnings}"
+        );
+    }
+}
+
+/// Adds machines to a topology. Returns the machines with an etcd member, and those that the target
+/// `etcd` means.
+fn etcd_members_and_targets(etcd_machines: &str) -> (Vec<String>, Vec<String>) {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("x.yaml");
+    let text = format!(
+        "name: x\ntopology:\n  extends: stacked-3\n  machines: {{ {etcd_machines} }}\nsteps:\n  \
+         - stop-service: {{ service: etcd, on: etcd }}\n  - expect: {{ etcd: healthy, within: 1m }}\n"
+    );
+    fs::write(&path, text).unwrap();
+    let scenario = load(&path, &LoadOptions::default()).unwrap().scenario;
+    let members: Vec<_> = scenario
+        .topology
+        .members()
+        .map(|machine| machine.name.to_string())
+        .collect();
+    let Action::Fault(fault) = &scenario.steps[0].action else {
+        panic!("{:?}", scenario.steps[0])
+    };
+    let Action::Expect { check, .. } = &scenario.steps[1].action else {
+        panic!("{:?}", scenario.steps[1])
+    };
+    let Some(&EtcdIs::Healthy { members: expected }) = check.downcast() else {
+        panic!("{check:?}")
+    };
+    assert_eq!(expected, members.len());
+    let Target::Machines(on) = &fault.on else {
+        panic!("{fault:?}")
+    };
+    (members, on.iter().map(ToString::to_string).collect())
+}
+
+#[test]
+fn etcd_runs_on_etcd_machines_or_else_on_masters() {
+    let names = |names: [&str; 3]| {
+        (
+            names.map(str::to_owned).to_vec(),
+            names.map(str::to_owned).to_vec(),
+        )
+    };
+    assert_eq!(
+        etcd_members_and_targets(""),
+        names(["master1", "master2", "master3"])
+    );
+    let machine =
+        |n: u8| format!("etcd{n}: {{ role: etcd, ip: 172.27.11.5{n}, memory: 1GiB, cpus: 1 }}");
+    let machines = [1, 2, 3].map(machine).join(", ");
+    assert_eq!(
+        etcd_members_and_targets(&machines),
+        names(["etcd1", "etcd2", "etcd3"])
+    );
+}
+
+#[test]
+fn an_inherited_virtual_address_moves_to_another_network_with_the_machines() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("moved.yaml");
+    fs::write(&path, "extends: stacked-3-vip\nnetwork: 10.9.8.0/24\n").unwrap();
+    // A virtual address outside of the network is an error.
+    if let Err(problems) = load_topology(Some(&path), &LoadOptions::default()) {
+        panic!("{}", problems.render(Rendering::Plain));
+    }
+}
+
+#[test]
+fn a_topology_says_only_what_differs_from_the_one_that_it_extends() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("wider.yaml");
+    let text = "extends: stacked-3\nmachines:\n  master2: { memory: 4GiB }\n  \
+                worker1: { role: worker, ip: 172.27.11.40, memory: 1GiB, cpus: 1 }\nload-balancer: { check: readyz }\n";
+    fs::write(&path, text).unwrap();
+    let topology = load_topology(Some(&path), &LoadOptions::default()).unwrap();
+    let machines: Vec<_> = topology
+        .machines
+        .values()
+        .map(|m| format!("{} {} {}", m.name, m.ip, m.memory >> 20))
+        .collect();
+    assert_eq!(topology.name, "wider");
+    assert_eq!(
+        machines,
+        [
+            "balancer 172.27.11.200 256",
+            "master1 172.27.11.10 2048",
+            "master2 172.27.11.20 4096",
+            "master3 172.27.11.30 2048",
+            "worker1 172.27.11.40 1024",
+        ]
+    );
+    insta::assert_debug_snapshot!(topology.recipe().unwrap().load_balancer);
+}
+
+#[test]
+fn every_step_is_read_with_its_line() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("all.yaml");
+    fs::write(&path, include_str!("../good/every-step.yaml")).unwrap();
+    fs::write(
+        folder.path().join("two-kinds.yaml"),
+        include_str!("../good/two-kinds.yaml"),
+    )
+    .unwrap();
+    let loaded = load(&path, &LoadOptions::default())
+        .unwrap_or_else(|e| panic!("{}", e.render(Rendering::Plain)));
+    insta::assert_debug_snapshot!(loaded.scenario.steps);
+}
+
+#[test]
+fn limits_on_the_api_can_be_about_another_client() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("x.yaml");
+    for (limit, expected) in [
+        ("outage-below: 30s", "API outages stay below 30s"),
+        (
+            "outage-below: 30s, connection: new",
+            "API outages stay below 30s",
+        ),
+        (
+            "outage-below: 30s, connection: reused",
+            "outages of the API over a reused connection stay below 30s",
+        ),
+        (
+            "latency-p99-below: 2s, from: master1",
+            "the p99 latency of the API from a pod on master1 stays below 2s",
+        ),
+    ] {
+        let steps = "steps: [{ expect: { nodes: ready, within: 5m } }]";
+        fs::write(
+            &path,
+            format!("name: x\ntopology: stacked-3\nalways: [{{ api: {{ {limit} }} }}]\n{steps}\n"),
+        )
+        .unwrap();
+        let scenario = load(&path, &LoadOptions::default()).unwrap().scenario;
+        assert_eq!(scenario.invariants()[0].to_string(), expected);
+        assert!(!scenario.needs_dns(), "{limit}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
+
+    #[test]
+    fn random_bytes_do_not_panic(content in proptest::collection::vec(any::<u8>(), 0..400)) {
+        check(&content);
+    }
+
+    #[test]
+    fn random_yaml_does_not_panic(content in "([a-z]{1,4}|: |- |\n|  |[\\[\\]{}&*!|>'\"#,?\t\r]|---|\u{e4}){0,80}") {
+        check(content.as_bytes());
+    }
+
+    #[test]
+    fn random_changes_of_shipped_files_do_not_panic(
+        file in any::<prop::sample::Index>(),
+        changes in proptest::collection::vec((any::<prop::sample::Index>(), 0usize..12, "\\PC{0,3}|[\n\t:{}\\[\\]&*-]"), 1..6),
+    ) {
+        let paths = shipped_files();
+        let mut text: Vec<char> = fs::read_to_string(&paths[file.index(paths.len())]).unwrap().chars().collect();
+        for (at, removed, inserted) in changes {
+            let at = at.index(text.len() + 1);
+            let end = (at + removed).min(text.len());
+            text.splice(at..end, inserted.chars());
+        }
+        check(text.into_iter().collect::<String>().as_bytes());
+    }
+}
+
+#[test]
+fn a_cluster_is_reused_only_with_the_same_files_of_its_balancer() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+    let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
+    write(
+        "x.yaml",
+        &format!("name: x\ntopology: {topology}\nsteps: [{{ hold: 1s }}]"),
+    );
+    write(
+        "keepalived.conf",
+        include_str!("../bad/templates/keepalived.conf"),
+    );
+    let with_script = |text| {
+        write("check.sh", text);
+        load(&folder.path().join("x.yaml"), &LoadOptions::default())
+            .unwrap()
+            .scenario
+    };
+    let [one, same, other] = ["pidof haproxy", "pidof haproxy", "true"].map(with_script);
+    assert!(quorate_runner::run::can_share_cluster(&one, &same));
+    assert!(!quorate_runner::run::can_share_cluster(&one, &other));
+}

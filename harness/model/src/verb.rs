@@ -1,0 +1,266 @@
+//! What a step does to a machine, as events record it. How it is done is up to the engine.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use jiff::SignedDuration;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use crate::named::named;
+use crate::{MachineName, Role, Selector, Service, Target};
+
+/// What a step does to a machine: it injects a fault or reverts one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "verb", rename_all = "kebab-case")]
+#[allow(missing_docs, reason = "each variant explains its fields")]
+pub enum Verb {
+    /// Powers the machine off at once.
+    Kill,
+    /// Shuts the machine down.
+    Stop,
+    /// Powers the machine on.
+    Start,
+    /// Shuts the machine down and powers it on.
+    Reboot,
+    /// Restarts the machine at once, without shutting it down.
+    Crash,
+    /// Freezes the machine.
+    Pause,
+    /// Lets a paused machine continue.
+    Resume,
+    /// Stops a service until it is started.
+    StopService { service: Service },
+    /// Kills the processes of a service, which kubelet or systemd may start again.
+    KillService { service: Service },
+    /// Starts a stopped service.
+    StartService { service: Service },
+    /// Stops a service and starts it again.
+    RestartService { service: Service },
+    /// Stops a systemd unit until it is started.
+    StopUnit { unit: String },
+    /// Starts a stopped unit.
+    StartUnit { unit: String },
+    /// Kills all processes of the program with this file name.
+    KillProcess { name: String },
+    /// Unplugs the cable of the private network.
+    Isolate,
+    /// Gives the machine another address on the private network.
+    ChangeAddress,
+    /// Drops all packets between the machine and others.
+    Partition { from: Peers, direction: Direction },
+    /// Drops packets to some TCP and UDP ports, of the machine (`In`) or of others (`Out`).
+    Block {
+        ports: Vec<u16>,
+        direction: Direction,
+    },
+    /// Slows down what the machine sends. At least one of the three is set.
+    Slow {
+        /// Bits per second.
+        rate: Option<u64>,
+        /// Added latency.
+        #[serde(with = "jiff::fmt::serde::unsigned_duration::friendly::compact::optional")]
+        delay: Option<Duration>,
+        /// Percentage of packets to drop.
+        loss: Option<u32>,
+    },
+    /// Fills the volumes of some pods, or else etcd's disk, and leaves this many bytes free.
+    FillDisk {
+        leave: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pods: Option<Selector>,
+    },
+    /// Limits how many bytes per second some pods can write to their volumes, or else etcd to its disk.
+    SlowDisk {
+        rate: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pods: Option<Selector>,
+    },
+    /// Uses up the machine's memory until only this many bytes are available.
+    EatMemory { leave: u64 },
+    /// Uses up the quota of etcd's database, so that etcd raises an alarm and rejects writes.
+    FillEtcd,
+    /// Stops the etcd member and deletes its data.
+    Wipe,
+    /// Replaces a certificate of the control plane with one that has expired.
+    Expire { certificate: Certificate },
+    /// Sets the machine's clock ahead, or back if this is negative, and stops whatever would
+    /// correct it.
+    SkewClock {
+        #[serde(serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
+        by: SignedDuration,
+    },
+    /// Reverts all active faults that no other step reverts.
+    Restore,
+    /// Any other fault. Only its module in the engine understands it.
+    #[serde(untagged)]
+    Other(OtherVerb),
+}
+
+/// A fault without a variant of its own in [`Verb`]. Its event has all that reports need.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherVerb {
+    /// Its name in scenario files.
+    #[serde(rename = "verb")]
+    pub name: Cow<'static, str>,
+    /// Its parameters, for the module that injects and reverts it.
+    pub parameters: Json,
+    /// What it acts on within the machine, such as a service.
+    pub subject: Option<String>,
+    /// Its other parameters in words, to be read after the machine's name.
+    pub details: String,
+    /// Whether it stays active until `restore`.
+    pub lasts: bool,
+    /// What is only needed to inject it, and may be secret. No event or ledger has it.
+    #[serde(skip)]
+    pub unrecorded: Json,
+}
+
+impl Verb {
+    /// A fault without a variant of its own. Without parameters, pass `Json::Null`. The engine adds
+    /// the words when it reads the step.
+    pub const fn other(name: &'static str, parameters: Json) -> Self {
+        Self::Other(OtherVerb {
+            unrecorded: Json::Null,
+            name: Cow::Borrowed(name),
+            parameters,
+            subject: None,
+            details: String::new(),
+            lasts: false,
+        })
+    }
+
+    /// The parameters of a fault from [`Self::other`], if it has this name.
+    pub fn parameters<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        match self {
+            Self::Other(other) if other.name == name => T::deserialize(&other.parameters).ok(),
+            _ => None,
+        }
+    }
+
+    /// The service that it stops, kills, starts or restarts.
+    pub fn service(&self) -> Option<Service> {
+        match self {
+            Self::StopService { service }
+            | Self::KillService { service }
+            | Self::StartService { service }
+            | Self::RestartService { service } => Some(*service),
+            _ => None,
+        }
+    }
+
+    /// Whether it reverts faults rather than injecting one.
+    pub fn reverts(&self) -> bool {
+        matches!(
+            self,
+            Self::Start
+                | Self::Resume
+                | Self::StartService { .. }
+                | Self::StartUnit { .. }
+                | Self::Restore
+        )
+    }
+
+    /// Whether nothing runs on the machine while it is active.
+    pub fn halts(&self) -> bool {
+        matches!(self, Self::Kill | Self::Stop | Self::Pause)
+    }
+
+    /// Whether it switches the machine off, for good or for a restart.
+    pub fn powers_off(&self) -> bool {
+        matches!(self, Self::Kill | Self::Stop | Self::Reboot | Self::Crash)
+    }
+
+    /// Whether it stays active until another step reverts it.
+    pub fn lasts(&self) -> bool {
+        if let Self::Other(other) = self {
+            return other.lasts;
+        }
+        let is_brief = matches!(
+            self,
+            Self::Reboot
+                | Self::Crash
+                | Self::KillService { .. }
+                | Self::RestartService { .. }
+                | Self::KillProcess { .. }
+        );
+        !is_brief && !self.reverts()
+    }
+}
+
+/// The machines on the other side of a partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Peers {
+    /// All machines without the fault.
+    Others,
+    /// All masters without the fault.
+    OtherMasters,
+    /// Machines that are only known when the step runs. Events have their names instead.
+    #[serde(skip)]
+    Choice(Target),
+    /// These machines.
+    #[serde(untagged)]
+    Machines(Vec<MachineName>),
+}
+
+impl Peers {
+    /// Whether they may include a machine without the fault.
+    pub fn include(&self, machine: &MachineName, role: Role) -> bool {
+        match self {
+            Self::Others | Self::Choice(_) => true,
+            Self::OtherMasters => role == Role::Master,
+            Self::Machines(machines) => machines.contains(machine),
+        }
+    }
+}
+
+named! {
+    /// The direction of traffic, as seen from the machine with the fault.
+    pub enum Direction {
+        /// To it and from it.
+        Both = "both",
+        /// To it.
+        In = "in",
+        /// From it.
+        Out = "out",
+    }
+}
+
+impl Direction {
+    /// The direction as a fault's details say it.
+    pub fn details(self) -> &'static str {
+        match self {
+            Self::Both => "",
+            Self::In => " (incoming only)",
+            Self::Out => " (outgoing only)",
+        }
+    }
+}
+
+named! {
+    /// A certificate of the control plane, by its file name.
+    pub enum Certificate {
+        /// Of the API server for its clients.
+        Apiserver = "apiserver",
+        /// Of the API server for etcd.
+        ApiserverEtcdClient = "apiserver-etcd-client",
+        /// Of the API server for kubelets.
+        ApiserverKubeletClient = "apiserver-kubelet-client",
+        /// Of etcd for its clients.
+        EtcdServer = "etcd-server",
+        /// Of etcd for other members.
+        EtcdPeer = "etcd-peer",
+    }
+}
+
+impl Certificate {
+    /// The service that uses it.
+    pub fn user(self) -> Service {
+        match self {
+            Self::EtcdServer | Self::EtcdPeer => Service::Etcd,
+            _ => Service::KubeApiserver,
+        }
+    }
+}

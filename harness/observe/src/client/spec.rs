@@ -1,0 +1,156 @@
+//! What a scenario says about the clients of an application.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_model::{App, MachineName};
+
+use super::Factory;
+use super::postgres::Postgres;
+use super::redis::Redis;
+
+/// The clients of one application.
+#[derive(Debug, Clone)]
+pub struct ClientSpec {
+    /// The name of the application in limits and reports.
+    pub name: String,
+    /// What they speak.
+    pub kind: Kind,
+    /// Where the application listens, if the scenario says so.
+    pub address: Option<Address>,
+    /// The nodes that have a client. Without any, this host has one.
+    pub from: Vec<MachineName>,
+    /// The most writes that each client sends in a second.
+    pub rate: u32,
+    /// How long a client may take for a write.
+    pub timeout: Duration,
+    /// Where the password is, if they need one.
+    pub password: Option<SecretKey>,
+}
+
+/// What talks to the application.
+#[derive(Debug, Clone)]
+pub enum Kind {
+    /// The built-in client of PostgreSQL.
+    Postgres(Box<tokio_postgres::Config>),
+    /// The built-in client of Redis.
+    Redis(redis::ConnectionInfo),
+    /// Bash commands on this host, and their working directory.
+    Command(String, PathBuf),
+    /// A pod on each node, which the scenario's workload has.
+    Image,
+    /// A client that a Rust test brings.
+    Rust(Factory),
+}
+
+/// A host and a port, as the scenario has them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Address {
+    /// The name of a Service or a machine, or an IP address.
+    pub host: String,
+    /// The TCP port.
+    pub port: u16,
+}
+
+/// A value in a Secret.
+#[derive(Debug, Clone)]
+pub struct SecretKey {
+    /// The namespace of the Secret.
+    pub namespace: String,
+    /// The name of the Secret.
+    pub name: String,
+    /// The key in its data.
+    pub key: String,
+}
+
+impl ClientSpec {
+    /// The node of each client. `None` stands for this host.
+    pub fn places(&self) -> Vec<Option<MachineName>> {
+        if self.from.is_empty() {
+            return vec![None];
+        }
+        self.from.iter().cloned().map(Some).collect()
+    }
+
+    /// Its clients, as limits and events know them.
+    pub fn clients(&self) -> Vec<App> {
+        let client = |node| App::Client(self.name.clone(), node);
+        self.places().into_iter().map(client).collect()
+    }
+
+    /// Whether its clients look up names in the cluster's DNS.
+    pub fn needs_dns(&self) -> bool {
+        matches!(self.kind, Kind::Image) && self.address.iter().any(Address::is_in_cluster)
+    }
+
+    /// The name of the table or the key that a run writes to.
+    fn store(&self, run: &str) -> String {
+        format!("quorate_{run}_{}", self.name).replace('-', "_")
+    }
+
+    /// What a run writes to, in words.
+    pub fn destination(&self, run: &str) -> String {
+        let store = self.store(run);
+        let what = match &self.kind {
+            Kind::Postgres(config) => {
+                let database = config
+                    .get_dbname()
+                    .or(config.get_user())
+                    .unwrap_or_default();
+                format!("the table `{store}` in the database `{database}`")
+            }
+            Kind::Redis(info) => format!(
+                "the key `{store}` in database {}",
+                info.redis_settings().db()
+            ),
+            _ => format!("the data of your client `{}`", self.name),
+        };
+        match &self.address {
+            Some(Address { host, port }) => format!("{what} at {host}:{port}"),
+            None => what,
+        }
+    }
+
+    /// Says that the writes of a run were not deleted, and how to do that.
+    pub fn leftover(&self, run: &str) -> String {
+        let how = match self.kind {
+            Kind::Postgres(_) => format!("with `DROP TABLE {}`", self.store(run)),
+            Kind::Redis(_) => format!("with `DEL {}`", self.store(run)),
+            _ => "yourself".to_owned(),
+        };
+        format!("{} may still exist. Delete it {how}", self.destination(run))
+    }
+
+    /// The clients for a run that talk to a PostgreSQL with these settings.
+    pub fn postgres(&self, config: &tokio_postgres::Config, run: &str) -> Factory {
+        let config = config.clone();
+        let table = self.store(run);
+        Factory::new(move |endpoint| Postgres::new(config.clone(), endpoint, table.clone()))
+    }
+
+    /// The same for Redis.
+    pub fn redis(&self, info: &redis::ConnectionInfo, run: &str) -> Factory {
+        let info = info.clone();
+        let key = self.store(run);
+        Factory::new(move |endpoint| Redis::new(info.clone(), endpoint, key.clone()))
+    }
+}
+
+impl Address {
+    /// The host without `.svc` and the cluster's domain, if only the cluster's DNS knows it.
+    fn local_name(&self) -> Option<&str> {
+        let host = self.host.strip_suffix(".cluster.local");
+        host.unwrap_or(&self.host).strip_suffix(".svc")
+    }
+
+    /// Whether only the cluster's DNS knows the host.
+    pub fn is_in_cluster(&self) -> bool {
+        self.local_name().is_some()
+    }
+
+    /// The namespace and the name of the Service, if the host is one.
+    pub fn service(&self) -> Option<(&str, &str)> {
+        let (name, namespace) = self.local_name()?.split_once('.')?;
+        (!namespace.contains('.')).then_some((namespace, name))
+    }
+}

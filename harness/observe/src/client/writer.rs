@@ -1,0 +1,261 @@
+//! Keeps one client busy, and remembers the outcome of each write.
+//!
+//! Every write goes into the client's log. Events get all that fail, and of the others about four a
+//! second: that is enough to see pauses, and keeps a fast client from filling the memory.
+
+use std::convert::Infallible;
+use std::fs::File;
+use std::io::{BufWriter, Write as _};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use quorate_model::event::{What, WriteOutcome};
+use quorate_model::record::Recorder;
+use quorate_model::slowness::slowness;
+use quorate_model::text::format_duration;
+use quorate_model::{App, Doubt, MachineName, Obstacle};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+
+use super::{AnyClient, ClientSpec, Endpoint, Factory, Outcome, Stop, Tunnel};
+use crate::probe::chain;
+
+/// Acknowledged writes that follow an event within this many seconds get none.
+const SAMPLE: f64 = 0.2;
+/// The pause after a write that has failed. The next one usually needs a new connection.
+const BACK_OFF: Duration = Duration::from_millis(400);
+/// The time limit for reading all numbers.
+const READ: Duration = Duration::from_secs(45);
+
+/// A write that has ended.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Write {
+    pub(super) number: u64,
+    /// When it ended, in seconds since the run started.
+    pub(super) at: f64,
+    pub(super) outcome: WriteOutcome,
+}
+
+/// One client of an application.
+pub struct Writer {
+    application: String,
+    pub(super) node: Option<MachineName>,
+    factory: Factory,
+    endpoint: Endpoint,
+    tunnel: Option<Tunnel>,
+    interval: Duration,
+    timeout: Duration,
+    recorder: Recorder,
+    /// Oldest first.
+    writes: Mutex<Vec<Write>>,
+    /// Why its latest write has failed.
+    last_error: Mutex<Option<String>>,
+}
+
+/// Why a client could not read.
+pub(super) enum Unread {
+    Crashed(String),
+    Doubt(Doubt),
+}
+
+impl Writer {
+    /// A client on a node, or on this host. It connects through the tunnel if there is one.
+    pub fn new(
+        spec: &ClientSpec,
+        node: Option<MachineName>,
+        factory: Factory,
+        endpoint: Endpoint,
+        tunnel: Option<Tunnel>,
+        recorder: &Recorder,
+    ) -> Self {
+        Self {
+            application: spec.name.clone(),
+            node,
+            factory,
+            endpoint: match &tunnel {
+                Some(tunnel) => tunnel.entrance(endpoint),
+                None => endpoint,
+            },
+            tunnel,
+            interval: Duration::from_secs(1) / spec.rate,
+            timeout: spec.timeout * slowness(),
+            recorder: recorder.clone(),
+            writes: Mutex::default(),
+            last_error: Mutex::default(),
+        }
+    }
+
+    /// Its name in events and messages.
+    pub(super) fn name(&self) -> String {
+        App::Client(self.application.clone(), self.node.clone()).to_string()
+    }
+
+    /// The path of its log in the run's folder.
+    pub(super) fn log_path(&self) -> String {
+        let place = self.node.as_ref().map_or("host", MachineName::as_str);
+        format!("logs/writes-{}-{place}.log", self.application)
+    }
+
+    pub(super) fn writes(&self) -> MutexGuard<'_, Vec<Write>> {
+        lock(&self.writes)
+    }
+
+    pub(super) fn last_error(&self) -> Option<String> {
+        lock(&self.last_error).clone()
+    }
+
+    pub(super) fn new_client(&self) -> Box<dyn AnyClient> {
+        (self.factory.0)(self.endpoint.clone())
+    }
+
+    /// Writes the numbers that `next` hands out. Returns only if the client crashes.
+    pub(super) async fn run(&self, next: &AtomicU64, log: File) -> Result<Infallible, String> {
+        let mut log = BufWriter::new(log);
+        let mut ticks = interval(self.interval);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut client = None;
+        let mut recorded: Option<(f64, Outcome)> = None;
+        loop {
+            ticks.tick().await;
+            let number = next.fetch_add(1, Ordering::Relaxed);
+            let sent = self.recorder.now();
+            let (outcome, unreached) = self.write(&mut client, number).await?;
+            let outcome = match outcome {
+                Outcome::Refused(why) => Outcome::Refused(self.hide_password(&why)),
+                Outcome::Unknown(why) => Outcome::Unknown(self.hide_password(&why)),
+                acknowledged => acknowledged,
+            };
+            let at = self.recorder.now();
+            let (kind, details) = describe(&outcome);
+            let has_failed = kind != WriteOutcome::Acknowledged;
+            self.writes().push(Write {
+                number,
+                at,
+                outcome: kind,
+            });
+            let words = details.unwrap_or_default().replace('\n', " ");
+            let words = quorate_model::secret::mask(&words);
+            let mut logged = writeln!(log, "{sent:.3} {at:.3} {number} {kind} {words}");
+            let is_known = recorded.as_ref();
+            let is_known = is_known.is_some_and(|(then, it)| at - then < SAMPLE && *it == outcome);
+            if has_failed || !is_known {
+                self.record(&outcome, at - sent, unreached);
+                logged = logged.and_then(|()| log.flush());
+                recorded = Some((at, outcome));
+            }
+            logged.map_err(|error| format!("cannot write {}: {error}", self.log_path()))?;
+            if has_failed {
+                sleep(BACK_OFF).await;
+            }
+        }
+    }
+
+    /// Sends one write. Also returns why the client could not reach its node, if that is why it has
+    /// failed.
+    async fn write(
+        &self,
+        client: &mut Option<Box<dyn AnyClient>>,
+        number: u64,
+    ) -> Result<(Outcome, Option<String>), String> {
+        let mut current = client.take().unwrap_or_else(|| self.new_client());
+        let (answer, unreached) = self.call(self.timeout, current.write(number)).await;
+        match answer {
+            Some(Ok(outcome)) => {
+                *client = Some(current);
+                let has_failed = !matches!(outcome, Outcome::Acknowledged { .. });
+                Ok((outcome, unreached.filter(|_| has_failed)))
+            }
+            Some(Err(Stop::Gone(why))) => Ok((Outcome::Unknown(why.clone()), Some(why))),
+            Some(Err(Stop::Crashed(why))) => match unreached {
+                // The fault that has taken down its node would have taken it down too.
+                Some(unreached) => Ok((Outcome::Unknown(why), Some(unreached))),
+                None => Err(self.crash(&why)),
+            },
+            None => Ok((Outcome::Unknown(too_late(self.timeout)), unreached)),
+        }
+    }
+
+    /// Reads all numbers over a new connection, and sorts them.
+    pub(super) async fn read(&self) -> Result<Vec<u64>, Unread> {
+        let limit = self.timeout.max(READ * slowness());
+        let mut client = self.new_client();
+        let (obstacle, why) = match self.call(limit, client.read()).await {
+            (Some(Ok(Ok(mut numbers))), _) => {
+                numbers.sort_unstable();
+                return Ok(numbers);
+            }
+            (_, Some(why)) | (Some(Err(Stop::Gone(why))), _) => (Obstacle::Quorate, why),
+            (Some(Err(Stop::Crashed(why))), _) => return Err(Unread::Crashed(self.crash(&why))),
+            (Some(Ok(Err(error))), _) => (Obstacle::Cluster, chain(&*error)),
+            (None, _) => (Obstacle::Cluster, too_late(limit)),
+        };
+        let reason = format!("{} cannot read: {}", self.name(), self.hide_password(&why));
+        Err(Unread::Doubt(Doubt::new(obstacle, reason)))
+    }
+
+    /// Awaits a call of a client within a time limit. Also returns the problem that its tunnel has
+    /// had meanwhile.
+    async fn call<T>(
+        &self,
+        limit: Duration,
+        call: impl Future<Output = T>,
+    ) -> (Option<T>, Option<String>) {
+        let problems = self.tunnel.as_ref().map(Tunnel::problems);
+        let answer = timeout(limit, call).await.ok();
+        let problems = problems.filter(|it| it.has_changed().unwrap_or_default());
+        (answer, problems.map(|it| it.borrow().clone()))
+    }
+
+    fn crash(&self, why: &str) -> String {
+        format!("{} has crashed: {}", self.name(), self.hide_password(why))
+    }
+
+    /// Errors may contain it, and they go into reports.
+    fn hide_password(&self, text: &str) -> String {
+        match self.endpoint.password.as_deref() {
+            Some(password) if !password.is_empty() => text.replace(password, "(password)"),
+            _ => text.to_owned(),
+        }
+    }
+
+    fn record(&self, outcome: &Outcome, seconds: f64, unreached: Option<String>) {
+        let (kind, details) = describe(outcome);
+        let details = details.map(str::to_owned);
+        let (server, error) = match kind {
+            WriteOutcome::Acknowledged => (details, None),
+            _ => (None, details),
+        };
+        lock(&self.last_error).clone_from(&error);
+        self.recorder.record(match unreached {
+            Some(why) => What::Unsent {
+                client: self.name(),
+                doubt: Doubt::new(Obstacle::Quorate, format!("{} is gone: {why}", self.name())),
+            },
+            None => What::ClientWrite {
+                of: self.application.clone(),
+                from: self.node.clone(),
+                outcome: kind,
+                latency_ms: (seconds * 1e4).round() / 10.0,
+                server,
+                error,
+            },
+        });
+    }
+}
+
+/// The kind of an outcome, and its server or its error.
+fn describe(outcome: &Outcome) -> (WriteOutcome, Option<&str>) {
+    match outcome {
+        Outcome::Acknowledged { primary } => (WriteOutcome::Acknowledged, primary.as_deref()),
+        Outcome::Refused(why) => (WriteOutcome::Refused, Some(why)),
+        Outcome::Unknown(why) => (WriteOutcome::Unknown, Some(why)),
+    }
+}
+
+fn too_late(limit: Duration) -> String {
+    format!("no answer within {}", format_duration(limit))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,291 @@
+//! Polls the status of each etcd member, through its JSON gateway.
+//!
+//! The gateway's paths and fields: <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>. It writes 64-bit numbers as strings.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use quorate_connector::{Connection, Connector, RequestError};
+use quorate_model::event::{Etcd, Silence, What};
+use quorate_model::slowness::slowness;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::answer::{NoAnswerCause, within};
+use super::poll::Server;
+use super::route::{Route, TIMEOUT};
+
+pub(super) const INTERVAL: Duration = Duration::from_millis(250);
+/// How long the number of members is cached, which saves requests.
+const MEMBERS_AGE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Deserialize)]
+struct Header {
+    member_id: String,
+    #[serde(default)]
+    revision: String,
+    #[serde(default)]
+    raft_term: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Response {
+    header: Header,
+    #[serde(default)]
+    leader: String,
+    #[serde(default)]
+    errors: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Members {
+    members: Vec<serde_json::Value>,
+}
+
+/// An etcd member.
+#[derive(Clone)]
+pub(super) struct Member {
+    pub(super) machine: String,
+    route: Route,
+    /// The way on which it last answered.
+    connector: Arc<Mutex<Connector>>,
+}
+
+impl Member {
+    pub(super) fn new(machine: String, route: Route) -> Self {
+        Self {
+            machine,
+            connector: Arc::new(Mutex::new(route.direct.clone())),
+            route,
+        }
+    }
+
+    /// Connects on the way on which the member last answered.
+    pub(super) fn connector(&self) -> Connector {
+        self.connector
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// The member's latest revision.
+    pub(super) async fn revision(&self) -> Result<u64, RequestError> {
+        let response: Response = post(
+            &mut self.connector().connect().await?,
+            "/v3/maintenance/status",
+        )
+        .await?;
+        Ok(response.header.revision.parse().unwrap_or_default())
+    }
+
+    /// Asks for its status. Also asks how many members it knows, unless that is given.
+    async fn status(
+        &self,
+        connection: &mut Connection,
+        members: Option<usize>,
+    ) -> Result<Etcd, RequestError> {
+        let Response {
+            header,
+            leader,
+            errors,
+        } = post(connection, "/v3/maintenance/status").await?;
+        let members = match members {
+            Some(members) => members,
+            None => post::<Members>(connection, "/v3/cluster/member/list")
+                .await?
+                .members
+                .len(),
+        };
+        let leader = hexadecimal(&leader);
+        Ok(Etcd {
+            machine: self.machine.clone(),
+            healthy: errors.is_empty() && leader.is_some(),
+            member: hexadecimal(&header.member_id),
+            leader,
+            members: Some(members),
+            term: header.raft_term.parse().ok(),
+            revision: header.revision.parse().ok(),
+            alarms: alarms(&errors),
+            error: (!errors.is_empty()).then(|| errors.join("; ").trim().to_owned()),
+            silence: None,
+        })
+    }
+
+    /// Asks for its status over a new connection.
+    async fn connect(&self) -> Result<(Connection, Etcd), (Silence, String)> {
+        let asked = self.route.ask(|connector| async move {
+            let mut connection = connector.connect().await?;
+            let status = self.status(&mut connection, None).await?;
+            Ok((connector, connection, status))
+        });
+        let (connector, connection, status) = asked.await?;
+        *self
+            .connector
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = connector;
+        Ok((connection, status))
+    }
+}
+
+/// Polls a member.
+pub(super) struct Poller {
+    member: Member,
+    connection: Option<Connection>,
+    /// How many members it knows, and when it reported that.
+    members: Option<(Instant, usize)>,
+    /// Whether its machine has confirmed that it does not run.
+    is_down: bool,
+}
+
+impl Poller {
+    pub(super) fn new(member: Member) -> Self {
+        Self {
+            member,
+            connection: None,
+            members: None,
+            is_down: false,
+        }
+    }
+
+    async fn status(&mut self) -> Result<Etcd, (Silence, String)> {
+        let timeout = TIMEOUT * slowness();
+        // A failure on an old connection proves nothing.
+        if let Some(mut connection) = self.connection.take() {
+            self.members
+                .take_if(|(since, _)| since.elapsed() >= MEMBERS_AGE);
+            let members = self.members.map(|(_, members)| members);
+            if let Ok(status) = within(
+                timeout,
+                "answer",
+                self.member.status(&mut connection, members),
+            )
+            .await
+            {
+                self.connection = Some(connection);
+                self.members = self
+                    .members
+                    .or(status.members.map(|members| (Instant::now(), members)));
+                return Ok(status);
+            }
+        }
+        // Otherwise each poll of a stopped member would start ssh.
+        if self.is_down
+            && let Err(error) = within(timeout, "answer", self.member.route.direct.connect()).await
+            && error.cause == NoAnswerCause::Refused
+        {
+            return Err((Silence::Down, error.reason));
+        }
+        let connected = self.member.connect().await;
+        self.is_down = matches!(connected, Err((Silence::Down, _)));
+        let (connection, status) = connected?;
+        self.connection = Some(connection);
+        Ok(status)
+    }
+}
+
+#[async_trait]
+impl Server for Poller {
+    async fn ask(&mut self) -> Option<What> {
+        Some(What::Etcd(self.status().await.unwrap_or_else(
+            |(silence, reason)| Etcd {
+                machine: self.member.machine.clone(),
+                error: Some(reason),
+                silence: Some(silence),
+                ..Etcd::default()
+            },
+        )))
+    }
+
+    fn is_same(earlier: &What, later: &What) -> bool {
+        match (earlier, later) {
+            (What::Etcd(earlier), What::Etcd(later)) if later.silence.is_some() => {
+                earlier.silence == later.silence
+            }
+            // Every write changes the revision.
+            (What::Etcd(earlier), What::Etcd(later)) => {
+                *earlier
+                    == Etcd {
+                        revision: earlier.revision,
+                        ..later.clone()
+                    }
+            }
+            _ => false,
+        }
+    }
+
+    fn forget(&mut self) {
+        self.members = None;
+        self.is_down = false;
+    }
+}
+
+/// The alarms among the errors of a member, e.g. `memberID:1234 alarm:NOSPACE`. The call that lists
+/// alarms needs a leader. Source: server/etcdserver/api/v3rpc/maintenance.go of etcd.
+fn alarms(errors: &[String]) -> Vec<String> {
+    let words = errors.iter().flat_map(|error| error.split_whitespace());
+    words
+        .filter_map(|word| word.strip_prefix("alarm:"))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// An id as etcdctl shows it. Zero means none.
+fn hexadecimal(id: &str) -> Option<String> {
+    id.parse::<u64>()
+        .ok()
+        .filter(|id| *id != 0)
+        .map(|id| format!("{id:x}"))
+}
+
+async fn post<T: DeserializeOwned>(
+    connection: &mut Connection,
+    path: &str,
+) -> Result<T, RequestError> {
+    let (status, body) = connection.post(path, Bytes::from_static(b"{}")).await?;
+    if !status.is_success() {
+        return Err(RequestError::Status(status.as_u16()));
+    }
+    Ok(serde_json::from_slice(&body)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_are_shown_as_etcdctl_shows_them() {
+        assert_eq!(
+            hexadecimal("10276657743932975437").as_deref(),
+            Some("8e9e05c52164694d")
+        );
+        assert_eq!(hexadecimal("0"), None);
+        assert_eq!(hexadecimal(""), None);
+    }
+
+    #[test]
+    fn alarms_are_found_among_other_errors() {
+        let errors = [
+            "memberID:10276657743932975437 alarm:NOSPACE ".to_owned(),
+            "etcdserver: no leader".to_owned(),
+        ];
+        assert_eq!(alarms(&errors), ["NOSPACE"]);
+        assert_eq!(alarms(&errors[1..]), Vec::<String>::new());
+    }
+
+    #[test]
+    fn a_status_of_etcd_3_4_can_be_read() {
+        let text = r#"{"header":{"cluster_id":"1","member_id":"255","revision":"812","raft_term":"4"},"version":"3.4.23",
+            "dbSize":"20480","leader":"16","raftIndex":"901","raftTerm":"4","raftAppliedIndex":"901","dbSizeInUse":"1"}"#;
+        let response: Response = serde_json::from_str(text).unwrap();
+        assert_eq!(
+            (
+                response.header.revision.as_str(),
+                response.header.raft_term.as_str()
+            ),
+            ("812", "4")
+        );
+        assert_eq!(hexadecimal(&response.leader).as_deref(), Some("10"));
+    }
+}

@@ -1,0 +1,171 @@
+//! Asks the API what runs where: the pods with some labels, and the holder of a Lease.
+//!
+//! A doubt with [`Obstacle::Cluster`] can go away with time. Others need a change of the scenario.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt};
+use quorate_model::{Doubt, Obstacle, Selector, Topology};
+
+use super::answer::ask;
+use super::machine;
+
+/// A pod that is running, and is not being deleted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RunningPod {
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// The machine that it runs on.
+    pub machine: String,
+}
+
+/// Who holds a Lease.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Holder {
+    /// The `holderIdentity` of the Lease.
+    pub identity: String,
+    /// The machine that it runs on.
+    pub machine: String,
+}
+
+/// The running pods that a selector matches. They are all in one namespace.
+pub async fn pods(client: &Client, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+    let api = match &selector.namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
+    };
+    let pods = running(&api, ListParams::default().labels(&selector.labels)).await?;
+    in_one_namespace(pods, selector)
+}
+
+fn in_one_namespace(pods: Vec<RunningPod>, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+    let namespaces: BTreeSet<&str> = pods.iter().map(|pod| pod.namespace.as_str()).collect();
+    let namespaces = Vec::from_iter(namespaces);
+    let [first, _, ..] = namespaces[..] else {
+        return Ok(pods);
+    };
+    let reason = format!(
+        "pods in several namespaces match: {}; name one, as in `{selector} in {first}`",
+        namespaces.join(", ")
+    );
+    Err(Doubt::new(Obstacle::Quorate, reason))
+}
+
+async fn running(api: &Api<Pod>, params: ListParams) -> Result<Vec<RunningPod>, Doubt> {
+    let pods = ask(api.list(&params.fields("status.phase=Running"))).await?;
+    let staying = pods
+        .iter()
+        .filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    let placed = staying.filter_map(|pod| {
+        Some(RunningPod {
+            namespace: pod.namespace()?,
+            name: pod.name_any(),
+            machine: machine(pod.spec.as_ref()?.node_name.as_ref()?),
+        })
+    });
+    Ok(placed.collect())
+}
+
+/// The holder of the Lease `NAME` or `NAMESPACE/NAME`.
+pub async fn holder(client: &Client, lease: &str, topology: &Topology) -> Result<Holder, Doubt> {
+    let missing = |reason: String| Doubt::new(Obstacle::Cluster, reason);
+    let (namespace, name) = lease.split_once('/').unwrap_or(("default", lease));
+    let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
+    let lease = ask(leases.get_opt(name)).await?;
+    let lease = lease.ok_or_else(|| missing(format!("there is no Lease {namespace}/{name}")))?;
+    let identity = lease.spec.and_then(|spec| spec.holder_identity);
+    let identity = identity
+        .filter(|identity| !identity.is_empty())
+        .ok_or_else(|| missing("nobody holds the Lease".to_owned()))?;
+    let pods = running(&Api::all(client.clone()), ListParams::default()).await?;
+    let nodes: Vec<&str> = topology.nodes().map(|node| node.name.as_str()).collect();
+    let machine = machine_of(&identity, namespace, &pods, &nodes).ok_or_else(|| {
+        missing(format!(
+            "its holder `{identity}` names neither a node nor exactly one running pod"
+        ))
+    })?;
+    Ok(Holder { identity, machine })
+}
+
+/// An identity begins with a host name: that of a pod, or of its node if it uses the node's
+/// network. Most programs add `_` and a random id. Some add `-` and their own name.
+fn machine_of(
+    identity: &str,
+    namespace: &str,
+    pods: &[RunningPod],
+    nodes: &[&str],
+) -> Option<String> {
+    let host = identity.split('_').next()?;
+    let mut named: Vec<&RunningPod> = pods.iter().filter(|pod| pod.name == host).collect();
+    if named.is_empty() && nodes.contains(&machine(host).as_str()) {
+        return Some(machine(host));
+    }
+    if named.is_empty() && host == identity {
+        let begins_it = |pod: &&RunningPod| host.starts_with(&format!("{}-", pod.name));
+        named = pods.iter().filter(begins_it).collect();
+    }
+    if named.len() > 1 {
+        named.retain(|pod| pod.namespace == namespace);
+    }
+    match named[..] {
+        [pod] => Some(pod.machine.clone()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pod(namespace: &str, name: &str, machine: &str) -> RunningPod {
+        RunningPod {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            machine: machine.to_owned(),
+        }
+    }
+
+    #[test]
+    fn an_identity_names_a_pod_or_a_node() {
+        let pods = [
+            pod("ops", "op-1", "worker1"),
+            pod("other", "op-1", "worker2"),
+            pod("other", "alone", "worker2"),
+            pod("a", "twice", "worker1"),
+            pod("b", "twice", "worker2"),
+        ];
+        for (identity, expected) in [
+            ("op-1", Some("worker1")),
+            ("op-1_5c1e", Some("worker1")),
+            ("op-1-external-controller", Some("worker1")),
+            ("alone_5c1e", Some("worker2")),
+            ("master1_5c1e", Some("master1")),
+            ("master1.example.com_5c1e", Some("master1")),
+            ("op-10_5c1e", None),
+            ("op-1-old_5c1e", None),
+            ("master1-agent_5c1e", None),
+            ("twice", None),
+        ] {
+            let found = machine_of(identity, "ops", &pods, &["master1"]);
+            assert_eq!(found.as_deref(), expected, "{identity}");
+        }
+    }
+
+    #[test]
+    fn pods_in_two_namespaces_are_refused() {
+        let selector = Selector {
+            labels: "app=db".to_owned(),
+            namespace: None,
+        };
+        let pods = vec![pod("b", "db", "worker1"), pod("a", "db", "worker2")];
+        assert_eq!(
+            in_one_namespace(pods, &selector).unwrap_err().reason,
+            "pods in several namespaces match: a, b; name one, as in `app=db in a`"
+        );
+    }
+}

@@ -1,0 +1,64 @@
+//! Polls one server over the same connection, and records when its answer changes.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use quorate_model::event::What;
+
+use super::ObserverContext;
+
+/// A server that can be polled.
+#[async_trait]
+pub(super) trait Server: Send {
+    /// Sends one request, and returns the event for its answer, or for the reason why there is
+    /// none. `None` if this host could not ask.
+    ///
+    /// If this is cancelled, the connection is closed, because its answer would be out of date.
+    async fn ask(&mut self) -> Option<What>;
+
+    /// Whether an event says nothing new. Errors may be worded differently each time.
+    fn is_same(earlier: &What, later: &What) -> bool;
+
+    /// Clears cached data, so that the next answer is up to date.
+    fn forget(&mut self) {}
+}
+
+/// Polls until cancelled. An answer that stays the same is repeated now and then, which shows that
+/// it is still current.
+pub(super) async fn poll<S: Server>(
+    mut server: S,
+    interval: Duration,
+    mut context: ObserverContext,
+) {
+    let mut ticks = context.ticks(interval);
+    let mut last: Option<(What, u64)> = None;
+    let mut due = false;
+    loop {
+        let answer = tokio::select! {
+            biased;
+            () = context.cancel.cancelled() => break,
+            _ = context.refresh.changed() => {
+                server.forget();
+                last = None;
+                due = true;
+                continue;
+            }
+            _ = ticks.tick(), if !due => {
+                due = true;
+                continue;
+            }
+            answer = server.ask(), if due => answer,
+        };
+        due = false;
+        let Some(answer) = answer else { continue };
+        let period = context.period();
+        let event = match &last {
+            Some((earlier, _)) if !S::is_same(earlier, &answer) => answer,
+            Some((_, recorded)) if *recorded == period => continue,
+            Some((earlier, _)) => earlier.clone(),
+            None => answer,
+        };
+        context.recorder.record(event.clone());
+        last = Some((event, period));
+    }
+}

@@ -1,0 +1,74 @@
+//! Records how busy the host of Quorate is: <https://docs.kernel.org/accounting/psi.html>.
+
+use std::time::{Duration, Instant};
+
+use quorate_model::event::{PRESSURE_INTERVAL, What};
+
+use super::ObserverContext;
+
+/// For how long some task has waited since the host booted.
+struct Waited {
+    at: Instant,
+    cpu: Duration,
+    io: Duration,
+}
+
+impl Waited {
+    fn now() -> Option<Self> {
+        Some(Self {
+            at: Instant::now(),
+            cpu: total(&std::fs::read_to_string("/proc/pressure/cpu").ok()?)?,
+            io: total(&std::fs::read_to_string("/proc/pressure/io").ok()?)?,
+        })
+    }
+
+    fn pressure_since(&self, before: &Self) -> What {
+        let elapsed = self.at - before.at;
+        let [cpu, io] = [
+            self.cpu.saturating_sub(before.cpu),
+            self.io.saturating_sub(before.io),
+        ]
+        .map(|waited| {
+            (100.0 * waited.div_duration_f64(elapsed))
+                .round()
+                .min(100.0) as u8
+        });
+        What::Pressure { cpu, io }
+    }
+}
+
+/// Records the pressure until cancelled.
+pub(super) async fn record(context: ObserverContext) {
+    let mut before = None;
+    while let Some(now) = Waited::now() {
+        if let Some(before) = &before {
+            context.recorder.record(now.pressure_since(before));
+        }
+        before = Some(now);
+        let pause = tokio::time::sleep(PRESSURE_INTERVAL);
+        if context.cancel.run_until_cancelled(pause).await.is_none() {
+            return;
+        }
+    }
+    context
+        .recorder
+        .notice("this kernel has no /proc/pressure, so a busy host will go unnoticed");
+}
+
+fn total(file: &str) -> Option<Duration> {
+    let line = file.lines().find(|line| line.starts_with("some "))?;
+    let (_, microseconds) = line.split_once("total=")?;
+    microseconds.parse().ok().map(Duration::from_micros)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_in_which_some_task_waited_counts() {
+        let file = "some avg10=1.00 total=2000000\nfull avg10=0.00 total=7\n";
+        assert_eq!(total(file), Some(Duration::from_secs(2)));
+        assert_eq!(total(""), None);
+    }
+}

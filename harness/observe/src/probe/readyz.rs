@@ -1,0 +1,106 @@
+//! Polls the readiness of each API server directly, and stores its certificate.
+//!
+//! The answer has one line for each check of the server, and `[-]` marks those that failed.
+//! Source: staging/src/k8s.io/apiserver/pkg/server/healthz/healthz.go of Kubernetes.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use http::StatusCode;
+use quorate_connector::{Connection, Connector, RequestError};
+use quorate_model::event::{Readyz, What};
+use quorate_model::slowness::slowness;
+
+use super::answer::{NoAnswerCause, within};
+use super::certificates::ServerCertificates;
+use super::poll::Server;
+use super::route::TIMEOUT;
+
+pub(super) const INTERVAL: Duration = Duration::from_millis(500);
+
+/// The API server of a master.
+pub(super) struct ApiServer {
+    pub(super) machine: String,
+    pub(super) connector: Connector,
+    pub(super) certificates: ServerCertificates,
+    pub(super) connection: Option<Connection>,
+}
+
+impl ApiServer {
+    /// The status of its answer, and what is wrong.
+    async fn readiness(&mut self) -> Result<(StatusCode, Option<String>), RequestError> {
+        // The server may have restarted since the last request, so a failure on the old connection
+        // proves nothing.
+        if let Some(mut open) = self.connection.take()
+            && let Ok((status, body)) = open.get("/readyz").await
+        {
+            self.connection = Some(open);
+            return Ok((status, problem(status, &body)));
+        }
+        let mut new = self.connector.connect().await?;
+        self.certificates.learn(&self.machine, new.certificate());
+        let (status, body) = new.get("/readyz").await?;
+        self.connection = Some(new);
+        Ok((status, problem(status, &body)))
+    }
+}
+
+#[async_trait]
+impl Server for ApiServer {
+    async fn ask(&mut self) -> Option<What> {
+        let (status, error) = match within(TIMEOUT * slowness(), "answer", self.readiness()).await {
+            Ok((status, problem)) => (Some(status.as_u16()), problem),
+            Err(error) if error.cause == NoAnswerCause::Host => return None,
+            Err(error) => (None, Some(error.reason)),
+        };
+        Some(What::Readyz(Readyz {
+            machine: self.machine.clone(),
+            ready: error.is_none(),
+            status,
+            error,
+        }))
+    }
+
+    fn is_same(earlier: &What, later: &What) -> bool {
+        let is_unanswered = |what: &What| matches!(what, What::Readyz(Readyz { status: None, .. }));
+        earlier == later || is_unanswered(earlier) && is_unanswered(later)
+    }
+}
+
+fn problem(status: StatusCode, body: &[u8]) -> Option<String> {
+    if status.is_success() {
+        return None;
+    }
+    let body = String::from_utf8_lossy(body);
+    let failed: Vec<_> = body
+        .lines()
+        .filter_map(|line| line.strip_prefix("[-]")?.split(' ').next())
+        .collect();
+    let separator = if failed.is_empty() { "" } else { ": " };
+    Some(format!(
+        "HTTP status {}{separator}{}",
+        status.as_u16(),
+        failed.join(", ")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_checks_are_named() {
+        let body = "[+]ping ok\n[-]etcd failed: reason withheld\n[-]shutdown failed: reason withheld\nreadyz check failed";
+        for (status, body, expected) in [
+            (StatusCode::OK, "ok", None),
+            (
+                StatusCode::INTERNAL_SERVER_ERROR,
+                body,
+                Some("HTTP status 500: etcd, shutdown"),
+            ),
+            (StatusCode::FORBIDDEN, "{}", Some("HTTP status 403")),
+        ] {
+            assert_eq!(problem(status, body.as_bytes()).as_deref(), expected);
+        }
+    }
+}

@@ -1,0 +1,398 @@
+//! One long watch of the writer's objects through the balancer, like that of a controller. After a
+//! disconnect it resumes where it stopped. The delivered changes are compared with the acknowledged
+//! writes.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use futures::StreamExt;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{ListParams, WatchEvent, WatchParams};
+use kube::core::PartialObjectMeta;
+use kube::{Api, Client};
+use quorate_model::event::{StreamState, What};
+use quorate_model::slowness::slowness;
+use tokio_util::sync::CancellationToken;
+
+use super::ObserverContext;
+use super::answer::{chain, within};
+use super::writer::{NAMESPACE, Write, Writes, revision};
+
+/// How often the watch is checked for missing writes.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// The pause before a disconnected watch resumes.
+const PAUSE: Duration = Duration::from_millis(200);
+/// The time limit for a watch to begin.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The watch stalls if it has not delivered a write this long after its acknowledgement.
+const STALL: Duration = Duration::from_secs(1);
+/// How long the watch may take to deliver the rest after the last write.
+const DRAIN: Duration = Duration::from_secs(10);
+
+/// The status of a watch that resumes at a revision that the server has forgotten.
+const GONE: u16 = 410;
+
+/// Compares what the watch delivers with the acknowledged writes.
+#[derive(Debug, Default)]
+struct Delivery {
+    /// The latest revision that was delivered. Within a watch, revisions only increase.
+    latest: u64,
+    /// The revision of the last list. Earlier writes need not be delivered.
+    listed: u64,
+    /// How many acknowledged writes have been delivered or missed.
+    settled: usize,
+    /// Revisions that were delivered but not acknowledged yet.
+    early: BTreeSet<u64>,
+    delivered: u64,
+    missed: u64,
+    repeated: u64,
+    relisted: u64,
+}
+
+impl Delivery {
+    fn list(&mut self, revision: u64, writes: &[Write]) {
+        self.latest = revision;
+        self.listed = revision;
+        self.settle(writes);
+    }
+
+    fn change(&mut self, revision: u64, writes: &[Write]) {
+        if revision <= self.latest {
+            self.repeated += 1;
+            return;
+        }
+        self.delivered += 1;
+        self.early.insert(revision);
+        self.reach(revision, writes);
+    }
+
+    /// The watch has delivered everything up to this revision.
+    fn reach(&mut self, revision: u64, writes: &[Write]) {
+        self.latest = self.latest.max(revision);
+        self.settle(writes);
+    }
+
+    fn settle(&mut self, writes: &[Write]) {
+        while let Some(write) = writes
+            .get(self.settled)
+            .filter(|write| write.revision <= self.latest)
+        {
+            let delivered = self.early.remove(&write.revision) || write.revision <= self.listed;
+            self.missed += u64::from(!delivered);
+            self.settled += 1;
+            // Writes are acknowledged in order, so no earlier revision will be acknowledged.
+            self.early = self.early.split_off(&write.revision);
+        }
+    }
+
+    /// When the oldest write that has yet to be delivered was acknowledged.
+    fn pending_since(&self, writes: &[Write]) -> Option<Instant> {
+        writes.get(self.settled).map(|write| write.at)
+    }
+}
+
+pub(super) struct LongWatch {
+    objects: Api<ConfigMap>,
+    writes: Writes,
+    context: ObserverContext,
+    delivery: Delivery,
+    state: StreamState,
+    /// When the watch last stopped delivering. None while it delivers.
+    gap: Option<Instant>,
+    /// The missed and repeated writes in the last event.
+    reported: (u64, u64),
+}
+
+impl LongWatch {
+    pub(super) fn new(client: Client, writes: Writes, context: ObserverContext) -> Self {
+        Self {
+            objects: Api::namespaced(client, NAMESPACE),
+            writes,
+            context,
+            delivery: Delivery::default(),
+            state: StreamState::Cut,
+            gap: Some(Instant::now()),
+            reported: (0, 0),
+        }
+    }
+
+    /// Watches until cancelled. Once the writes are `complete`, watches until all have been
+    /// delivered, or time is up.
+    pub(super) async fn run(mut self, complete: &CancellationToken) {
+        let cancel = self.context.cancel.clone();
+        let drain = DRAIN * slowness();
+        let late = async {
+            complete.cancelled().await;
+            tokio::time::sleep(drain).await;
+        };
+        tokio::pin!(late);
+        loop {
+            let ended = tokio::select! {
+                () = cancel.cancelled() => return,
+                () = &mut late => break,
+                ended = self.watch(complete) => ended,
+            };
+            let Err(error) = ended else { break };
+            self.disconnected(error);
+            tokio::time::sleep(PAUSE).await;
+        }
+        let pending = self.writes.lock().len() - self.delivery.settled;
+        self.delivery.missed += pending as u64;
+        self.record(None);
+    }
+
+    /// Watches until everything is delivered. Fails when the watch is disconnected.
+    async fn watch(&mut self, complete: &CancellationToken) -> Result<(), String> {
+        let timeout = TIMEOUT * slowness();
+        if self.delivery.listed == 0 {
+            let list = within(
+                timeout,
+                "list",
+                self.objects.list_metadata(&ListParams::default().limit(1)),
+            )
+            .await;
+            let list = list.map_err(|error| error.reason)?;
+            let revision = list
+                .metadata
+                .resource_version
+                .and_then(|revision| revision.parse().ok());
+            self.delivery
+                .list(revision.unwrap_or_default(), &self.writes.lock());
+        }
+        let from = self.delivery.latest.to_string();
+        let params = WatchParams::default();
+        let changes =
+            tokio::time::timeout(timeout, self.objects.watch_metadata(&params, &from)).await;
+        let changes = changes.map_err(|_| format!("no watch within {timeout:?}"))?;
+        let changes = changes.map_err(|error| self.refused(&error))?;
+        futures::pin_mut!(changes);
+        let mut ticks = self.context.ticks(INTERVAL);
+        loop {
+            self.update();
+            if complete.is_cancelled() && self.delivery.pending_since(&self.writes.lock()).is_none()
+            {
+                return Ok(());
+            }
+            tokio::select! {
+                _ = ticks.tick() => {}
+                change = changes.next() => match change {
+                    Some(Ok(change)) => self.deliver(&change)?,
+                    Some(Err(error)) => return Err(self.refused(&error)),
+                    None => return Err("its server ended it".to_owned()),
+                },
+            }
+        }
+    }
+
+    fn deliver(&mut self, change: &WatchEvent<PartialObjectMeta<ConfigMap>>) -> Result<(), String> {
+        match change {
+            WatchEvent::Added(object)
+            | WatchEvent::Modified(object)
+            | WatchEvent::Deleted(object) => {
+                self.delivery
+                    .change(revision(object).unwrap_or_default(), &self.writes.lock());
+            }
+            WatchEvent::Bookmark(mark) => {
+                let revision = mark.metadata.resource_version.parse().unwrap_or_default();
+                self.delivery.reach(revision, &self.writes.lock());
+            }
+            WatchEvent::Error(status) => {
+                return Err(self.refused(&kube::Error::Api(status.clone())));
+            }
+        }
+        Ok(())
+    }
+
+    /// If the server has forgotten the revision where the watch stopped, the next watch starts with
+    /// a new list.
+    fn refused(&mut self, error: &kube::Error) -> String {
+        if let kube::Error::Api(status) = error
+            && status.code == GONE
+        {
+            self.delivery.listed = 0;
+            self.delivery.relisted += 1;
+        }
+        chain(error)
+    }
+
+    fn disconnected(&mut self, error: String) {
+        if self.state == StreamState::Delivers {
+            self.gap = Some(
+                self.delivery
+                    .pending_since(&self.writes.lock())
+                    .unwrap_or_else(Instant::now),
+            );
+        }
+        if self.state != StreamState::Cut {
+            self.state = StreamState::Cut;
+            self.record(Some(error));
+        }
+    }
+
+    /// Records whether the connected watch delivers or stalls, if that has changed.
+    fn update(&mut self) {
+        let stall = STALL * slowness();
+        let late = {
+            let writes = self.writes.lock();
+            self.delivery.settle(&writes);
+            self.delivery
+                .pending_since(&writes)
+                .filter(|since| since.elapsed() > stall)
+        };
+        match (self.state, late) {
+            (StreamState::Delivers, Some(since)) => {
+                self.state = StreamState::Stalls;
+                self.gap = Some(since);
+                self.record(None);
+            }
+            (StreamState::Cut | StreamState::Stalls, None) => {
+                self.state = StreamState::Delivers;
+                self.record(None);
+                self.gap = None;
+            }
+            _ if self.reported != (self.delivery.missed, self.delivery.repeated) => {
+                self.record(None);
+            }
+            _ => {}
+        }
+    }
+
+    fn record(&mut self, error: Option<String>) {
+        let Delivery {
+            latest,
+            delivered,
+            missed,
+            repeated,
+            relisted,
+            ..
+        } = self.delivery;
+        self.reported = (missed, repeated);
+        let gap = self.gap.map_or(0.0, |since| {
+            (since.elapsed().as_secs_f64() * 1e3).round() / 1e3
+        });
+        self.context.recorder.record(What::Stream {
+            state: self.state,
+            gap,
+            revision: latest,
+            delivered,
+            missed,
+            repeated,
+            relisted,
+            error,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn writes(revisions: &[u64]) -> Vec<Write> {
+        let at = Instant::now();
+        (1..)
+            .zip(revisions)
+            .map(|(seq, revision)| Write {
+                seq,
+                revision: *revision,
+                at,
+                kept: Some(true),
+            })
+            .collect()
+    }
+
+    /// A watch that began at revision 10. Each change comes with the number of writes acknowledged
+    /// by then.
+    fn delivered(revisions: &[u64], changes: &[(u64, usize)]) -> (Delivery, usize) {
+        let writes = writes(revisions);
+        let mut delivery = Delivery::default();
+        delivery.list(10, &[]);
+        for (revision, acknowledged) in changes {
+            delivery.change(*revision, &writes[..*acknowledged]);
+        }
+        delivery.settle(&writes);
+        let pending = writes.len() - delivery.settled;
+        (delivery, pending)
+    }
+
+    #[test]
+    fn every_acknowledged_write_must_be_delivered_once() {
+        type Case<'a> = (&'a str, &'a [u64], &'a [(u64, usize)], (u64, u64, usize));
+        let cases: [Case<'_>; 8] = [
+            (
+                "all are delivered",
+                &[11, 12, 13],
+                &[(11, 1), (12, 2), (13, 3)],
+                (0, 0, 0),
+            ),
+            (
+                "delivered before they are acknowledged",
+                &[11, 12, 13],
+                &[(11, 0), (12, 1), (13, 2)],
+                (0, 0, 0),
+            ),
+            (
+                "writes before the list",
+                &[9, 10, 11],
+                &[(11, 3)],
+                (0, 0, 0),
+            ),
+            (
+                "changes by others",
+                &[11, 14],
+                &[(11, 1), (12, 1), (14, 2)],
+                (0, 0, 0),
+            ),
+            (
+                "one is missed",
+                &[11, 12, 13],
+                &[(11, 1), (13, 3)],
+                (1, 0, 0),
+            ),
+            (
+                "one is repeated",
+                &[11, 12],
+                &[(11, 1), (12, 2), (12, 2)],
+                (0, 1, 0),
+            ),
+            (
+                "an older one is repeated",
+                &[11, 12],
+                &[(11, 1), (12, 2), (11, 2)],
+                (0, 1, 0),
+            ),
+            ("the last one is pending", &[11, 12], &[(11, 1)], (0, 0, 1)),
+        ];
+        for (name, revisions, changes, expected) in cases {
+            let (delivery, pending) = delivered(revisions, changes);
+            assert_eq!(
+                (delivery.missed, delivery.repeated, pending),
+                expected,
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_bookmark_means_that_everything_before_it_was_delivered() {
+        let writes = writes(&[11, 12]);
+        let mut delivery = Delivery::default();
+        delivery.list(10, &[]);
+        delivery.change(11, &writes);
+        delivery.reach(20, &writes);
+        assert_eq!(
+            (delivery.missed, delivery.pending_since(&writes)),
+            (1, None)
+        );
+    }
+
+    #[test]
+    fn delivered_revisions_are_forgotten() {
+        let all: Vec<u64> = (11..2000).collect();
+        let changes: Vec<_> = all
+            .iter()
+            .map(|revision| (*revision, (*revision - 10) as usize))
+            .collect();
+        let (delivery, _) = delivered(&all, &changes);
+        assert!(delivery.early.len() <= 1, "{}", delivery.early.len());
+    }
+}

@@ -1,0 +1,543 @@
+//! Watches nodes, leases, DaemonSets and pods through the balancer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::StreamExt;
+use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::core::NamespaceResourceScope;
+use kube::runtime::watcher;
+use kube::{Api, Client, Resource, ResourceExt};
+use quorate_model::event::names::{
+    COMPONENT_LEASES, CONTAINERS, DAEMON_SETS, LEASES, NODES, OTHER_LEASES, PODS,
+};
+use quorate_model::event::{Ready, What};
+use quorate_model::record::Recorder;
+use quorate_model::slowness::slowness;
+use quorate_model::{Replicated, Service, event};
+use serde::de::DeserializeOwned;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::answer::chain;
+use super::{ObserverContext, REPEAT};
+
+/// The Leases that have their own watch.
+const COMPONENTS: [Service; 2] = [Service::KubeScheduler, Service::KubeControllerManager];
+/// The pause before a disconnected watch starts again.
+const PAUSE: Duration = Duration::from_millis(200);
+/// A watch that has delivered nothing for this long may be dead, so it starts again.
+const IDLE: Duration = Duration::from_secs(10);
+
+/// Starts a watch for each kind of object. DaemonSets and pods are only watched in the `default`
+/// namespace, unless checks need all.
+pub(super) fn start(
+    tasks: &mut JoinSet<()>,
+    client: &Client,
+    all_namespaces: bool,
+    context: &ObserverContext,
+) {
+    let leases = |namespace| Api::namespaced(client.clone(), namespace);
+    tasks.spawn(watch(
+        NODES,
+        Api::all(client.clone()),
+        node,
+        context.clone(),
+    ));
+    tasks.spawn(watch(
+        LEASES,
+        leases("kube-node-lease"),
+        lease,
+        context.clone(),
+    ));
+    tasks.spawn(watch(
+        COMPONENT_LEASES,
+        leases("kube-system"),
+        component_lease,
+        context.clone(),
+    ));
+    tasks.spawn(watch(
+        DAEMON_SETS,
+        api(client, all_namespaces),
+        daemon_set,
+        context.clone(),
+    ));
+    tasks.spawn(watch(
+        PODS,
+        api(client, all_namespaces),
+        pod,
+        context.clone(),
+    ));
+}
+
+/// Watches the Leases in all namespaces until cancelled.
+pub(super) async fn other_leases(client: Client, context: ObserverContext) {
+    watch(OTHER_LEASES, Api::all(client), other_lease, context).await;
+}
+
+/// Watches for containers that end, in all namespaces, until cancelled.
+pub(super) async fn exits(client: Client, context: ObserverContext) {
+    watch(CONTAINERS, Api::all(client), exit, context).await;
+}
+
+fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
+    client: &Client,
+    all_namespaces: bool,
+) -> Api<K> {
+    if all_namespaces {
+        Api::all(client.clone())
+    } else {
+        Api::namespaced(client.clone(), "default")
+    }
+}
+
+/// Converts an object to events. The second argument is true if the object was deleted.
+type ToEvents<K, E> = fn(&K, bool) -> E;
+
+/// All objects of a kind, each with its last events.
+struct WatchedObjects<K, E> {
+    known: BTreeMap<String, (K, Vec<What>)>,
+    to_events: ToEvents<K, E>,
+    recorder: Recorder,
+}
+
+/// Watches until cancelled. Lists all objects again after each refresh and each disconnect, and
+/// reports now and then that it is up to date.
+async fn watch<K, E: IntoIterator<Item = What>>(
+    of: &'static str,
+    api: Api<K>,
+    to_events: ToEvents<K, E>,
+    mut context: ObserverContext,
+) where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
+{
+    let recorder = context.recorder.clone();
+    let connected = |error: Option<String>| {
+        recorder.record(What::Watch {
+            of: of.into(),
+            connected: error.is_none(),
+            error,
+        });
+    };
+    let mut objects = WatchedObjects {
+        known: BTreeMap::new(),
+        to_events,
+        recorder: recorder.clone(),
+    };
+    loop {
+        let mut stream = watcher(api.clone(), watcher::Config::default()).boxed();
+        let mut listed = BTreeSet::new();
+        // When it last reported that it is up to date. Not before the list is complete.
+        let mut reported: Option<Instant> = None;
+        loop {
+            let idle = reported.unwrap_or_else(Instant::now) + IDLE * slowness();
+            let event = tokio::select! {
+                biased;
+                () = context.cancel.cancelled() => return,
+                _ = context.refresh.changed() => break,
+                Some(event) = stream.next() => event,
+                () = tokio::time::sleep_until(idle), if reported.is_some() => break,
+            };
+            let is_listed = matches!(event, Ok(watcher::Event::InitDone));
+            match event {
+                Ok(watcher::Event::Init) => listed.clear(),
+                Ok(watcher::Event::InitApply(object)) => {
+                    listed.insert(key(&object));
+                    objects.apply(object);
+                }
+                Ok(watcher::Event::InitDone) => objects.retain(&listed),
+                Ok(watcher::Event::Apply(object)) => objects.apply(object),
+                Ok(watcher::Event::Delete(object)) => objects.delete(&key(&object)),
+                Err(error) => {
+                    connected(Some(chain(&error)));
+                    tokio::select! {
+                        () = context.cancel.cancelled() => return,
+                        () = tokio::time::sleep(PAUSE) => {}
+                    }
+                    // A resumed watch is silent until something changes. Only a new list shows that
+                    // it works again.
+                    break;
+                }
+            }
+            if is_listed || reported.is_some_and(|at| at.elapsed() >= REPEAT) {
+                connected(None);
+                reported = Some(Instant::now());
+            }
+        }
+    }
+}
+
+impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = What>> WatchedObjects<K, E> {
+    fn apply(&mut self, object: K) {
+        let events = Vec::from_iter((self.to_events)(&object, false));
+        let last = self.known.insert(key(&object), (object, events.clone()));
+        let last = last.map(|(_, events)| events).unwrap_or_default();
+        for event in events.into_iter().filter(|it| !last.contains(it)) {
+            self.recorder.record(event);
+        }
+    }
+
+    fn delete(&mut self, name: &str) {
+        if let Some((object, _)) = self.known.remove(name) {
+            for event in (self.to_events)(&object, true) {
+                self.recorder.record(event);
+            }
+        }
+    }
+
+    /// Deletes all objects that a new list does not have.
+    fn retain(&mut self, listed: &BTreeSet<String>) {
+        let deleted: Vec<String> = self
+            .known
+            .keys()
+            .filter(|name| !listed.contains(*name))
+            .cloned()
+            .collect();
+        deleted.iter().for_each(|name| self.delete(name));
+    }
+}
+
+/// Two namespaces can have objects of the same name.
+fn key(object: &impl ResourceExt) -> String {
+    qualified(object, &object.name_any())
+}
+
+/// An object as checks name it: with its namespace, unless that is `default`.
+fn qualified(object: &impl ResourceExt, name: &str) -> String {
+    match object.namespace().as_deref() {
+        None | Some("default") => name.to_owned(),
+        Some(namespace) => format!("{namespace}/{name}"),
+    }
+}
+
+/// The machine of a node. On some distributions of Linux, nodes have names with a domain.
+pub fn machine(node: &str) -> String {
+    node.split('.').next().unwrap_or(node).to_owned()
+}
+
+fn node(node: &Node, deleted: bool) -> Option<What> {
+    let conditions = node
+        .status
+        .as_ref()
+        .and_then(|status| status.conditions.as_ref());
+    let condition =
+        conditions.and_then(|all| all.iter().find(|condition| condition.type_ == "Ready"));
+    let (ready, reason) = match condition {
+        _ if deleted => (Ready::Absent, String::new()),
+        Some(condition) => {
+            let ready = match condition.status.as_str() {
+                "True" => Ready::True,
+                "False" => Ready::False,
+                _ => Ready::Unknown,
+            };
+            (ready, condition.reason.clone().unwrap_or_default())
+        }
+        None => (Ready::Unknown, "it has no Ready condition".to_owned()),
+    };
+    let roles = node
+        .labels()
+        .keys()
+        .filter_map(|label| label.strip_prefix("node-role.kubernetes.io/"))
+        .map(str::to_owned)
+        .collect();
+    Some(What::Node {
+        node: machine(&node.name_any()),
+        ready,
+        reason,
+        roles,
+    })
+}
+
+fn lease(lease: &Lease, deleted: bool) -> Option<What> {
+    let renewed = lease.spec.as_ref()?.renew_time.as_ref()?.0;
+    (!deleted).then(|| What::NodeLease {
+        node: machine(&lease.name_any()),
+        renewed,
+    })
+}
+
+/// The holder of a lease is the name of its host, an underscore and a random id.
+/// Source: cmd/kube-scheduler/app/server.go and
+/// cmd/kube-controller-manager/app/controllermanager.go of Kubernetes.
+fn component_lease(lease: &Lease, deleted: bool) -> Option<What> {
+    // Each API server has a lease of its own, which elects no leader.
+    let spec = lease.spec.as_ref().filter(|_| {
+        !lease
+            .labels()
+            .contains_key("apiserver.kubernetes.io/identity")
+    })?;
+    let holder = spec
+        .holder_identity
+        .clone()
+        .filter(|holder| !deleted && !holder.is_empty());
+    let host = holder
+        .as_deref()
+        .and_then(|holder| holder.rsplit_once('_'))
+        .map(|(host, _)| host);
+    Some(What::ComponentLease {
+        component: lease.name_any(),
+        machine: host.map(machine),
+        holder: holder.unwrap_or_default(),
+        transitions: spec.lease_transitions.unwrap_or_default(),
+        acquired: spec.acquire_time.as_ref().map(|time| time.0),
+    })
+}
+
+fn other_lease(lease: &Lease, deleted: bool) -> Option<What> {
+    let name = key(lease);
+    let is_component = COMPONENTS
+        .iter()
+        .any(|it| name == format!("kube-system/{it}"));
+    let elects_nobody = name.starts_with("kube-node-lease/")
+        || lease
+            .labels()
+            .contains_key("apiserver.kubernetes.io/identity");
+    let holder = lease.spec.as_ref()?.holder_identity.as_deref();
+    let holder = holder.filter(|holder| !deleted && !holder.is_empty());
+    (!is_component && !elects_nobody).then(|| What::Lease {
+        lease: name,
+        holder: holder.map(|it| without_uuid(it, '_').to_owned()),
+    })
+}
+
+/// The identity of a Lease's holder without the UUID after `separator`. A program that restarts in
+/// the same pod gets another UUID, but its Lease has not moved.
+pub fn without_uuid(identity: &str, separator: char) -> &str {
+    let is_uuid = |id: &str| id.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+    let mut ends = identity.match_indices(separator).map(|(at, _)| at);
+    let end = ends.find(|at| is_uuid(&identity[at + 1..]));
+    end.map_or(identity, |end| &identity[..end])
+}
+
+fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<What> {
+    let status = daemon_set.status.as_ref();
+    let desired = status.map_or(0, |status| status.desired_number_scheduled);
+    let ready = status.map_or(0, |status| status.number_ready);
+    Some(What::DaemonSet {
+        name: qualified(daemon_set, &daemon_set.name_any()),
+        exists: !deleted,
+        desired,
+        ready,
+    })
+}
+
+/// The workload that a pod belongs to: its kind, unless it is a DaemonSet, and its name.
+pub fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
+    pod.owner_references()
+        .iter()
+        .find_map(|owner| match owner.kind.as_str() {
+            "DaemonSet" => Some((None, qualified(pod, &owner.name))),
+            "StatefulSet" => Some((Some(Replicated::StatefulSet), qualified(pod, &owner.name))),
+            // The name of the Deployment, and the hash of its pod template.
+            "ReplicaSet" => {
+                let hash = pod.labels().get("pod-template-hash")?;
+                let name = owner.name.strip_suffix(hash.as_str())?.strip_suffix('-')?;
+                Some((Some(Replicated::Deployment), qualified(pod, name)))
+            }
+            _ => None,
+        })
+}
+
+/// The last end of each container of a pod that kubelet has started again, sidecars included.
+fn exit(pod: &Pod, deleted: bool) -> Vec<What> {
+    let status = pod.status.iter().filter(|_| !deleted);
+    let lists = status.flat_map(|it| [&it.init_container_statuses, &it.container_statuses]);
+    let exits = lists.flatten().flatten().filter_map(|container| {
+        let node = pod.spec.as_ref()?.node_name.as_deref()?;
+        let last = container.last_state.as_ref()?.terminated.as_ref()?;
+        Some(event::Exit {
+            pod: key(pod),
+            container: container.name.clone(),
+            node: machine(node),
+            code: last.exit_code,
+            started: last.started_at.as_ref().map(|it| it.0),
+            ended: last.finished_at.as_ref()?.0,
+        })
+    });
+    exits.map(What::Exit).collect()
+}
+
+fn pod(pod: &Pod, deleted: bool) -> Option<What> {
+    let (kind, name) = workload(pod)?;
+    let owner = kind.map_or_else(|| name.clone(), |kind| kind.owner(&name));
+    let status = pod.status.as_ref();
+    let phase = if deleted {
+        Some("absent".to_owned())
+    } else {
+        status.and_then(|status| status.phase.clone())
+    };
+    let conditions = status.and_then(|status| status.conditions.as_ref());
+    let ready = conditions.is_some_and(|all| {
+        all.iter()
+            .any(|condition| condition.type_ == "Ready" && condition.status == "True")
+    });
+    let containers = status.and_then(|status| status.container_statuses.as_ref());
+    let started = containers.into_iter().flatten().filter_map(|container| {
+        Some(
+            container
+                .state
+                .as_ref()?
+                .running
+                .as_ref()?
+                .started_at
+                .as_ref()?
+                .0,
+        )
+    });
+    Some(What::Pod(event::Pod {
+        owner,
+        pod: key(pod),
+        node: pod
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.node_name.as_deref())
+            .map(machine),
+        phase: phase.unwrap_or_else(|| "Unknown".to_owned()),
+        ready,
+        terminating: pod.metadata.deletion_timestamp.is_some(),
+        address: status.and_then(|status| status.pod_ip.clone()),
+        started: started.max(),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+
+    fn owner_of(kind: &str, name: &str, hash: Option<&str>) -> Option<String> {
+        let described: Pod = serde_json::from_value(serde_json::json!({
+            "metadata": {
+                "name": "x",
+                "labels": hash.map(|hash| [("pod-template-hash", hash)].into_iter().collect::<BTreeMap<_, _>>()),
+                "ownerReferences": [{ "apiVersion": "apps/v1", "kind": kind, "name": name, "uid": "1" }],
+            },
+        }))
+        .unwrap();
+        match pod(&described, false)? {
+            What::Pod(event::Pod { owner, .. }) => Some(owner),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// An API server without nodes that refuses the first watch and keeps the next ones open.
+    fn refuses_once() -> Client {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            let mut watches = Vec::new();
+            let mut refused = false;
+            for mut stream in listener.incoming().flatten() {
+                let lines = BufReader::new(&stream)
+                    .lines()
+                    .map_while(Result::ok)
+                    .take_while(|line| !line.is_empty());
+                let head: Vec<String> = lines.collect();
+                let is_watch = head.first().is_some_and(|line| line.contains("watch=true"));
+                let (status, body) = match (is_watch, refused) {
+                    (true, true) => {
+                        watches.push(stream);
+                        continue;
+                    }
+                    (true, false) => (
+                        "403 Forbidden",
+                        r#"{"status":"Failure","message":"not now","reason":"Forbidden","code":403}"#,
+                    ),
+                    (false, _) => (
+                        "200 OK",
+                        r#"{"kind":"NodeList","apiVersion":"v1","metadata":{"resourceVersion":"1"},"items":[]}"#,
+                    ),
+                };
+                refused |= is_watch;
+                let length = body.len();
+                let _ = write!(
+                    stream,
+                    "HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+                );
+            }
+        });
+        Client::try_from(kube::Config::new(url.parse().unwrap())).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_disconnected_watch_reports_when_it_works_again() {
+        let (_sender, refresh) = tokio::sync::watch::channel(0);
+        let recorder = Recorder::unwritten();
+        let cancel = CancellationToken::new();
+        let mut events = recorder.follow();
+        let context = ObserverContext {
+            recorder,
+            refresh,
+            cancel: cancel.clone(),
+        };
+        let watching = tokio::spawn(watch(NODES, Api::all(refuses_once()), node, context));
+        let mut reported = Vec::new();
+        while reported.len() < 3 {
+            let event = tokio::time::timeout(Duration::from_secs(30), events.recv()).await;
+            let event = event
+                .unwrap_or_else(|_| panic!("nothing after {reported:?}"))
+                .unwrap();
+            reported.extend(if let What::Watch { connected, .. } = event.what {
+                Some(connected)
+            } else {
+                None
+            });
+        }
+        assert_eq!(reported, [true, false, true]);
+        cancel.cancel();
+        watching.await.unwrap();
+    }
+
+    #[test]
+    fn pods_of_two_namespaces_have_different_names() {
+        let name_in = |namespace: &str| {
+            let owner = serde_json::json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1" });
+            let metadata = serde_json::json!({ "name": "db-0", "namespace": namespace, "ownerReferences": [owner] });
+            match pod(
+                &serde_json::from_value(serde_json::json!({ "metadata": metadata })).unwrap(),
+                false,
+            ) {
+                Some(What::Pod(event::Pod { pod, .. })) => pod,
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!([name_in("default"), name_in("shop")], ["db-0", "shop/db-0"]);
+    }
+
+    #[test]
+    fn pods_belong_to_workloads() {
+        assert_eq!(
+            owner_of("DaemonSet", "sh-cgi", None).as_deref(),
+            Some("sh-cgi")
+        );
+        assert_eq!(
+            owner_of("ReplicaSet", "web-1-5d8f", Some("5d8f")).as_deref(),
+            Some("deployment/web-1")
+        );
+        assert_eq!(
+            owner_of("StatefulSet", "db", None).as_deref(),
+            Some("statefulset/db")
+        );
+        assert_eq!(machine("master1.example.com"), "master1");
+        // A ReplicaSet without a Deployment.
+        assert_eq!(owner_of("ReplicaSet", "web", None), None);
+        assert_eq!(owner_of("Job", "web", None), None);
+    }
+
+    #[test]
+    fn each_container_and_sidecar_has_its_own_exit() {
+        let last = serde_json::json!({ "terminated": { "exitCode": 1, "finishedAt": "2026-01-01T00:00:00Z" } });
+        let [a, b, c] =
+            ["a", "b", "c"].map(|name| serde_json::json!({ "name": name, "lastState": last }));
+        let status =
+            serde_json::json!({ "initContainerStatuses": [a], "containerStatuses": [b, c] });
+        let pod = serde_json::json!({ "spec": { "nodeName": "m1" }, "status": status });
+        assert_eq!(exit(&serde_json::from_value(pod).unwrap(), false).len(), 3);
+    }
+}

@@ -1,0 +1,238 @@
+//! Writes objects through the balancer, one after the other, and remembers the acknowledged writes.
+//!
+//! An acknowledged write must never be lost, which [`super::audit`] checks. A write without an
+//! acknowledgement may or may not have happened, so it proves nothing.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::api::PostParams;
+use kube::{Api, Client, ResourceExt};
+use quorate_model::event::{What, names};
+use quorate_model::slowness::slowness;
+use tokio_util::sync::CancellationToken;
+
+use super::answer::{NoAnswer, NoAnswerCause, within};
+use super::{ANSWER_TIMEOUT, ObserverContext};
+
+const INTERVAL: Duration = Duration::from_millis(250);
+/// The namespace of all objects that observers create.
+pub const NAMESPACE: &str = "quorate-writes";
+/// The object that every second write changes. All other writes create an object.
+pub(super) const REGISTER: &str = "register";
+/// The key in an object's data that holds the number of the write.
+pub(super) const KEY: &str = "write";
+
+/// An acknowledged write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Write {
+    pub(super) seq: u64,
+    /// The revision that etcd gave it.
+    pub(super) revision: u64,
+    /// When it was acknowledged.
+    pub(super) at: Instant,
+    /// Whether it must still exist. `None` if it was under way while a snapshot of etcd was saved,
+    /// or acknowledged while one was restored.
+    pub(super) kept: Option<bool>,
+}
+
+/// All acknowledged writes, oldest first.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Writes(Arc<Mutex<Vec<Write>>>);
+
+impl Writes {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Vec<Write>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// See [`super::Observers::restored`].
+    pub(super) fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
+        // The first write that was acknowledged after the snapshot was saved may have been sent
+        // before.
+        let dropped = saved.1 + 1..restored.0;
+        let mut is_provable = false;
+        for (index, write) in self
+            .lock()
+            .iter_mut()
+            .enumerate()
+            .take(restored.1)
+            .skip(saved.0)
+        {
+            write.kept = if dropped.contains(&index) {
+                Some(false)
+            } else {
+                None
+            };
+            // Later writes to the register hide earlier ones.
+            is_provable |= write.kept == Some(false) && object(write.seq) != REGISTER;
+        }
+        is_provable
+    }
+}
+
+/// The name of the object that a write creates or changes.
+pub(super) fn object(seq: u64) -> String {
+    if seq.is_multiple_of(2) {
+        REGISTER.to_owned()
+    } else {
+        format!("w-{seq}")
+    }
+}
+
+pub(super) struct Writer {
+    client: Client,
+    writes: Writes,
+    context: ObserverContext,
+    /// The current revision of the register. None after a write to it that was not acknowledged.
+    register: Option<String>,
+}
+
+impl Writer {
+    pub(super) fn new(client: Client, writes: Writes, context: ObserverContext) -> Self {
+        Self {
+            client,
+            writes,
+            context,
+            register: None,
+        }
+    }
+
+    /// Writes until stopped. Each write waits for the one before it, so their order is known.
+    pub(super) async fn run(mut self, stop: &CancellationToken) {
+        let timeout = ANSWER_TIMEOUT * slowness();
+        let mut ticks = self.context.ticks(INTERVAL);
+        let mut prepared = false;
+        let mut seq = 1;
+        loop {
+            tokio::select! {
+                () = stop.cancelled() => return,
+                _ = ticks.tick() => {}
+            }
+            if prepared {
+                let cancel = self.context.cancel.clone();
+                cancel.run_until_cancelled(self.write(seq, timeout)).await;
+                seq += 1;
+            } else {
+                match within(timeout, "answer", self.prepare()).await {
+                    Ok(()) => prepared = true,
+                    Err(error) => self.unsent(error),
+                }
+            }
+        }
+    }
+
+    async fn write(&mut self, seq: u64, timeout: Duration) {
+        let started = Instant::now();
+        let result = within(timeout, "acknowledgement", self.send(seq)).await;
+        let latency_ms = (started.elapsed().as_secs_f64() * 1e4).round() / 10.0;
+        let (revision, error) = match result {
+            Ok(revision) => {
+                self.writes.lock().push(Write {
+                    seq,
+                    revision,
+                    at: Instant::now(),
+                    kept: Some(true),
+                });
+                (Some(revision), None)
+            }
+            Err(error) if error.cause == NoAnswerCause::Host => return self.unsent(error),
+            Err(error) => {
+                self.register = None;
+                (None, Some(error.reason))
+            }
+        };
+        let acknowledged = revision.is_some();
+        self.context.recorder.record(What::Write {
+            seq,
+            object: object(seq),
+            acknowledged,
+            revision,
+            latency_ms,
+            error,
+        });
+    }
+
+    fn unsent(&self, error: NoAnswer) {
+        self.context.recorder.record(What::Unsent {
+            client: names::WRITES.to_owned(),
+            doubt: error.doubt(),
+        });
+    }
+
+    /// Sends a write, and returns its revision.
+    async fn send(&mut self, seq: u64) -> Result<u64, kube::Error> {
+        let objects = self.objects();
+        let name = object(seq);
+        let mut new = ConfigMap {
+            metadata: ObjectMeta {
+                name: Some(name.clone()),
+                ..ObjectMeta::default()
+            },
+            data: Some(BTreeMap::from([(KEY.to_owned(), seq.to_string())])),
+            ..ConfigMap::default()
+        };
+        let written = if name == REGISTER {
+            // The API server refuses the write if the revision is outdated. So a write that we gave
+            // up on cannot overwrite a later one.
+            new.metadata.resource_version = match self.register.take() {
+                known @ Some(_) => known,
+                None => objects.get(REGISTER).await?.resource_version(),
+            };
+            let written = objects
+                .replace(REGISTER, &PostParams::default(), &new)
+                .await?;
+            self.register = written.resource_version();
+            written
+        } else {
+            objects.create(&PostParams::default(), &new).await?
+        };
+        Ok(revision(&written).unwrap_or_default())
+    }
+
+    /// Creates the namespace and the register, unless they exist.
+    async fn prepare(&self) -> Result<(), kube::Error> {
+        let metadata = |name: &str| ObjectMeta {
+            name: Some(name.to_owned()),
+            ..ObjectMeta::default()
+        };
+        let namespace = Namespace {
+            metadata: metadata(NAMESPACE),
+            ..Namespace::default()
+        };
+        created(
+            Api::<Namespace>::all(self.client.clone())
+                .create(&PostParams::default(), &namespace)
+                .await,
+        )?;
+        let register = ConfigMap {
+            metadata: metadata(REGISTER),
+            ..ConfigMap::default()
+        };
+        created(
+            self.objects()
+                .create(&PostParams::default(), &register)
+                .await,
+        )
+    }
+
+    fn objects(&self) -> Api<ConfigMap> {
+        Api::namespaced(self.client.clone(), NAMESPACE)
+    }
+}
+
+/// The result of creating an object that may exist already, e.g. because the answer to an earlier
+/// attempt was lost.
+pub(super) fn created<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
+    match result {
+        Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
+        other => other.map(drop),
+    }
+}
+
+/// The revision of an object in etcd.
+pub(super) fn revision(object: &impl ResourceExt) -> Option<u64> {
+    object.resource_version()?.parse().ok()
+}

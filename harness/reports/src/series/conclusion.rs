@@ -1,0 +1,55 @@
+//! The result of a whole series.
+
+use std::path::PathBuf;
+
+use quorate_model::comparison::Comparison;
+use quorate_model::event::Verdict;
+
+use super::plan::Done;
+
+/// The exit code if all runs passed, but are worse than the baseline allows.
+pub const REGRESSED: u8 = 3;
+
+/// How a series has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Conclusion {
+    /// All runs have passed, or have reproduced their known failure.
+    Passed,
+    /// All runs have passed, but are worse than the baseline allows.
+    Regressed,
+    /// A run has not passed. This is the worst one.
+    NotPassed {
+        /// The verdict that it counts as.
+        verdict: Verdict,
+        /// The reason for that.
+        reason: String,
+        /// Its folder.
+        folder: PathBuf,
+    },
+}
+
+impl Conclusion {
+    /// The conclusion from these runs, and from their comparison with a baseline.
+    pub fn of(done: &[Done], comparison: Option<&Comparison>) -> Self {
+        let runs = done.iter().rev().map(|it| &it.run);
+        let worst = runs.max_by_key(|run| run.summary.counts_as().exit_code());
+        match worst {
+            Some(run) if run.summary.counts_as() != Verdict::Passed => Self::NotPassed {
+                verdict: run.summary.counts_as(),
+                reason: run.summary.counts_because(),
+                folder: run.folder.clone(),
+            },
+            _ if comparison.is_some_and(Comparison::regressed) => Self::Regressed,
+            _ => Self::Passed,
+        }
+    }
+
+    /// The exit code of `quorate run`.
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Self::Passed => Verdict::Passed.exit_code(),
+            Self::Regressed => REGRESSED,
+            Self::NotPassed { verdict, .. } => verdict.exit_code(),
+        }
+    }
+}

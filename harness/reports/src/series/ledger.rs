@@ -1,0 +1,71 @@
+//! The file in which a series lists its plan and its runs.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+
+use quorate_model::event::Verdict;
+use serde::{Deserialize, Serialize};
+
+use super::finished::Finished;
+use super::plan::{Done, Plan, Task};
+
+/// The file with the [`Ledger`], in the folder of a series.
+pub const LEDGER: &str = "series.json";
+
+/// What a series plans, and which runs it has begun.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Ledger {
+    /// What it does.
+    pub plan: Plan,
+    /// Identifies the plan, which is stored without its secrets.
+    #[serde(default)]
+    pub digest: String,
+    /// The seed of its random choices.
+    pub seed: u64,
+    /// The id of each run, with its task.
+    pub runs: Vec<(String, Task)>,
+    /// How many runs it had begun when it was last resumed.
+    #[serde(default)]
+    pub resumed: usize,
+}
+
+impl Ledger {
+    /// Reads the ledger in the folder of a series. Fails if it is damaged.
+    pub fn read(folder: &Path) -> Result<Self, String> {
+        let path = folder.join(LEDGER);
+        let read = || -> Result<Self, Box<dyn Error>> {
+            let ledger: Self = serde_json::from_slice(&std::fs::read(&path)?)?;
+            if !ledger.plan.is_possible()
+                || !ledger.runs.iter().all(|(_, task)| ledger.plan.has(task))
+            {
+                return Err("it is damaged".into());
+            }
+            Ok(ledger)
+        };
+        read().map_err(|error| format!("cannot read {}: {error}", path.display()))
+    }
+
+    /// The folders of its runs, if its own is `folder`.
+    pub fn folders(&self, folder: &Path) -> Vec<PathBuf> {
+        let state = folder.ancestors().nth(2).unwrap_or(folder);
+        let path = |(id, _): &(String, Task)| state.join("runs").join(id);
+        self.runs.iter().map(path).collect()
+    }
+
+    /// The runs that count. The others were interrupted, killed or deleted, or they were broken
+    /// before the series was resumed.
+    pub fn done(&self, folder: &Path) -> Vec<Done> {
+        let runs = self.folders(folder).into_iter().zip(&self.runs).enumerate();
+        let done = runs.filter_map(|(index, (folder, (_, task)))| {
+            let run = Finished::read(&folder).ok()?;
+            let counts = match run.summary.verdict {
+                Verdict::Passed | Verdict::Failed => true,
+                Verdict::Broken => index >= self.resumed,
+                Verdict::Interrupted => false,
+            };
+            let task = task.clone();
+            counts.then_some(Done { task, run })
+        });
+        done.collect()
+    }
+}

@@ -1,0 +1,129 @@
+//! What `look.sh` says about a machine.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use indexmap::IndexMap;
+use ipnet::Ipv4Net;
+use quorate_machines::machine::Fleet;
+use quorate_model::problem::{Error, Problem};
+use quorate_model::{Layout, MachineName};
+use tokio_util::sync::CancellationToken;
+
+/// The address of the first network card of every VirtualBox machine.
+pub(super) const NAT: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 15);
+
+/// The time limit for logging in to a machine.
+pub(super) const LOGIN: Duration = Duration::from_secs(10);
+
+/// What `look.sh` prints about a machine: lines with a key and a value.
+#[derive(Debug)]
+pub(super) struct MachineInfo(pub(super) String);
+
+/// Logs in to all machines and looks around.
+pub(super) async fn of_all(fleet: &Fleet) -> Result<IndexMap<MachineName, MachineInfo>, Error> {
+    let kubeconfigs = Layout::ALL.map(|layout| layout.kubeconfig);
+    let each = fleet.machines().map(async |machine| {
+        let session = fleet
+            .connect_to(&machine.name, LOGIN, &CancellationToken::new())
+            .await?;
+        let printed = session
+            .script(include_str!("look.sh"), &kubeconfigs)
+            .output()
+            .await?;
+        Ok::<_, Error>((machine.name.clone(), MachineInfo(printed.stdout)))
+    });
+    let facts = futures::future::try_join_all(each).await.map_err(|error| {
+        let fix = "start the machine, and check that you can log in to it; Quorate needs root or passwordless `sudo`";
+        Problem::new(error, fix)
+    });
+    Ok(facts?.into_iter().collect())
+}
+
+/// The networks that all machines share.
+pub(super) fn shared(machines: &IndexMap<MachineName, MachineInfo>) -> Vec<Ipv4Net> {
+    let of_first = machines
+        .values()
+        .take(1)
+        .flat_map(MachineInfo::addresses)
+        .map(|address| address.trunc());
+    let is_on = |facts: &MachineInfo, network: Ipv4Net| {
+        facts.addresses().any(|address| address.trunc() == network)
+    };
+    of_first
+        .filter(|network| machines.values().all(|facts| is_on(facts, *network)))
+        .collect()
+}
+
+/// The machines that have an address on a shared network, with that address.
+pub(super) fn reachable(
+    machines: &IndexMap<MachineName, MachineInfo>,
+) -> impl Iterator<Item = (Ipv4Addr, &MachineInfo)> {
+    let shared = shared(machines);
+    machines.values().filter_map(move |facts| {
+        let is_reachable =
+            |address: &Ipv4Net| address.addr() != NAT && shared.contains(&address.trunc());
+        Some((facts.addresses().find(is_reachable)?.addr(), facts))
+    })
+}
+
+impl MachineInfo {
+    fn all<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
+        self.0
+            .lines()
+            .filter_map(move |line| line.strip_prefix(key)?.strip_prefix(' '))
+    }
+
+    pub(super) fn host(&self) -> &str {
+        self.all("host").next().unwrap_or_default()
+    }
+
+    pub(super) fn addresses(&self) -> impl Iterator<Item = Ipv4Net> {
+        self.all("address")
+            .filter_map(|address| address.parse().ok())
+    }
+
+    /// Whether the machine has this address in addition to its own, which is the first one of its
+    /// network.
+    pub(super) fn has_additional(&self, address: Ipv4Addr) -> bool {
+        let own = self
+            .addresses()
+            .find(|own| own.prefix_len() < 32 && own.contains(&address));
+        own.is_none_or(|own| own.addr() != address)
+            && self.addresses().any(|any| any.addr() == address)
+    }
+
+    /// The port of the API server, if one runs here in a process of its own.
+    pub(super) fn api_port(&self) -> Option<u16> {
+        self.all("api-port").next()?.parse().ok()
+    }
+
+    /// Whether a unit or process runs here.
+    pub(super) fn runs(&self, name: &str) -> bool {
+        self.all("runs").any(|known| known == name)
+    }
+
+    /// Whether a file exists here.
+    pub(super) fn has(&self, file: &str) -> bool {
+        self.all("has").any(|known| known == file)
+    }
+
+    /// The distribution whose control plane runs here.
+    pub(super) fn distribution(&self) -> Option<&'static str> {
+        const SERVERS: [(&str, &str); 3] = [
+            ("rke2-server", "rke2"),
+            ("k3s", "k3s"),
+            ("k0scontroller", "k0s"),
+        ];
+        if let Some((_, name)) = SERVERS.iter().find(|(unit, _)| self.runs(unit)) {
+            return Some(name);
+        }
+        self.has(Layout::KUBEADM.kubeconfig).then(|| {
+            if self.has("etcd.env") {
+                "kubespray"
+            } else {
+                "kubeadm"
+            }
+        })
+    }
+}

@@ -1,0 +1,139 @@
+//! The cluster file that `quorate attach` writes.
+
+use std::fmt;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+
+use ipnet::Ipv4Net;
+use minijinja::context;
+use quorate_cluster::topology::attached::MASTERS;
+use quorate_machines::template::render;
+use quorate_model::problem::{Error, Problem};
+use quorate_model::{Layout, Login, Role};
+use quorate_syntax::name::is_label;
+
+/// What is known about a cluster.
+#[derive(Debug)]
+pub struct Found {
+    pub layout: &'static Layout,
+    /// The address that clients use for the API, if there is one.
+    pub api: Option<String>,
+    /// The program that moves this address between the machines.
+    pub(crate) moved_by: Option<&'static str>,
+    pub(crate) api_port: u16,
+    pub network: Ipv4Net,
+    /// The folder with the Vagrantfile, if it is not the folder of the cluster file.
+    pub folder: Option<PathBuf>,
+    pub kubeconfig: Option<PathBuf>,
+    pub machines: Vec<FoundMachine>,
+}
+
+/// What is known about a machine.
+#[derive(Debug)]
+pub struct FoundMachine {
+    pub name: String,
+    pub role: Role,
+    pub ip: Ipv4Addr,
+    pub(crate) login: Login,
+    /// Whether Quorate can switch it off and on.
+    pub(crate) has_power: bool,
+}
+
+impl Found {
+    /// The cluster file. `name` is the name of the cluster.
+    pub fn to_yaml(&self, name: &str) -> Result<String, Error> {
+        // Machines choose their names, and a cluster file can contain commands for this host.
+        if let Some(FoundMachine { name, ip, .. }) = self
+            .machines
+            .iter()
+            .find(|machine| !is_label(&machine.name))
+        {
+            let problem = format!(
+                "the machine at {ip} calls itself {name:?}, which is not a valid host name"
+            );
+            return Err(
+                Problem::new(problem, "check its host name and the name of its node").into(),
+            );
+        }
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+        let machine = |FoundMachine {
+                           name,
+                           role,
+                           ip,
+                           login,
+                           has_power,
+                       }: &FoundMachine| {
+            let login = match login {
+                Login::Vagrant(machine) => format!("vagrant: {machine}"),
+                Login::Ssh(destination) => format!("ssh: {destination}"),
+            };
+            context! { name, role => role.as_str(), ip => ip.to_string(), login, has_power }
+        };
+        let values = context! {
+            name,
+            distribution => self.layout.name,
+            api_comment => self.api_comment(),
+            api => self.api.as_deref().unwrap_or(MASTERS),
+            api_port => self.api_port,
+            kubeconfig => path(&self.kubeconfig),
+            network => self.network.to_string(),
+            folder => path(&self.folder),
+            machines => self.machines.iter().map(machine).collect::<Vec<_>>(),
+        };
+        Ok(render(include_str!("cluster.yaml"), values)?)
+    }
+
+    /// What is behind the address of the API.
+    fn api_comment(&self) -> String {
+        let Some(api) = &self.api else {
+            return "There is no balancer: clients use any master that answers".to_owned();
+        };
+        if let Some(program) = self.moved_by {
+            return format!("A virtual address, which {program} moves");
+        }
+        match self
+            .machines
+            .iter()
+            .find(|machine| api.contains(&format!("//{}:", machine.ip)))
+        {
+            Some(FoundMachine {
+                name,
+                role: Role::Master,
+                ..
+            }) => {
+                format!("All clients use {name}: if it dies, they lose the API")
+            }
+            Some(FoundMachine { name, .. }) => format!("All clients use {name}"),
+            None => "A virtual address, or a machine that Quorate does not know".to_owned(),
+        }
+    }
+}
+
+/// What was found, for the terminal.
+impl fmt::Display for Found {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "distribution  {}", self.layout.name)?;
+        writeln!(
+            f,
+            "API           {} ({})",
+            self.api.as_deref().unwrap_or(MASTERS),
+            self.api_comment()
+        )?;
+        for FoundMachine {
+            name,
+            role,
+            ip,
+            has_power,
+            ..
+        } in &self.machines
+        {
+            let limit = if *has_power {
+                ""
+            } else {
+                "  (cannot be switched off: see the file)"
+            };
+            writeln!(f, "{role:<13} {name}, {ip}{limit}")?;
+        }
+        Ok(())
+    }
+}

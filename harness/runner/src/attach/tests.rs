@@ -1,0 +1,140 @@
+use super::*;
+
+fn facts(text: &str) -> MachineInfo {
+    MachineInfo(text.to_owned())
+}
+
+#[test]
+fn distributions_are_recognized_by_their_units_and_files() {
+    for (printed, distribution) in [
+        (
+            "has /etc/kubernetes/admin.conf\nruns etcd\nruns kubelet\n",
+            Some("kubeadm"),
+        ),
+        (
+            "has /etc/kubernetes/admin.conf\nhas etcd.env\n",
+            Some("kubespray"),
+        ),
+        ("runs k3s\nhas /etc/rancher/k3s/k3s.yaml\n", Some("k3s")),
+        ("runs rke2-server\n", Some("rke2")),
+        ("runs k0scontroller\n", Some("k0s")),
+        ("runs k3s-agent\n", None),
+        ("runs haproxy\n", None),
+    ] {
+        assert_eq!(facts(printed).distribution(), distribution, "{printed}");
+    }
+}
+
+#[test]
+fn the_network_is_the_one_with_the_addresses_of_the_nodes() {
+    let machine = |last: u8| {
+        let text = format!(
+            "host m{last}\naddress 10.0.2.15/24\naddress 10.5.0.{last}/24\naddress 10.6.0.{last}/24\n"
+        );
+        (MachineName(format!("m{last}")), facts(&text))
+    };
+    let node = |ip: &str| -> Node {
+        let status = serde_json::json!({ "addresses": [{ "type": "InternalIP", "address": ip }] });
+        serde_json::from_value(serde_json::json!({ "metadata": {}, "status": status })).unwrap()
+    };
+    let machines = IndexMap::from([machine(1), machine(2)]);
+    let found = network(&machines, &[node("10.0.2.15"), node("10.6.0.2")]).unwrap();
+    assert_eq!(found, "10.6.0.0/24".parse().unwrap());
+}
+
+#[test]
+fn an_address_is_virtual_if_a_program_has_added_it_to_a_machine() {
+    for (text, program) in [
+        (
+            "address 10.0.0.1/24\naddress 10.0.0.9/24\nruns keepalived",
+            Some("keepalived"),
+        ),
+        (
+            "address 10.0.0.9/32\naddress 10.0.0.1/24\nruns kube-vip",
+            Some("kube-vip"),
+        ),
+        (
+            "address 10.0.0.9/24\naddress 10.0.0.1/24\nruns keepalived",
+            None,
+        ),
+        ("address 10.0.0.1/24\naddress 10.0.0.9/24", None),
+        ("address 10.0.0.1/24\nruns kube-vip", None),
+    ] {
+        let machines = IndexMap::from([(MachineName("m1".to_owned()), facts(text))]);
+        assert_eq!(
+            virtual_address("https://10.0.0.9:6443", &machines).map(|found| found.1),
+            program,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_cluster_file_can_be_read_back() {
+    let machine = |name: &str, role, last, login, has_power| FoundMachine {
+        name: name.to_owned(),
+        role,
+        ip: Ipv4Addr::new(10, 0, 0, last),
+        login,
+        has_power,
+    };
+    let vagrant = |name: &str| Login::Vagrant(name.to_owned());
+    let found = Found {
+        layout: Layout::KUBEADM,
+        api: Some("https://10.0.0.10:6443".into()),
+        moved_by: None,
+        api_port: 6444,
+        network: "10.0.0.0/24".parse().unwrap(),
+        folder: Some(".".into()),
+        kubeconfig: None,
+        machines: vec![
+            machine("lb", Role::Balancer, 10, vagrant("lb"), true),
+            machine("master1", Role::Master, 11, vagrant("k8s-1"), true),
+            machine(
+                "worker1",
+                Role::Worker,
+                12,
+                Login::Ssh("root@10.0.0.12".into()),
+                false,
+            ),
+        ],
+    };
+    let text = found.to_yaml("my-lab").unwrap();
+    insta::assert_snapshot!("cluster-file", text);
+    insta::assert_snapshot!("found", found.to_string());
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    std::fs::write(file.path(), text).unwrap();
+    let topology = quorate_cluster::topology::attached::load(
+        file.path(),
+        &std::fs::read_to_string(file.path()).unwrap(),
+    )
+    .unwrap();
+    assert_eq!(topology.machines.len(), 3);
+    assert!(!topology.attachment().unwrap().may_be_broken);
+}
+
+#[test]
+fn a_machine_cannot_write_commands_into_the_cluster_file_with_its_name() {
+    let name =
+        "m1: { role: master, ip: 167772161, ssh: m1, power: { off: id, on: id, state: id } } #"
+            .to_owned();
+    let login = Login::Ssh("m1".to_owned());
+    let found = Found {
+        layout: Layout::KUBEADM,
+        api: None,
+        moved_by: None,
+        api_port: API_PORT,
+        network: "10.0.0.0/24".parse().unwrap(),
+        folder: None,
+        kubeconfig: None,
+        machines: vec![FoundMachine {
+            name,
+            role: Role::Master,
+            ip: Ipv4Addr::new(10, 0, 0, 1),
+            login,
+            has_power: true,
+        }],
+    };
+    let error = found.to_yaml("my-lab").unwrap_err().to_string();
+    assert!(error.contains("not a valid host name"), "{error}");
+}

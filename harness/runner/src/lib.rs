@@ -1,0 +1,16 @@
+//! Gets a real cluster, runs a scenario there, and cleans up: once ([`run`]) or as a [`series`].
+//!
+//! [`attach`] describes a cluster that somebody else built, and [`support`] asks whether its
+//! machines, or those of a provider, can do what a scenario needs.
+//!
+//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+
+#![allow(
+    rustdoc::private_intra_doc_links,
+    reason = "maintainers read it with `--document-private-items`"
+)]
+
+pub mod attach;
+pub mod run;
+pub mod series;
+pub mod support;

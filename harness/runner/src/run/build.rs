@@ -1,0 +1,103 @@
+//! Builds a new cluster: starts machines with Vagrant, provisions them, and installs the workload.
+
+use std::sync::Arc;
+
+use quorate_cluster::balancer::Balancer;
+use quorate_cluster::provisioner::{Provisioner, Secrets};
+use quorate_engine::failure::{Result, broken, end, stopped};
+use quorate_machines::artifact::NodeImage;
+use quorate_machines::machine::{Built, disk, vagrant};
+use quorate_model::Recipe;
+use quorate_model::event::Phase;
+use tokio_util::sync::CancellationToken;
+
+use super::store::Entry;
+use super::testbed::Testbed;
+use super::workload;
+
+/// Builds the cluster.
+pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -> Result<()> {
+    prepare(testbed)?;
+    start(testbed).await?;
+    let topology = testbed.scenario.topology.clone();
+    let balancer = Balancer::of(&topology, &recipe.load_balancer).map_err(broken)?;
+    if recipe.load_balancer.files().next().is_some() {
+        for behavior in &balancer.behavior {
+            testbed.recorder.notice(behavior);
+        }
+    }
+    let provisioner = Provisioner {
+        topology,
+        balancer,
+        recipe: recipe.clone(),
+        fleet: Arc::clone(&testbed.fleet),
+        image,
+        access: testbed.access.clone(),
+        secrets: Secrets::random(),
+        recorder: testbed.recorder.clone(),
+        etcd_disk: testbed.scenario.fills_disk(),
+        cancel: testbed.cancel.clone(),
+        folder: testbed.folder.path().to_owned(),
+    };
+    provisioner
+        .run()
+        .await
+        .map_err(|error| stopped(&error, &testbed.cancel))?;
+    workload::install_shared(testbed, &recipe).await
+}
+
+/// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
+fn prepare(testbed: &Testbed) -> Result<()> {
+    let Testbed {
+        folder,
+        fleet,
+        recorder,
+        ..
+    } = testbed;
+    let Built { provider, site, .. } = fleet.as_built().map_err(broken)?;
+    let topology = &testbed.scenario.topology;
+    folder.create_sockets().map_err(broken)?;
+    let machines = Entry::Machines {
+        provider: provider.name().to_owned(),
+    };
+    folder.enter(&machines).map_err(broken)?;
+    let vagrantfile = vagrant::render(topology, site, provider.name()).map_err(broken)?;
+    recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
+    let path = folder.path().join("vagrant/Vagrantfile");
+    std::fs::write(&path, vagrantfile)
+        .map_err(|error| broken(format!("cannot write {}: {error}", path.display())))
+}
+
+async fn start(testbed: &Testbed) -> Result<()> {
+    let span = testbed.recorder.span(Phase::BringUp, "start the machines");
+    let started = testbed.fleet.up(&testbed.cancel).await;
+    if started.is_err() {
+        // The state of each machine helps to find out why.
+        testbed.fleet.record_states(&CancellationToken::new()).await;
+    }
+    end(
+        &span,
+        started.map_err(|error| stopped(&error, &testbed.cancel)),
+    )
+}
+
+/// Writes all files of machines that Quorate has built to their disks.
+///
+/// Linux keeps new files in memory for half a minute, so after an early power cut, the
+/// configuration and the state of pods would be empty. A cluster in use is older than that.
+pub(super) async fn flush(testbed: &Testbed) -> Result<()> {
+    let Testbed { fleet, cancel, .. } = testbed;
+    if !fleet.is_built() {
+        return Ok(());
+    }
+    let span = testbed
+        .recorder
+        .span(Phase::BringUp, "write all files to the disks");
+    let each = fleet.machines().map(async |machine| {
+        let sync = disk::flush(&fleet.ssh(&machine.name).map_err(broken)?);
+        sync.run_async(cancel)
+            .await
+            .map_err(|error| stopped(&error, cancel))
+    });
+    end(&span, futures::future::try_join_all(each).await.map(drop))
+}

@@ -1,0 +1,255 @@
+//! Connects the clients of the scenario to their applications in the cluster.
+
+use std::cell::OnceCell;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use futures::future::select_all;
+use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::{Api, Client};
+use quorate_engine::failure::{Failure, Result, broken, end, within};
+use quorate_model::MachineName;
+use quorate_model::event::Phase;
+use quorate_model::problem::Problem;
+use quorate_model::record::{Recorder, Span};
+use quorate_observe::client;
+use quorate_observe::client::{
+    Address, Application, ClientSpec, Endpoint, Factory, Kind, SecretKey, Tunnel, Writer,
+};
+use tokio::time::timeout;
+
+use super::procedure;
+use super::store::Entry;
+use super::testbed::Testbed;
+
+/// How long the clients may take for their first read and write.
+const START: Duration = Duration::from_secs(120);
+/// The time limit for looking at a Service and a Secret again.
+const LOOK: Duration = Duration::from_secs(5);
+/// The pause before the API is asked again.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Starts all clients, and waits until each has written. `started` gets their applications even if
+/// that fails, so that they can be cleaned up.
+pub(super) async fn start(
+    testbed: &Testbed,
+    api: &Client,
+    started: &OnceCell<Vec<Application>>,
+) -> Result<()> {
+    if testbed.scenario.clients.is_empty() {
+        return Ok(());
+    }
+    let span = testbed.recorder.span(Phase::BringUp, "start the clients");
+    let work = async {
+        let next = Arc::new(AtomicU64::new(1));
+        let mut applications = Vec::new();
+        for spec in &testbed.scenario.clients {
+            let endpoint = endpoint(testbed, api, spec, &span).await?;
+            let writers = writers(testbed, spec, &endpoint).await?;
+            if !testbed.fleet.is_built() {
+                let entry = Entry::Writes {
+                    application: spec.name.clone(),
+                    advice: spec.leftover(testbed.folder.run()),
+                };
+                testbed.folder.enter(&entry).map_err(broken)?;
+            }
+            applications.push(Application::new(
+                &spec.name,
+                endpoint,
+                writers,
+                &next,
+                &testbed.recorder,
+            ));
+        }
+        for application in started.get_or_init(|| applications) {
+            let start = application.start(testbed.folder.path(), &span);
+            start.await.map_err(broken)?;
+        }
+        Ok(())
+    };
+    let ended = within(testbed.fleet.timeout(START), &span, &testbed.cancel, work).await;
+    end(&span, ended).map_err(|it| it.map(|reason| format!("cannot start the clients: {reason}")))
+}
+
+/// Awaits `work`, but fails as soon as a client crashes.
+pub(super) async fn guard(
+    testbed: &Testbed,
+    api: &Client,
+    applications: &[Application],
+    work: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    if applications.is_empty() {
+        return work.await;
+    }
+    let crashes = applications.iter().map(|it| Box::pin(it.crashed()));
+    let ended = tokio::select! {
+        biased;
+        (why, ..) = select_all(crashes) => Err(Failure::Broken(why)),
+        ended = work => ended,
+    };
+    if let Err(Failure::Failed(_) | Failure::Violated(_)) = ended {
+        refuse_moved(testbed, api, applications).await?;
+    }
+    ended
+}
+
+/// Fails if an application has another address or password than its clients. It is not to blame for
+/// their errors then.
+async fn refuse_moved(testbed: &Testbed, api: &Client, applications: &[Application]) -> Result<()> {
+    let span = Recorder::unwritten().span(Phase::CleanUp, "");
+    for (spec, application) in testbed.scenario.clients.iter().zip(applications) {
+        let now = timeout(
+            testbed.fleet.timeout(LOOK),
+            endpoint(testbed, api, spec, &span),
+        );
+        if matches!(now.await, Ok(Ok(now)) if now != application.endpoint) {
+            return Err(broken(Problem::new(
+                format!(
+                    "the cluster IP or the password of {} has changed, and its clients have the old one",
+                    spec.name
+                ),
+                "keep its Service and its Secret during the scenario",
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Deletes what the clients have written to a cluster that somebody else built.
+pub(super) async fn clean_up(testbed: &Testbed, applications: Vec<Application>) {
+    for application in applications
+        .into_iter()
+        .filter(|_| !testbed.fleet.is_built())
+    {
+        let title = format!("delete the writes to {}", application.name);
+        let span = testbed.recorder.span(Phase::CleanUp, title);
+        let entry = Entry::WritesDeleted {
+            application: application.name.clone(),
+        };
+        let deleted = application.clean_up().await.map_err(broken);
+        // Reports mention a failure, but it says nothing about the scenario.
+        let _ = end(
+            &span,
+            deleted.and_then(|()| testbed.folder.enter(&entry).map_err(broken)),
+        );
+    }
+}
+
+/// Where the clients find their application now.
+async fn endpoint(
+    testbed: &Testbed,
+    api: &Client,
+    spec: &ClientSpec,
+    span: &Span,
+) -> Result<Endpoint> {
+    let mut endpoint = Endpoint::default();
+    if let Some(address) = &spec.address {
+        endpoint.port = address.port;
+        endpoint.host = match address
+            .service()
+            .filter(|_| !matches!(spec.kind, Kind::Image))
+        {
+            Some((namespace, name)) => cluster_ip(api, namespace, name, span).await?,
+            None => host(testbed, address),
+        };
+    }
+    if let Some(secret) = &spec.password {
+        endpoint.password = Some(password(api, secret, span).await?);
+    }
+    Ok(endpoint)
+}
+
+async fn writers(testbed: &Testbed, spec: &ClientSpec, endpoint: &Endpoint) -> Result<Vec<Writer>> {
+    let is_image = matches!(spec.kind, Kind::Image);
+    let mut writers = Vec::new();
+    for node in spec.places() {
+        let mut tunnel = None;
+        if let Some(node) = node.clone().filter(|_| !is_image) {
+            let fleet = Arc::clone(&testbed.fleet);
+            let limit = fleet.timeout(spec.timeout);
+            tunnel = Some(
+                Tunnel::open(endpoint, limit, node, fleet)
+                    .await
+                    .map_err(broken)?,
+            );
+        }
+        let factory = factory(testbed, spec, node.as_ref())?;
+        let endpoint = endpoint.clone();
+        writers.push(Writer::new(
+            spec,
+            node,
+            factory,
+            endpoint,
+            tunnel,
+            &testbed.recorder,
+        ));
+    }
+    Ok(writers)
+}
+
+fn factory(testbed: &Testbed, spec: &ClientSpec, node: Option<&MachineName>) -> Result<Factory> {
+    let run = testbed.folder.run();
+    Ok(match &spec.kind {
+        Kind::Postgres(config) => spec.postgres(config, run),
+        Kind::Redis(info) => spec.redis(info, run),
+        Kind::Rust(factory) => factory.clone(),
+        Kind::Command(command, folder) => {
+            client::on_host(procedure::strict_on_host(testbed, command, folder)?)
+        }
+        Kind::Image => {
+            let node = node.ok_or_else(|| broken("an image runs only on nodes"))?;
+            client::in_pod(&spec.name, node.clone(), Arc::clone(&testbed.fleet))
+        }
+    })
+}
+
+/// The host in an address. The name of a machine stands for its IP address.
+fn host(testbed: &Testbed, address: &Address) -> String {
+    let mut machines = testbed.scenario.topology.machines.values();
+    let machine = machines.find(|it| it.name.as_str() == address.host);
+    machine.map_or_else(|| address.host.clone(), |it| it.ip.to_string())
+}
+
+async fn cluster_ip(api: &Client, namespace: &str, name: &str, span: &Span) -> Result<String> {
+    let service: Service = await_object(Api::namespaced(api.clone(), namespace), name, span).await;
+    let ip = service.spec.and_then(|spec| spec.cluster_ip);
+    ip.filter(|ip| ip != "None" && !ip.is_empty())
+        .ok_or_else(|| {
+            broken(Problem::new(
+                format!("the Service {name} has no cluster IP"),
+                "name one that is not headless, or put your client into an `image`",
+            ))
+        })
+}
+
+async fn password(api: &Client, of: &SecretKey, span: &Span) -> Result<String> {
+    let secrets: Api<Secret> = Api::namespaced(api.clone(), &of.namespace);
+    let data = await_object(secrets, &of.name, span).await.data;
+    let data = data.unwrap_or_default();
+    let password = data.get(&of.key).ok_or_else(|| {
+        let keys: Vec<&str> = data.keys().map(String::as_str).collect();
+        broken(Problem::new(
+            format!("the Secret {} has no key `{}`", of.name, of.key),
+            format!("set `key` to one of its keys: {}", keys.join(", ")),
+        ))
+    })?;
+    let password = String::from_utf8_lossy(&password.0).into_owned();
+    quorate_model::secret::remember(&password);
+    Ok(password)
+}
+
+/// Waits for an object. An operator may still have to create it.
+async fn await_object<K>(api: Api<K>, name: &str, span: &Span) -> K
+where
+    K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,
+{
+    loop {
+        match api.get(name).await {
+            Ok(object) => return object,
+            Err(kube::Error::Api(status)) => span.progress(status.message),
+            Err(error) => span.progress(error.to_string()),
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}

@@ -1,0 +1,275 @@
+//! What a run adds for a test that is written in Rust: a namespace for its objects, and the link to
+//! its code.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
+use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
+use kube::{Api, Client, ResourceExt};
+use quorate_engine::failure::{Result, broken, end, stopped, within};
+use quorate_engine::scenario::{Action, RustTest, Scenario, Step};
+use quorate_engine::{Engine, Server, TestRequest};
+use quorate_model::event::{Phase, What};
+use quorate_model::problem::Problem;
+use quorate_model::record::Recorder;
+use quorate_model::{Target, Topology};
+use quorate_steps::fault::Fault;
+use quorate_syntax::Problems;
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::testbed::Testbed;
+use crate::support::unsupported;
+
+/// The label of the namespaces of tests, and the beginning of their names.
+const LABEL: &str = "quorate-test";
+/// The time limit for creating a namespace, and for deleting it. It is shorter than the grace period
+/// that the documentation suggests for nextest.
+const LIMIT: Duration = Duration::from_secs(60);
+/// The pause before a request is repeated.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The link between a run and the code of a test.
+#[derive(Debug)]
+pub struct Link {
+    /// Tells the test to begin.
+    pub ready: oneshot::Sender<Ready>,
+    /// What the test asks for. The run closes it when it takes no more steps.
+    pub requests: mpsc::UnboundedReceiver<TestRequest>,
+}
+
+/// A healthy cluster under observation.
+#[derive(Debug)]
+pub struct Ready {
+    /// The administrator's kubeconfig.
+    pub kubeconfig: PathBuf,
+    /// The namespace that was created for the test.
+    pub namespace: String,
+    /// The machines with their actual addresses.
+    pub topology: Topology,
+}
+
+/// Runs a test on a cluster that has passed the gate.
+pub(super) async fn run(
+    testbed: &Testbed,
+    engine: &Engine<'_>,
+    api: &Client,
+    test: RustTest,
+    Link { ready, requests }: Link,
+) -> Result<()> {
+    let namespace = namespace(testbed);
+    let span = testbed
+        .recorder
+        .span(Phase::BringUp, "create a namespace for the test");
+    let prepare = async {
+        loop {
+            match prepare(api, &namespace).await {
+                Ok(has_coredns) => return Ok(has_coredns),
+                Err(error) => span.progress(error.to_string()),
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    let limit = testbed.fleet.timeout(LIMIT);
+    let has_coredns = end(&span, within(limit, &span, &testbed.cancel, prepare).await)?;
+    let has_dns = has_coredns || !testbed.fleet.is_built();
+
+    let server = Server::new(engine, test, async |step: &Step| {
+        testbed.test_steps.borrow_mut().push(step.clone());
+        supports(testbed, has_dns, step).await
+    });
+    let ended = engine.run(async {
+        let _ = ready.send(Ready {
+            kubeconfig: testbed.access.kubeconfig(),
+            namespace,
+            topology: testbed.scenario.topology.clone(),
+        });
+        server.serve(requests).await
+    });
+    let ended = ended.await;
+    testbed.is_blameless.set(server.has_failed_itself());
+    ended
+}
+
+/// Creates a namespace in which pods can start. Returns whether the cluster has CoreDNS.
+async fn prepare(api: &Client, name: &str) -> kube::Result<bool> {
+    let namespaces: Api<Namespace> = Api::all(api.clone());
+    if namespaces.get_opt(name).await?.is_none() {
+        let metadata = ObjectMeta {
+            name: Some(name.to_owned()),
+            labels: Some([(LABEL.to_owned(), "true".to_owned())].into()),
+            ..ObjectMeta::default()
+        };
+        let namespace = Namespace {
+            metadata,
+            ..Namespace::default()
+        };
+        namespaces
+            .create(&PostParams::default(), &namespace)
+            .await?;
+    }
+    // The API refuses pods until a controller has created this.
+    Api::<ServiceAccount>::namespaced(api.clone(), name)
+        .get("default")
+        .await?;
+    let system: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
+    Ok(system.get_opt("coredns").await?.is_some())
+}
+
+/// Fails if the cluster was not built for a step, or its machines do not support it.
+async fn supports(testbed: &Testbed, has_dns: bool, step: &Step) -> Result<()> {
+    let Testbed {
+        scenario,
+        fleet,
+        cancel,
+        ..
+    } = testbed;
+    let mut alone = Scenario {
+        steps: vec![step.clone()],
+        always: Vec::new(),
+        ..scenario.clone()
+    };
+    let is_announced_upgrade =
+        |it: &Step| it.upgrade().map(|it| &it.to) == step.upgrade().map(|it| &it.to);
+    let lacks_upgrade = alone.upgrades() && !scenario.steps.iter().any(is_announced_upgrade);
+    let lacks_disk = alone.fills_disk() && fleet.is_built() && !scenario.fills_disk();
+    if lacks_upgrade || lacks_disk {
+        let fix = if lacks_disk {
+            "pass the same fault to `prepare_for`, before `run`"
+        } else {
+            "pass the same upgrade to `prepare_upgrade`, before `run`"
+        };
+        return Err(broken(Problem::new(
+            "the cluster must be built for this step",
+            fix,
+        )));
+    }
+    if alone.needs_dns() && !has_dns {
+        let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
+        return Err(broken(Problem::new("this cluster has no DNS", fix)));
+    }
+    let Some(Fault { verb, on }) = step.fault() else {
+        return Ok(());
+    };
+    alone.steps[0].action = Action::Fault(Fault {
+        verb: verb.clone(),
+        on: candidates(testbed, on),
+    });
+    let provider = fleet.as_built().ok().map(|built| built.provider.as_ref());
+    let problems = unsupported(&alone, provider, cancel).await;
+    let problems = problems.map_err(|error| stopped(&error, cancel))?;
+    refuse_or_note(&problems, &testbed.recorder)
+}
+
+/// Fails if the machines do not support a step. If they only make it kinder, that becomes a note
+/// under the verdict.
+pub(super) fn refuse_or_note(problems: &Problems, recorder: &Recorder) -> Result<()> {
+    if problems.has_errors() {
+        return Err(broken(problems.brief()));
+    }
+    for warning in problems.iter() {
+        let message = warning.message().to_owned();
+        recorder.record(What::Caveat { message });
+    }
+    Ok(())
+}
+
+/// The machines that a target may select. A choice never has a machine with a fault, to which
+/// Quorate may be unable to log in.
+fn candidates(testbed: &Testbed, target: &Target) -> Target {
+    let topology = &testbed.scenario.topology;
+    let (Target::Part { .. }, Some(machines)) = (target, target.candidates(topology)) else {
+        return target.clone();
+    };
+    let history = testbed.monitor.history();
+    let healthy = machines
+        .into_iter()
+        .filter(|it| history.active_faults(it.as_str()).next().is_none());
+    Target::Machines(healthy.collect())
+}
+
+fn namespace(testbed: &Testbed) -> String {
+    format!("{LABEL}-{}", testbed.folder.run())
+}
+
+pub(super) fn is_namespace_of_test(name: &str) -> bool {
+    name.starts_with(&format!("{LABEL}-"))
+}
+
+/// The namespaces that earlier tests have left.
+pub(super) async fn left_namespaces(api: &Client) -> kube::Result<Vec<String>> {
+    let namespaces: Api<Namespace> = Api::all(api.clone());
+    let labeled = ListParams::default().labels(&format!("{LABEL}=true"));
+    let names = namespaces
+        .list(&labeled)
+        .await?
+        .into_iter()
+        .map(|it| it.name_any());
+    Ok(names.filter(|it| is_namespace_of_test(it)).collect())
+}
+
+/// Deletes the namespace of an earlier test, and waits until its pods no longer run. The operator
+/// of one test must not do the work of the next one's.
+pub(super) async fn clear(api: &Client, namespace: &str) -> kube::Result<()> {
+    while delete(api, namespace).await? && has_running_pods(api, namespace).await? {
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+async fn has_running_pods(api: &Client, namespace: &str) -> kube::Result<bool> {
+    let pods: Api<Pod> = Api::namespaced(api.clone(), namespace);
+    let running = ListParams::default().fields("status.phase=Running");
+    Ok(!pods.list_metadata(&running).await?.items.is_empty())
+}
+
+/// Begins to delete a namespace, unless that has begun. Returns whether it still exists.
+async fn delete(api: &Client, name: &str) -> kube::Result<bool> {
+    let namespaces: Api<Namespace> = Api::all(api.clone());
+    let Some(namespace) = namespaces.get_opt(name).await? else {
+        return Ok(false);
+    };
+    if namespace.metadata.deletion_timestamp.is_none() {
+        namespaces.delete(name, &DeleteParams::default()).await?;
+    }
+    // Otherwise, each pod could take half a minute to end.
+    let pods: Api<Pod> = Api::namespaced(api.clone(), name);
+    pods.delete_collection(
+        &DeleteParams::default().grace_period(1),
+        &ListParams::default(),
+    )
+    .await?;
+    Ok(true)
+}
+
+/// Deletes the test's namespace from a cluster that somebody else built, and waits until it is
+/// gone. In other clusters, the next test does that.
+pub(super) async fn clean_up(testbed: &Testbed) -> Result<()> {
+    if testbed.scenario.test.is_none() || testbed.fleet.is_built() || !testbed.proven.get() {
+        return Ok(());
+    }
+    let name = namespace(testbed);
+    let span = testbed
+        .recorder
+        .span(Phase::CleanUp, "delete the namespace of the test");
+    let work = async {
+        let api = testbed.access.through_balancer().await.map_err(broken)?;
+        loop {
+            match delete(&api, &name).await {
+                Ok(false) => return Ok(()),
+                Ok(true) => span.progress(format!(
+                    "{name} still has objects, which may have finalizers"
+                )),
+                Err(error) => span.progress(error.to_string()),
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    let limit = testbed.fleet.timeout(LIMIT);
+    end(
+        &span,
+        within(limit, &span, &CancellationToken::new(), work).await,
+    )
+}

@@ -1,0 +1,165 @@
+//! Collects the journals of the machines and the logs of their pods before the machines are
+//! removed.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io;
+use std::io::Read;
+use std::path::Path;
+use std::time::Duration;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use futures::future::{join_all, try_join};
+use quorate_machines::process::Command;
+use quorate_model::event::{FileRole, Phase, Verdict};
+use quorate_model::problem::Error;
+use quorate_model::{MachineName, State, secret};
+use tempfile::NamedTempFile;
+use tokio_util::sync::CancellationToken;
+
+use super::testbed::Testbed;
+
+const DEADLINE: Duration = Duration::from_secs(30);
+/// The time limit for connecting to a machine for the first time. It is short, because the user may
+/// have interrupted the run.
+const CONNECT: Duration = Duration::from_secs(15);
+/// Logs from this many seconds before the run are collected too. A cluster that somebody else built
+/// may have months of logs.
+const BEFORE: f64 = 3600.0;
+/// Only this many bytes of a log are kept.
+const LONGEST_LOG: u64 = 256 << 20;
+const STATIC_PODS: [&str; 4] = [
+    "etcd",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+];
+
+/// Copies a file without its secrets.
+type MaskedCopy = fn(&File, &Path) -> io::Result<()>;
+
+/// Collects the logs of all machines into `machines/` of the run's folder. Missing logs are
+/// reported, but do not fail the run.
+pub(super) async fn collect(testbed: &Testbed) {
+    let span = testbed.recorder.span(Phase::CleanUp, "collect logs");
+    let each = testbed
+        .scenario
+        .topology
+        .machines
+        .keys()
+        .map(|name| async move {
+            let error = collect_from(testbed, name).await.err()?;
+            Some(format!("the logs of {name} are incomplete: {error}"))
+        });
+    let gaps: Vec<String> = join_all(each).await.into_iter().flatten().collect();
+    span.end(Verdict::Passed, (!gaps.is_empty()).then(|| gaps.join("; ")));
+    for gap in gaps {
+        testbed.recorder.notice(gap);
+    }
+}
+
+async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error> {
+    let fleet = &testbed.fleet;
+    let relative = format!("machines/{name}");
+    let cancel = CancellationToken::new();
+    let folder = testbed.folder.path().join(&relative);
+    let deadline = fleet.timeout(DEADLINE);
+    std::fs::create_dir_all(&folder)?;
+    let observed = fleet.state(name, &cancel).await?;
+    match observed.state {
+        State::Running => {}
+        // Nobody else needs it, and its logs may say why it died.
+        State::Stopped
+            if testbed.proven.get() && testbed.scenario.topology.attachment().is_none() =>
+        {
+            fleet.start(name, &cancel).await?;
+        }
+        State::Absent => {
+            return Err(format!("the machine does not exist ({})", observed.proof).into());
+        }
+        state => return Err(format!("the machine is {state} ({})", observed.proof).into()),
+    }
+    let session = tokio::time::timeout(CONNECT, fleet.connect_to(name, CONNECT, &cancel)).await??;
+    let save = async |command: Command, file: &str, role: FileRole, copy: MaskedCopy| {
+        // It is as secret as the credentials until it is masked.
+        let raw = NamedTempFile::new_in(testbed.folder.credentials())?;
+        let to = folder.join(file);
+        let command = command
+            .label(format!("reading {file} of {name}"))
+            .stdout_to(raw.path())
+            .deadline(deadline);
+        command.run_async(&cancel).await?;
+        // A machine that is not a node yet has no pods.
+        if raw.as_file().metadata()?.len() > 0 {
+            tokio::task::spawn_blocking(move || copy(raw.as_file(), &to)).await??;
+            testbed
+                .recorder
+                .log_file(format!("{relative}/{file}"), role, Some(name.as_str()));
+        }
+        Ok::<_, Error>(())
+    };
+    let age = (testbed.recorder.now() + BEFORE).ceil().to_string();
+    let journal = save(
+        session.script(include_str!("journal.sh"), &[&age]),
+        "journal.txt",
+        FileRole::Journal,
+        |from, to| std::fs::write(to, masked(from)?),
+    );
+    let pods = save(
+        session.script(
+            include_str!("pod-logs.sh"),
+            &[&age, &pod_files(testbed).join(" ")],
+        ),
+        "pod-logs.tar.gz",
+        FileRole::PodLogs,
+        copy_archive,
+    );
+    try_join(journal, pods).await.map(drop)
+}
+
+/// The patterns of the files to collect. Somebody's own cluster also has pods that are none of
+/// Quorate's business, and manifests whose secrets Quorate does not know.
+fn pod_files(testbed: &Testbed) -> Vec<String> {
+    let mut namespaces = BTreeSet::new();
+    let mut files = Vec::new();
+    if testbed.fleet.is_built() {
+        namespaces.insert("*");
+        files.extend(STATIC_PODS.map(|pod| format!("etc/kubernetes/manifests/{pod}.yaml")));
+    } else {
+        namespaces.extend(["kube-system", "quorate-*"]);
+        let objects = testbed
+            .workloads
+            .own
+            .iter()
+            .flat_map(|it| &it.manifest.objects);
+        let with_pods = objects.filter(|it| it.has_pods() || it.is_custom());
+        namespaces.extend(with_pods.map(|it| it.namespace.as_str()));
+    }
+    for namespace in namespaces {
+        // The log before the current one has a time in its name.
+        files.extend(
+            ["*.log", "*.log.*[0-9]"].map(|log| format!("var/log/pods/{namespace}_*/*/{log}")),
+        );
+    }
+    files
+}
+
+fn masked(log: impl Read) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    log.take(LONGEST_LOG).read_to_end(&mut bytes)?;
+    Ok(secret::mask(&String::from_utf8_lossy(&bytes)))
+}
+
+/// Masks each file of a tar archive, and compresses it.
+fn copy_archive(from: &File, to: &Path) -> io::Result<()> {
+    let mut copy = tar::Builder::new(GzEncoder::new(File::create(to)?, Compression::fast()));
+    for entry in tar::Archive::new(from).entries()? {
+        let mut entry = entry?;
+        let text = masked(&mut entry)?;
+        let mut header = entry.header().clone();
+        header.set_size(text.len() as u64);
+        copy.append_data(&mut header, entry.path()?, text.as_bytes())?;
+    }
+    copy.into_inner()?.finish().map(drop)
+}

@@ -1,0 +1,78 @@
+//! Runs a scenario: gets a healthy cluster, runs the steps, checks the invariants, and cleans up.
+//!
+//! `session` opens a run, records its planned steps, and ends it, and `stages` lists what happens
+//! in between. [`quorate_engine`] runs the steps, on the real cluster of `world`.
+
+mod attach;
+mod balancer;
+mod build;
+mod clients;
+mod cluster;
+mod code;
+mod diagnosis;
+mod evidence;
+mod finally;
+mod host;
+pub mod images;
+mod inspect;
+mod lock;
+mod pod_network;
+mod procedure;
+mod removal;
+mod render;
+mod restoration;
+pub mod retention;
+mod reuse;
+mod session;
+mod settings;
+mod stages;
+pub mod store;
+mod testbed;
+mod trust;
+pub mod volumes;
+mod watchdog;
+mod workload;
+mod world;
+
+pub use attach::changes;
+pub use cluster::{Cluster, can_share_cluster};
+pub use code::{Link, Ready};
+use quorate_machines::artifact::Sources;
+pub use session::Session;
+
+/// The options of a run.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The provider. By default, the first one that works on this host.
+    pub provider: Option<String>,
+    /// The Vagrant box of virtual machines.
+    pub vm_box: Option<String>,
+    /// The sources of the cluster's software.
+    pub sources: Sources,
+    /// Whether to use a cluster that an earlier command left.
+    pub reuse: bool,
+    /// What to do with the cluster when the run ends.
+    pub ending: Ending,
+    /// The name of the test, if `cargo test` has started the run. Tests share clusters only with
+    /// each other.
+    pub test: Option<String>,
+    /// The seed for random choices. By default, a new one.
+    pub seed: Option<u64>,
+    /// How the command line said all this, as far as it influences how the cluster is built.
+    pub as_written: Vec<String>,
+}
+
+/// What a run does with its cluster when it ends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Ending {
+    /// Removes the machines.
+    #[default]
+    Remove,
+    /// Keeps the machines until `quorate clean`.
+    Keep,
+    /// Leaves the cluster for the next run if it is as it was built, and removes the machines
+    /// otherwise.
+    Leave,
+    /// Restores a cluster that somebody else built.
+    Restore,
+}

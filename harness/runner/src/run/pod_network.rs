@@ -1,0 +1,121 @@
+//! Verifies network faults between pods. The user's network plugin may send their packets past the
+//! rules of a fault, and the scenario would then pass without having tested anything.
+
+use futures::future::join_all;
+use quorate_engine::failure::{Result, broken, unseen};
+use quorate_model::problem::Problem;
+use quorate_model::{Direction, Judgement, MachineName, Obstacle, Verb};
+use quorate_steps::check::reach;
+use quorate_steps::check::reach::{POD_NETWORK, PodAddress};
+use quorate_steps::fault;
+
+use super::testbed::Testbed;
+
+/// How curl begins its message when it gets no answer.
+const CURL_TIMEOUT: &str = "curl: (28)";
+
+/// Requests from a pod to a pod on another machine.
+struct Path {
+    from: PodAddress,
+    to: PodAddress,
+}
+
+/// Injects a fault, and fails if pods that it should separate still reach each other.
+pub(super) async fn verify(
+    testbed: &Testbed,
+    verb: &Verb,
+    on: &[MachineName],
+    inject: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    let recipe = testbed.scenario.topology.recipe();
+    let has_own_plugin = recipe.is_some_and(|it| it.kubernetes.network_plugin.is_workload());
+    let paths = if has_own_plugin {
+        affected(testbed, verb, on)
+    } else {
+        Vec::new()
+    };
+    let Some(machine) = on.first().filter(|_| !paths.is_empty()) else {
+        return inject.await;
+    };
+    let before = open(testbed, verb, paths).await?;
+    inject.await?;
+    let fault = fault::describe(verb, machine);
+    if before.is_empty() {
+        let notice = format!("`{fault}` was not verified between pods: they were not connected");
+        testbed.recorder.notice(notice);
+    }
+    let Some(Path { from, to }) = open(testbed, verb, before).await?.into_iter().next() else {
+        return Ok(());
+    };
+    Err(broken(Problem::new(
+        format!(
+            "after `{fault}`, a pod on {} still reaches a pod on {}: the network plugin bypasses the fault",
+            from.machine, to.machine
+        ),
+        "use a fault that the plugin cannot bypass: `partition` instead of `block`, or `isolate` instead of `partition`",
+    )))
+}
+
+/// The paths that a fault should cut.
+fn affected(testbed: &Testbed, verb: &Verb, on: &[MachineName]) -> Vec<Path> {
+    let topology = &testbed.scenario.topology;
+    let history = testbed.monitor.history();
+    let pods = history.pods.values();
+    let running =
+        pods.filter(|it| it.owner == POD_NETWORK && it.phase == "Running" && !it.terminating);
+    let pods: Vec<PodAddress> = running
+        .filter_map(|pod| {
+            Some(PodAddress {
+                machine: MachineName(pod.node.clone()?),
+                address: pod.address.clone()?,
+            })
+        })
+        .filter(|pod| history.halted(pod.machine.as_str()).is_none())
+        .collect();
+    let mut paths = Vec::new();
+    for inside in pods.iter().filter(|pod| on.contains(&pod.machine)) {
+        for outside in pods.iter().filter(|pod| !on.contains(&pod.machine)) {
+            let role = topology.machines[&outside.machine].role;
+            let (from, to) = match verb {
+                Verb::Partition { from, .. } if !from.include(&outside.machine, role) => continue,
+                Verb::Block {
+                    direction: Direction::In,
+                    ..
+                } => (outside, inside),
+                Verb::Partition { .. } | Verb::Block { .. } | Verb::Isolate => (inside, outside),
+                _ => continue,
+            };
+            paths.push(Path {
+                from: from.clone(),
+                to: to.clone(),
+            });
+        }
+    }
+    paths
+}
+
+/// The paths on which packets arrive.
+async fn open(testbed: &Testbed, verb: &Verb, paths: Vec<Path>) -> Result<Vec<Path>> {
+    let Testbed { fleet, cancel, .. } = testbed;
+    let blocked = match verb {
+        Verb::Block { ports, .. } => ports.first().copied(),
+        _ => None,
+    };
+    let port = blocked.unwrap_or(reach::PORT);
+    let each = paths.iter().map(async |Path { from, to }| {
+        match reach::request(fleet, from, to, port, cancel).await {
+            Judgement::True => Ok(true),
+            // Nothing listens on a blocked port, but a refusal shows that the packet has arrived.
+            Judgement::False(reason) => Ok(blocked.is_some() && !reason.contains(CURL_TIMEOUT)),
+            // The pod no longer exists, so it sends nothing.
+            Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::Cluster => Ok(false),
+            Judgement::Unknown(doubt) => Err(unseen("cannot verify the fault between pods", doubt)),
+        }
+    });
+    let arrived: Vec<bool> = join_all(each).await.into_iter().collect::<Result<_>>()?;
+    let paths = paths.into_iter().zip(arrived);
+    Ok(paths
+        .filter(|(_, arrived)| *arrived)
+        .map(|(path, _)| path)
+        .collect())
+}

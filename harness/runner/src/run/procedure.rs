@@ -1,0 +1,308 @@
+//! Runs the user's procedures while the cluster is observed.
+
+use std::path::Path;
+
+use futures::future::join_all;
+use quorate_engine::failure::{Failure, Result, broken};
+use quorate_machines::process::{Command, ProcessError};
+use quorate_model::MachineName;
+use quorate_model::event::{FileRole, What};
+use quorate_model::problem::{Error, Problem};
+use quorate_steps::procedure::Procedure;
+use quorate_syntax::command;
+use tokio_util::sync::CancellationToken;
+
+use super::testbed::Testbed;
+
+/// Runs a procedure on this host or on machines. Its output goes to the evidence, to files that
+/// begin with `name`.
+pub(super) async fn run(
+    testbed: &Testbed,
+    name: &str,
+    procedure: &Procedure,
+    on: Option<&[MachineName]>,
+    cancel: &CancellationToken,
+) -> Result<()> {
+    let all: Vec<MachineName> = testbed
+        .fleet
+        .machines()
+        .map(|machine| machine.name.clone())
+        .collect();
+    let work = async {
+        let Some(machines) = on else {
+            return run_on(testbed, name, procedure, None, cancel).await;
+        };
+        let runs = machines
+            .iter()
+            .map(|machine| run_on(testbed, name, procedure, Some(machine), cancel));
+        if procedure.at_once {
+            // An error on one machine must not stop the command halfway on another.
+            return join_all(runs).await.into_iter().collect();
+        }
+        for run in runs {
+            run.await?;
+        }
+        Ok(())
+    };
+    // A procedure may switch machines.
+    testbed.active.touch(all.iter(), true);
+    let ended = work.await;
+    testbed.active.touch(all.iter(), false);
+    let machines = on.unwrap_or(&all).iter().map(ToString::to_string).collect();
+    testbed.recorder.record(What::Procedure { machines });
+    ended
+}
+
+async fn run_on(
+    testbed: &Testbed,
+    name: &str,
+    procedure: &Procedure,
+    machine: Option<&MachineName>,
+    cancel: &CancellationToken,
+) -> Result<()> {
+    let log = match machine {
+        None => format!("logs/{name}.log"),
+        Some(machine) => format!("logs/{name}-{machine}.log"),
+    };
+    let command = shell(testbed, procedure, &shell_text(procedure), machine)?;
+    testbed
+        .recorder
+        .log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
+    let command = command
+        .log(testbed.folder.path().join(log))
+        .deadline(testbed.fleet.timeout(procedure.within));
+    judge(procedure, command.run_async(cancel).await.map(drop))
+}
+
+/// The shell that runs `text` for a procedure, on a machine or on this host.
+fn shell(
+    testbed: &Testbed,
+    procedure: &Procedure,
+    text: &str,
+    on: Option<&MachineName>,
+) -> Result<Command> {
+    let title = procedure.title();
+    let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
+    let Some(machine) = on else {
+        return Ok(bash(text, folder, &variables(testbed)?).label(title));
+    };
+    let function = script_function(folder, &procedure.command).map_err(broken)?;
+    let script = format!("{}{function}{text}", testbed.exports(machine));
+    let session = testbed.fleet.ssh(machine).map_err(broken)?;
+    Ok(session
+        .script(&script, &[])
+        .label(format!("{title} on {machine}")))
+}
+
+/// The shell for the commands of a check, which run as those of a `run` step.
+pub(super) fn strict(
+    testbed: &Testbed,
+    command: &str,
+    on: Option<&MachineName>,
+) -> Result<Command> {
+    let procedure = Procedure {
+        command: command.to_owned(),
+        ..Procedure::default()
+    };
+    // With `pipefail`, `! a | grep -q b` would succeed whenever grep closes the pipe early.
+    shell(testbed, &procedure, &command::strict(command, false), on)
+}
+
+/// Bash commands for this host that stop at the first error, and have the variables of a procedure.
+pub(super) fn strict_on_host(testbed: &Testbed, command: &str, folder: &Path) -> Result<Command> {
+    let procedure = Procedure {
+        command: command.to_owned(),
+        ..Procedure::default()
+    };
+    let shell = bash(&shell_text(&procedure), folder, &variables(testbed)?);
+    Ok(shell.label(procedure.title()))
+}
+
+fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
+    Command::new("bash")
+        .args(["-c", text])
+        .dir(Path::new(".").join(folder))
+        .envs(variables.iter().cloned())
+}
+
+/// What the shell gets, so that it stops at the first error of a procedure.
+fn shell_text(procedure: &Procedure) -> String {
+    // Cleaning up goes on after an error, and the script of an upgrade is Quorate's own.
+    if procedure.cleans_up || procedure.upgrade.is_some() {
+        return procedure.command.clone();
+    }
+    command::strict(&procedure.command, true)
+}
+
+/// What the end of a command says about the cluster. One that could not do its work says nothing.
+fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
+    let error = match ended {
+        Ok(()) if procedure.fails_with.is_some() => {
+            return Err(Failure::Failed(format!(
+                "{} succeeded, but it must fail",
+                procedure.title()
+            )));
+        }
+        Ok(()) => return Ok(()),
+        Err(ProcessError::Cancelled { .. }) => return Err(Failure::Interrupted),
+        Err(error @ ProcessError::Deadline { .. }) => {
+            return Err(Failure::Failed(error.to_string()));
+        }
+        Err(error) => error,
+    };
+    let ProcessError::Status { status, .. } = &error else {
+        return Err(broken(error));
+    };
+    let fix = match status.code() {
+        Some(126) => "make the program executable",
+        Some(127) => "install the program, or correct its name",
+        Some(141) => {
+            "a program such as `head` has closed a pipe early: begin the command with `set -e` to allow that"
+        }
+        Some(2) if error.mentions("syntax error") => "correct the command",
+        Some(255) => {
+            "ssh ends like this when it has no connection: check that the machine runs and can be reached"
+        }
+        _ if procedure
+            .fails_with
+            .as_ref()
+            .is_some_and(|text| error.mentions(text)) =>
+        {
+            return Ok(());
+        }
+        _ => return Err(Failure::Failed(error.to_string())),
+    };
+    Err(broken(Problem::new(error, fix)))
+}
+
+/// If a command begins with a script next to the scenario, a function of the same name that runs
+/// the script on a machine.
+fn script_function(folder: &Path, command: &str) -> Result<String, Error> {
+    let program = command
+        .split(|c: char| c.is_whitespace() || ";&|".contains(c))
+        .next()
+        .unwrap_or_default();
+    let Some(file) = program.strip_prefix("./") else {
+        return Ok(String::new());
+    };
+    let script = std::fs::read_to_string(folder.join(file))
+        .map_err(|error| format!("cannot read {program}: {error}"))?;
+    quorate_model::secret::learn(&script);
+    Ok(format!(
+        "{program}() {{ bash -c {} {program} \"$@\"; }}\n",
+        shlex::try_quote(&script)?
+    ))
+}
+
+/// The environment variables of a procedure on this host.
+fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
+    let logins = testbed.fleet.logins();
+    let config = logins.join("config");
+    std::fs::write(
+        &config,
+        format!("Include \"{}/*.conf\"\n", logins.display()),
+    )
+    .map_err(broken)?;
+    let mut variables = vec![
+        (
+            "KUBECONFIG".to_owned(),
+            testbed.access.kubeconfig().display().to_string(),
+        ),
+        ("SSH_CONFIG".to_owned(), config.display().to_string()),
+    ];
+    variables.extend(testbed.variables());
+    variables.extend(quorate_machines::proxy::bypass(&testbed.scenario.topology));
+    Ok(variables)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::event::Verdict;
+    use quorate_model::event::Verdict::{Broken, Failed, Passed};
+
+    use super::*;
+
+    /// Runs a procedure with a real shell, which gets the same text as one on a machine.
+    fn verdict(procedure: &Procedure) -> Verdict {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("script.sh"), "exit \"$1\"\n").unwrap();
+        let function = script_function(folder.path(), &procedure.command).unwrap();
+        let shell = Command::new("bash").args(["-c", &(function + &shell_text(procedure))]);
+        let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
+        judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
+    }
+
+    fn procedure(command: &str) -> Procedure {
+        Procedure {
+            command: command.to_owned(),
+            within: std::time::Duration::from_secs(60),
+            ..Procedure::default()
+        }
+    }
+
+    #[test]
+    fn every_line_of_a_command_counts_and_its_own_mistakes_are_not_blamed_on_the_cluster() {
+        for (command, expected) in [
+            ("true", Passed),
+            ("false\necho done", Failed),
+            ("false; true", Failed),
+            ("false | cat", Failed),
+            ("false || true", Passed),
+            ("set -x\nfalse | cat", Failed),
+            ("! true\necho done", Failed),
+            ("false && true\necho done", Failed),
+            ("false &&\n  true ||\n  true \\\n  false", Passed),
+            ("x=$(false; echo done)", Failed),
+            ("set +e\nfalse\n\n# a comment\n[ $? = 1 ]", Passed),
+            (
+                "grep -q '! a' <<END\n! a\n\nEND\nif false; then\n  false\nfi\n# the end",
+                Passed,
+            ),
+            ("f() {\n  return 1\n}\n! f", Passed),
+            ("set -e\nyes | head -n 1", Passed),
+            ("yes | head -n 1", Broken),
+            ("./script.sh 0\nfalse\ntrue", Failed),
+            ("./script.sh 3; true", Failed),
+            ("./script.sh 0", Passed),
+            ("no-such-program list", Broken),
+            ("! no-such-program", Broken),
+            ("until no-such-program; do sleep 1; done", Broken),
+            ("echo \"$(no-such-program)\"", Broken),
+            ("command -v no-such-program || true", Passed),
+            ("/dev/null", Broken),
+            ("if true", Broken),
+            ("false\necho \"a", Broken),
+            ("! (no-such-program)", Broken),
+            ("exit 255", Broken),
+        ] {
+            assert_eq!(verdict(&procedure(command)), expected, "{command}");
+        }
+    }
+
+    #[test]
+    fn only_the_expected_error_of_a_command_that_ran_is_accepted() {
+        for (command, expected) in [
+            ("echo not found; false", Passed),
+            ("echo other; false", Failed),
+            ("echo not found", Failed),
+            ("no-such-program", Broken),
+        ] {
+            let procedure = Procedure {
+                fails_with: Some("not found".to_owned()),
+                ..procedure(command)
+            };
+            assert_eq!(verdict(&procedure), expected, "{command}");
+        }
+    }
+
+    #[test]
+    fn cleaning_up_goes_on_after_an_error() {
+        assert_eq!(
+            verdict(&Procedure {
+                cleans_up: true,
+                ..procedure("false; true")
+            }),
+            Passed
+        );
+    }
+}

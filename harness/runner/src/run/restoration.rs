@@ -1,0 +1,263 @@
+//! Brings a cluster that somebody else built back to what it was before a run.
+//!
+//! This needs nothing but the folder of the run. It goes on after each error, so a sick machine
+//! never keeps another one from getting its power back.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::join_all;
+use jiff::Timestamp;
+use kube::Client;
+use quorate_cluster::topology::attached;
+use quorate_machines::access::Access;
+use quorate_machines::machine::attached::Attached;
+use quorate_machines::machine::{Fleet, vagrant};
+use quorate_model::problem::Error;
+use quorate_model::record::{EVENTS, Recorder};
+use quorate_model::{Attachment, Login, MachineName, State, Topology, Verb};
+use quorate_steps::fault::{Ended, FaultContext};
+use quorate_syntax::Rendering;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::attach::{LIMIT, active};
+use super::lock::Lock;
+use super::reuse;
+use super::reuse::Clear;
+use super::store::{Entry, Folder, active_faults, owned_objects, undeleted_writes};
+use super::workload::{foreign, owned};
+use crate::attach::api;
+
+/// The time limit for logging in to a machine that should have been running all along.
+const LOGIN: Duration = Duration::from_secs(10);
+/// Only removes empty folders.
+const TIDY: &str = "rmdir /etc/kubernetes/quorate-stopped /run/quorate 2> /dev/null || true";
+
+/// What became of all that a run left, in sentences.
+#[derive(Debug, Default)]
+pub(super) struct Restored {
+    /// What was done, and what is left to the user.
+    pub(super) notes: Vec<String>,
+    /// What another attempt may still remove.
+    pub(super) remains: Vec<String>,
+}
+
+impl Restored {
+    fn add(&mut self, ended: Ended) {
+        self.notes
+            .extend(ended.reverted.iter().map(|it| format!("reverted {it}")));
+        self.notes.extend(
+            ended
+                .gone
+                .iter()
+                .map(|it| format!("nothing to do for {it}")),
+        );
+        self.remains.extend(ended.failed);
+    }
+}
+
+/// The cluster of a run that has ended.
+pub(super) struct Restoration<'a> {
+    folder: &'a Folder,
+    ledger: Vec<Entry>,
+    topology: Topology,
+    attachment: Attachment,
+    fleet: Fleet,
+    access: Access,
+    /// Nothing cancels it.
+    cancel: CancellationToken,
+}
+
+impl<'a> Restoration<'a> {
+    /// Finds the cluster that `file` described when the run began. None if it no longer exists.
+    pub(super) fn open(folder: &'a Folder, file: &Path) -> Result<Option<Self>, Error> {
+        let copy = folder.cluster_file();
+        let text = std::fs::read_to_string(&copy).map_err(|error| {
+            format!(
+                "cannot read {}: {error}. Copy the cluster file of that run there",
+                copy.display()
+            )
+        })?;
+        let topology =
+            attached::load(file, &text).map_err(|problems| problems.render(Rendering::Plain))?;
+        let ledger = folder.ledger()?;
+        let attachment = topology.attachment().filter(|it| !is_gone(it, &ledger));
+        let Some(attachment) = attachment.cloned() else {
+            return Ok(None);
+        };
+        // The host may have been rebooted since.
+        std::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(folder.sockets())?;
+        let fleet = Fleet::attached(
+            Attached::new(&attachment)?,
+            &topology,
+            folder.path(),
+            folder.sockets(),
+            Recorder::unwritten(),
+        );
+        Ok(Some(Self {
+            access: Access::new(folder.credentials(), topology.api_port()),
+            cancel: CancellationToken::new(),
+            folder,
+            ledger,
+            topology,
+            attachment,
+            fleet,
+        }))
+    }
+
+    /// Releases the lock. If that fails, the lock expires.
+    pub(super) async fn unlock(self) {
+        self.lock().await.release().await;
+        self.fleet.close().await;
+    }
+
+    /// Reverts the faults, and removes what the run created. Fails if another run has the cluster.
+    pub(super) async fn run(self) -> Result<Restored, Error> {
+        let lock = self.lock().await;
+        let restored = match lock.take_back().await {
+            Ok(()) => lock.keep_during(self.restore().boxed_local()).await,
+            Err(held) => Err(held),
+        };
+        if restored.as_ref().is_ok_and(|it| it.remains.is_empty()) {
+            self.unlock().await;
+        } else {
+            self.fleet.close().await;
+        }
+        Ok(restored?)
+    }
+
+    /// The lock on the machines that answer now.
+    async fn lock(&self) -> Lock {
+        Lock::of(self.folder.run(), &self.fleet, &self.cancel).await
+    }
+
+    async fn restore(&self) -> Restored {
+        let mut restored = self.revert_faults().await;
+        match self.remove_workload().await {
+            Ok(kept) => restored.notes.extend(kept),
+            Err(error) => restored.remains.push(format!("the workload: {error}")),
+        }
+        match self.remove_namespaces().await {
+            Ok(kept) => restored.notes.extend(kept),
+            Err(error) => restored
+                .remains
+                .push(format!("Quorate's namespaces: {error}")),
+        }
+        restored.notes.extend(undeleted_writes(&self.ledger));
+        let machines = self.topology.machines.keys();
+        let tidied = join_all(machines.map(|it| self.tidy(it))).await;
+        restored.notes.extend(tidied.into_iter().flatten());
+        restored
+    }
+
+    async fn revert_faults(&self) -> Restored {
+        let faults = active_faults(&self.ledger);
+        let context = FaultContext {
+            fleet: &self.fleet,
+            access: &self.access,
+            recorder: &Recorder::unwritten(),
+            cancel: &self.cancel,
+            step: None,
+            active: &active(self.folder.clone(), faults.clone()),
+            layout: self.topology.layout,
+            exports: BTreeMap::new(),
+        };
+        let machines = self.topology.machines.keys();
+        let hit = machines.filter(|machine| faults.iter().any(|(it, _)| it == *machine));
+        let mut restored = Restored::default();
+        for ended in join_all(hit.map(|it| self.switch_on(&context, it))).await {
+            restored.add(ended);
+        }
+        restored.add(context.end_all(|_, step| *step == Verb::Restore).await);
+        restored
+    }
+
+    /// Reverts the faults of a machine's power.
+    async fn switch_on(&self, context: &FaultContext<'_>, machine: &MachineName) -> Ended {
+        // It may still be booting or shutting down. If it stays silent, its faults will say so.
+        if self.is_running(machine).await {
+            _ = self.fleet.connect_to(machine, LIMIT, &self.cancel).await;
+        }
+        context
+            .end_all(|it, step| it == machine && *step != Verb::Restore)
+            .await
+    }
+
+    async fn is_running(&self, machine: &MachineName) -> bool {
+        let observed = self.fleet.state(machine, &self.cancel).await;
+        observed.is_ok_and(|it| it.state == State::Running)
+    }
+
+    /// Returns a sentence for each namespace that has to stay.
+    async fn remove_namespaces(&self) -> Result<Vec<String>, Error> {
+        let obstacle = RefCell::new("Kubernetes has not deleted them yet".to_owned());
+        let cleared = reuse::clear_until_done(self.client().await?, Clear::Namespace, |it| {
+            _ = obstacle.replace(it);
+        });
+        timeout(LIMIT, cleared).await.map_err(|_| obstacle.take())?
+    }
+
+    /// Returns a sentence for each object that has to stay.
+    async fn remove_workload(&self) -> Result<Vec<String>, Error> {
+        let client = self.client().await?;
+        let last_event = self.folder.path().join(EVENTS).metadata()?.modified()?;
+        let ended = Timestamp::try_from(last_event)?;
+        let ended = foreign::cluster_time(&client, ended).await.unwrap_or(ended);
+        let objects = owned_objects(&self.ledger);
+        let obstacle = RefCell::new(String::new());
+        let removed = owned::remove(&client, &objects, Some(ended), |it| {
+            _ = obstacle.replace(it);
+        });
+        Ok(timeout(owned::LIMIT, removed)
+            .await
+            .map_err(|_| obstacle.take())?)
+    }
+
+    async fn client(&self) -> Result<Client, Error> {
+        // The user's kubeconfig may have a newer certificate by now, or be that of another cluster.
+        let users = self.attachment.kubeconfig.clone();
+        let users = users.filter(|it| self.access.has_same_authority(it));
+        let kubeconfig = users.unwrap_or_else(|| self.access.kubeconfig());
+        let server = api(&self.topology, &self.attachment).await?;
+        self.access.use_kubeconfig(&kubeconfig, &server)?;
+        Ok(self.access.through_balancer().await?)
+    }
+
+    /// Removes Quorate's folders from a machine, or says how to do that.
+    async fn tidy(&self, machine: &MachineName) -> Option<String> {
+        if self.is_running(machine).await
+            && let Ok(ssh) = self.fleet.connect_to(machine, LOGIN, &self.cancel).await
+            && ssh.script(TIDY, &[]).output().await.is_ok()
+        {
+            return None;
+        }
+        Some(format!(
+            "{machine} does not answer, so it keeps the lock until that expires. To remove the \
+             file, run `sudo rm /var/lib/quorate.lock` there"
+        ))
+    }
+}
+
+/// Whether the user has removed all machines with Vagrant, and perhaps created new ones.
+fn is_gone(attachment: &Attachment, ledger: &[Entry]) -> bool {
+    let created = vagrant::created(&attachment.vagrant);
+    attachment.handles.values().all(|handle| {
+        let Login::Vagrant(machine) = &handle.login else {
+            return false;
+        };
+        match created.get(machine) {
+            Some((_, id)) => !ledger.iter().any(
+                |it| matches!(it, Entry::Locked { vagrant_ids, .. } if vagrant_ids.contains(id)),
+            ),
+            None => vagrant::is_destroyed(&attachment.vagrant, machine),
+        }
+    })
+}

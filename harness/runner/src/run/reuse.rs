@@ -1,0 +1,142 @@
+//! Reuses the cluster of an earlier run.
+//!
+//! Its machines keep running between the runs.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
+use kube::api::{DeleteParams, ListParams};
+use kube::runtime::wait::{await_condition, conditions};
+use kube::{Api, Client, Resource, ResourceExt};
+use quorate_engine::failure::{Result, broken, end, within};
+use quorate_model::event::Phase;
+use quorate_model::problem::{Error, Problem};
+use quorate_observe::probe::NAMESPACE;
+use serde::de::DeserializeOwned;
+
+use super::testbed::Testbed;
+use super::workload::foreign;
+use super::{code, workload};
+
+/// The time limit for deleting what the previous run wrote.
+const CLEAR: Duration = Duration::from_secs(60);
+/// The pause before a failed request is repeated.
+const PAUSE: Duration = Duration::from_millis(500);
+/// How many objects are deleted at a time.
+const AT_ONCE: usize = 16;
+
+/// How much of what the observers wrote is deleted.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Clear {
+    /// Only the objects. Kubernetes takes five seconds to begin deleting a namespace.
+    Writes,
+    /// Their namespace too, unless it holds the work of somebody else.
+    Namespace,
+}
+
+/// Connects to the machines, and deletes what the previous run wrote.
+pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
+    let deadline = testbed.fleet.timeout(CLEAR);
+    let span = testbed.recorder.span(Phase::BringUp, "reuse the cluster");
+    let work = async {
+        testbed
+            .fleet
+            .connect(&testbed.cancel)
+            .await
+            .map_err(broken)?;
+        let client = testbed.access.through_balancer().await.map_err(broken)?;
+        clear_until_done(client, Clear::Writes, |error| span.progress(error))
+            .await
+            .map(drop)
+            .map_err(broken)
+    };
+    end(&span, within(deadline, &span, &testbed.cancel, work).await)?;
+    workload::prepare_reuse(testbed).await
+}
+
+/// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a
+/// new leader. Gives up only if the API rejects the credentials.
+///
+/// Returns a sentence for each namespace that has to stay.
+pub(super) async fn clear_until_done(
+    client: Client,
+    what: Clear,
+    report: impl Fn(String),
+) -> Result<Vec<String>, Error> {
+    loop {
+        let error = match clear(&client, what).boxed_local().await {
+            Ok(kept) => return Ok(kept),
+            Err(error) => error,
+        };
+        if let Some(kube::Error::Api(status)) = error.downcast_ref()
+            && (status.code == 401 || status.message.contains("system:anonymous"))
+        {
+            let fix = "check the expiry of its certificate, or set `kubeconfig` in the cluster file to that of an administrator";
+            return Err(Problem::new(
+                format!("the API rejects this kubeconfig: {}", status.message),
+                fix,
+            )
+            .into());
+        }
+        report(format!(
+            "cannot delete what the previous run wrote: {error}"
+        ));
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Deletes the namespaces of tests, and what the observers wrote.
+async fn clear(client: &Client, what: Clear) -> Result<Vec<String>, Error> {
+    let mut names = code::left_namespaces(client).await?;
+    names.push(NAMESPACE.to_owned());
+    let mut kept = Vec::new();
+    for name in names {
+        if what == Clear::Namespace
+            && let Some(note) = foreign::occupied(client, &name).boxed_local().await?
+        {
+            kept.push(note);
+        } else if name == NAMESPACE {
+            clear_writes(client.clone(), what).await?;
+        } else {
+            code::clear(client, &name).await?;
+        }
+    }
+    Ok(kept)
+}
+
+async fn clear_writes(client: Client, what: Clear) -> Result<(), Error> {
+    let namespaces: Api<Namespace> = Api::all(client.clone());
+    let Some(namespace) = namespaces.get_opt(NAMESPACE).await? else {
+        return Ok(());
+    };
+    if namespace.metadata.deletion_timestamp.is_none() {
+        if what == Clear::Writes {
+            delete_all::<ConfigMap>(Api::namespaced(client.clone(), NAMESPACE)).await?;
+            return Ok(delete_all::<Secret>(Api::namespaced(client, NAMESPACE)).await?);
+        }
+        namespaces
+            .delete(NAMESPACE, &DeleteParams::default())
+            .await?;
+    }
+    let uid = namespace.uid().unwrap_or_default();
+    await_condition(namespaces, NAMESPACE, conditions::is_deleted(&uid)).await?;
+    Ok(())
+}
+
+/// Deletes several objects at a time. `delete_collection` would delete one after the other.
+async fn delete_all<K>(api: Api<K>) -> Result<(), kube::Error>
+where
+    K: Resource + Clone + DeserializeOwned + Debug,
+{
+    let all = api.list_metadata(&ListParams::default()).await?;
+    let delete = async |name: String| api.delete(&name, &DeleteParams::default()).await.map(drop);
+    let names: Vec<String> = all
+        .items
+        .into_iter()
+        .filter_map(|it| it.metadata.name)
+        .collect();
+    let names = stream::iter(names).map(Ok);
+    names.try_for_each_concurrent(AT_ONCE, &delete).await
+}

@@ -1,0 +1,207 @@
+//! A run from its first event to its last: opens its folder, runs its stages, and carries out the
+//! [`Ending`] of its cluster.
+
+use std::cell::{Cell, RefCell};
+use std::panic::AssertUnwindSafe;
+use std::path::Path;
+
+use futures::FutureExt;
+use quorate_engine::failure::{Result, broken, bug, end, last_event};
+use quorate_engine::record_plan;
+use quorate_engine::scenario::Scenario;
+use quorate_machines::artifact::images::Images;
+use quorate_model::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, What};
+use quorate_model::paths;
+use quorate_model::record::{EVENTS, Recorder};
+use quorate_model::slowness::slowness;
+use tokio_util::sync::CancellationToken;
+
+use super::cluster::Cluster;
+use super::render::Workloads;
+use super::store::{Folder, StoreError};
+use super::{Ending, Link, Options, images};
+
+/// A run of a scenario.
+#[derive(Debug)]
+pub struct Session {
+    pub(super) scenario: Scenario,
+    pub(super) options: Options,
+    pub(super) seed: u64,
+    pub(super) cancel: CancellationToken,
+    /// The run's log.
+    pub recorder: Recorder,
+    /// The container images that its machines get.
+    pub(super) images: Images,
+    /// The cluster that this run builds, unless it reuses one. It also holds the run's lock.
+    pub(super) own: Cluster,
+    /// The cluster that an earlier run left, until it is removed.
+    pub(super) left: Option<Cluster>,
+    /// The link to the code of a Rust test, until the test begins.
+    pub(super) link: RefCell<Option<Link>>,
+    /// What the run installs, once that is rendered.
+    pub(super) workloads: Workloads,
+    /// Whether the cluster is as it was built, as far as this run knows. The gate of the next one
+    /// decides whether it is healthy.
+    pub(super) is_intact: Cell<bool>,
+}
+
+impl Session {
+    /// Creates the run's folder and log.
+    pub fn open(
+        scenario: Scenario,
+        options: Options,
+        cancel: CancellationToken,
+    ) -> Result<Self, StoreError> {
+        let (folder, alive) = Folder::create()?;
+        if options.test.is_some() {
+            folder.mark_as_test()?;
+        }
+        let log = folder.path().join(EVENTS);
+        let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;
+        let network = scenario.topology.network;
+        let own = Cluster {
+            folder,
+            fingerprint: String::new(),
+            network,
+            _alive: alive,
+        };
+        let seed = options
+            .seed
+            .unwrap_or_else(|| rand::random_range(0..1_000_000));
+        Ok(Self {
+            scenario,
+            options,
+            seed,
+            cancel,
+            images: Images::new(&recorder),
+            recorder,
+            own,
+            left: None,
+            link: RefCell::default(),
+            workloads: Workloads::default(),
+            is_intact: Cell::default(),
+        })
+    }
+
+    /// Lets the code of a Rust test decide the steps.
+    #[must_use]
+    pub fn linked_to(self, link: Option<Link>) -> Self {
+        self.link.replace(link);
+        self
+    }
+
+    /// The run's folder.
+    pub fn path(&self) -> &Path {
+        self.own.folder.path()
+    }
+
+    /// Runs to the end. When cancelled, the run stops, collects logs and removes the machines.
+    ///
+    /// `left` is the cluster of an earlier run. It is reused if it is healthy and identical to the
+    /// one that this run would build, and removed otherwise. Returns the cluster that is left
+    /// for the next run.
+    pub async fn run(mut self, left: Option<Cluster>) -> Option<Cluster> {
+        self.left = left;
+        self.announce();
+        let stages = AssertUnwindSafe(self.stages()).catch_unwind().await;
+        let ended = stages.unwrap_or_else(|panic| Err(bug(panic.as_ref())));
+        let is_as_built = self.is_intact.get() && !self.scenario.upgrades();
+        let ending = match self.options.ending {
+            Ending::Leave
+                if !is_as_built
+                    || self.recorder.failure().is_some()
+                    || self.cancel.is_cancelled() =>
+            {
+                Ending::Remove
+            }
+            wanted => wanted,
+        };
+        let cleaned_up = self.clean_up(ending).await;
+        let ended = match self.recorder.failure() {
+            Some(error) => Err(broken(format!(
+                "cannot write the event log: {}",
+                paths::explain(&error)
+            ))),
+            None => ended.and(cleaned_up),
+        };
+        self.recorder.record(last_event(ended));
+        (ending == Ending::Leave).then(|| self.left.unwrap_or(self.own))
+    }
+
+    /// Carries out the ending.
+    async fn clean_up(&self, ending: Ending) -> Result<()> {
+        let folder = &self.left.as_ref().unwrap_or(&self.own).folder;
+        match ending {
+            Ending::Leave => images::save(&self.images, folder).map_err(broken),
+            Ending::Remove => self.remove(folder, Phase::CleanUp, REMOVE_MACHINES).await,
+            // The cluster may be in use by another run.
+            Ending::Restore if !folder.has_changed_cluster() => {
+                folder.remove().await.map(drop).map_err(broken)
+            }
+            Ending::Restore => {
+                self.remove(folder, Phase::CleanUp, "restore the cluster")
+                    .await
+            }
+            Ending::Keep => {
+                if folder.keep().map_err(broken)? {
+                    images::save(&self.images, folder).map_err(broken)?;
+                    self.recorder.notice(format!(
+                        "the machines keep running: `quorate ssh MACHINE` opens a shell, `quorate serve` lets them pull images, `quorate clean {}` removes them",
+                        folder.run()
+                    ));
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Removes the machines of the run in `folder`, or restores the cluster that it attached to.
+    pub(super) async fn remove(&self, folder: &Folder, phase: Phase, title: &str) -> Result<()> {
+        let span = self.recorder.span(phase, title);
+        let removed = folder.remove().await;
+        for note in removed.iter().flatten() {
+            self.recorder.notice(note);
+        }
+        if self.path().join(REMOVAL_LOG).exists() {
+            self.recorder.log_file(REMOVAL_LOG, FileRole::Log, None);
+        }
+        end(
+            &span,
+            removed
+                .map(drop)
+                .map_err(|error| broken(format!("{error}\nto try again, run `quorate clean`"))),
+        )
+    }
+
+    fn announce(&self) {
+        self.recorder.record(What::RunStarted {
+            format: FORMAT,
+            run: self.own.run().to_owned(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            scenario: self.scenario.name.clone(),
+            path: self.scenario.path.display().to_string(),
+            text: self.scenario.text.clone(),
+            seed: self.seed,
+            cluster: self
+                .scenario
+                .topology
+                .attachment()
+                .map(|it| it.file.display().to_string()),
+            options: self.options.as_written.clone(),
+            test: self.options.test.clone(),
+        });
+        if let times @ 2.. = slowness() {
+            let notice = format!(
+                "this host is slow (QUORATE_SLOWNESS), so all deadlines are {times} times longer"
+            );
+            self.recorder.notice(notice);
+        }
+        if let Some(recipe) = self.scenario.topology.recipe()
+            && !recipe.adaptations.is_empty()
+        {
+            let adaptations = recipe.adaptations.clone();
+            self.recorder.record(What::Adapted { adaptations });
+        }
+        record_plan(&self.scenario, &self.recorder);
+    }
+}

@@ -1,0 +1,467 @@
+//! The stages of a run: getting a cluster, running the scenario on it, and reverting all faults.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::sync::Arc;
+
+use futures::FutureExt;
+use quorate_engine::failure::{Failure, Result, broken, end, stopped};
+use quorate_engine::{Engine, Monitor};
+use quorate_machines::access::Access;
+use quorate_machines::artifact;
+use quorate_machines::artifact::{NodeImage, Programs};
+use quorate_machines::machine::attached::Attached;
+use quorate_machines::machine::host::Host;
+use quorate_machines::machine::provider::Provider;
+use quorate_machines::machine::providers::ChosenProvider;
+use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::{Fleet, network, providers};
+use quorate_model::event::{FileRole, Phase, REMOVE_MACHINES, What};
+use quorate_model::{Attachment, Kubernetes, Origin, Recipe, event};
+use quorate_observe::client::Application;
+use quorate_observe::probe::Observers;
+use quorate_steps::fault::active::Active;
+
+use super::cluster::{Cluster, fingerprint};
+use super::lock::Lock;
+use super::render::Workloads;
+use super::session::Session;
+use super::store::Folder;
+use super::testbed::Testbed;
+use super::volumes::Volumes;
+use super::workload::{Inventory, names, observer_pods, versions};
+use super::world::{RealWorld, wind_down};
+use super::{
+    Ending, Link, attach, balancer, build, clients, code, evidence, finally, images, reuse,
+    settings, watchdog, workload,
+};
+use crate::support::unsupported;
+
+/// The output of Vagrant, in the run's folder.
+const VAGRANT_LOG: &str = "logs/vagrant.log";
+
+impl Session {
+    /// Gets a cluster and runs the scenario on it.
+    pub(super) async fn stages(&mut self) -> Result<()> {
+        // Without `dyn`, the futures of callers are nested more deeply than the compiler allows.
+        match self.scenario.topology.origin.clone() {
+            Origin::Built(recipe) => self.build_or_reuse(recipe).boxed_local().await,
+            Origin::Attached(attachment) => self.attach(attachment).boxed_local().await,
+        }
+    }
+
+    /// Runs the scenario on a cluster that somebody else built.
+    async fn attach(&mut self, attachment: Attachment) -> Result<()> {
+        self.render(None).await?;
+        let span = self.recorder.span(Phase::Prepare, "check the machines");
+        let (fleet, lock) = end(&span, self.check(&attachment).await)?;
+        let get = async |testbed: &Testbed| attach::attach(testbed, &attachment).await;
+        lock.keep_during(self.run_on(fleet, &self.own.folder, Some("attached"), get))
+            .await
+            .map_err(broken)?
+            .1
+    }
+
+    /// Checks the machines of a cluster that somebody else built, and locks them for this run.
+    async fn check(&self, attachment: &Attachment) -> Result<(Fleet, Lock)> {
+        let folder = &self.own.folder;
+        let attached = Attached::new(attachment).map_err(broken)?;
+        let all_run = attached.all_run(&self.cancel).await;
+        folder.create_sockets().map_err(broken)?;
+        let fleet = Fleet::attached(
+            attached,
+            &self.scenario.topology,
+            folder.path(),
+            folder.sockets(),
+            self.recorder.clone(),
+        );
+        let locked = async {
+            // First, because the faults of another run would explain all other problems.
+            Lock::of(folder.run(), &fleet, &self.cancel)
+                .await
+                .look()
+                .await
+                .map_err(broken)?;
+            self.refuse_unsupported(None).await?;
+            all_run.map_err(|error| stopped(&error, &self.cancel))?;
+            attach::lock(folder, &fleet, attachment, &self.cancel).await
+        };
+        let locked = locked.await;
+        if locked.is_err() {
+            fleet.close().await;
+        }
+        Ok((fleet, locked?))
+    }
+
+    /// Runs the scenario on the cluster that an earlier run left, if it is the same and healthy, or
+    /// else on a new one.
+    async fn build_or_reuse(&mut self, recipe: Recipe) -> Result<()> {
+        let provider = self.choose_provider().await?;
+        let brought = self.images.bring(&recipe.images, &self.cancel).await;
+        brought.map_err(|error| stopped(&error, &self.cancel))?;
+        let image = self
+            .node_image(provider.as_ref(), &recipe.kubernetes)
+            .await?;
+        self.rehearse(&recipe.kubernetes, &image).await?;
+        self.render(Some(&image.software.kubernetes.programs))
+            .await?;
+        if provider.form(false) == artifact::Form::Image
+            && let Some(warning) = self.workloads.check_for_containers().map_err(broken)?
+        {
+            self.recorder.notice(warning);
+        }
+        let names = self.workloads.images(|name| image.contains(name));
+        let names = names.map_err(broken)?.into_iter();
+        let names: Vec<_> = names.map(|it| (it.value, Some(it.place))).collect();
+        let fetched = self.images.fetch(&names, &self.cancel).await;
+        fetched.map_err(|error| stopped(&error, &self.cancel))?;
+        let vm_box = VmBox::new(self.options.vm_box.as_deref(), &image);
+        self.own.fingerprint = fingerprint(
+            &self.scenario,
+            provider.as_ref(),
+            &image.reference,
+            &self.workloads,
+            &self.options,
+        );
+        let chosen = (!recipe.any_network).then_some(self.scenario.topology.network);
+        if self.left.is_none() && self.options.reuse {
+            let mut folders = Folder::all().map_err(broken)?;
+            folders.retain(|folder| folder.is_test() == self.options.test.is_some());
+            self.left = Cluster::find(folders, &self.own.fingerprint, chosen)
+                .await
+                .map_err(broken)?;
+        }
+        if let Some(Cluster {
+            folder,
+            fingerprint,
+            network,
+            ..
+        }) = &self.left
+        {
+            let folder = folder.clone();
+            if *fingerprint == self.own.fingerprint
+                && chosen.is_none_or(|chosen| chosen == *network)
+                && images::are_current(&self.images, &folder, &self.recorder, &self.cancel).await
+            {
+                self.recorder
+                    .notice(format!("reusing the cluster of run {}", folder.run()));
+                let written = self.scenario.topology.clone();
+                self.scenario.topology.move_to(*network);
+                let fleet = self.fleet(provider.name(), &folder, vm_box.clone())?;
+                match self
+                    .run_on(fleet, &folder, Some("left by an earlier run"), reuse::reuse)
+                    .await
+                {
+                    (false, Err(Failure::Failed(reason) | Failure::Broken(reason))) => {
+                        self.recorder.notice(format!(
+                            "building a new cluster, because the old one is unhealthy or changed: {reason}"
+                        ));
+                    }
+                    (_, ended) => return ended,
+                }
+                self.scenario.topology = written;
+            }
+            self.remove(&folder, Phase::Prepare, REMOVE_MACHINES)
+                .await?;
+            self.left = None;
+        }
+        // Moves the machines to a free network, unless the user has chosen one.
+        let before = self.scenario.topology.network;
+        let topology = &mut self.scenario.topology;
+        let _reservation = network::reserve(&Host::here(), provider.as_ref(), topology).await;
+        self.own.network = topology.network;
+        if topology.network != before {
+            let network = topology.network;
+            self.recorder.notice(format!(
+                "the machines use the network {network}, because {before} is not available"
+            ));
+        }
+        let fleet = self.fleet(provider.name(), &self.own.folder, vm_box)?;
+        let get = async |testbed: &Testbed| build::build(testbed, recipe, image).await;
+        self.run_on(fleet, &self.own.folder, None, get).await.1
+    }
+
+    async fn choose_provider(&self) -> Result<Box<dyn Provider>> {
+        let span = self.recorder.span(Phase::Prepare, "choose a provider");
+        let choose = async {
+            let host = Host::here();
+            let requested = self.options.provider.as_deref();
+            let choice = self.cancel.run_until_cancelled(providers::choose(
+                &host,
+                requested,
+                &self.scenario.topology,
+            ));
+            let ChosenProvider {
+                provider,
+                reason,
+                skipped,
+            } = choice.await.ok_or(Failure::Interrupted)?.map_err(broken)?;
+            skipped
+                .into_iter()
+                .for_each(|notice| self.recorder.notice(notice));
+            let name = provider.name().to_owned();
+            let reason = reason.to_owned();
+            self.recorder
+                .record(What::Provider(event::Provider { name, reason }));
+            self.refuse_unsupported(Some(provider.as_ref())).await?;
+            Ok(provider)
+        };
+        end(&span, choose.await)
+    }
+
+    /// Renders the workloads, for this Kubernetes if Quorate builds the cluster.
+    async fn render(&mut self, kubernetes: Option<&Programs>) -> Result<()> {
+        let mut parts = self
+            .scenario
+            .workloads()
+            .flat_map(|workload| &workload.parts);
+        let takes_time = parts.any(|part| !part.is_shipped());
+        let span = takes_time.then(|| self.recorder.span(Phase::Prepare, "render the workload"));
+        let rendered = Workloads::render(&self.scenario, kubernetes, &self.cancel).await;
+        let rendered = rendered.map_err(|error| stopped(&error, &self.cancel));
+        self.workloads = match span {
+            Some(span) => end(&span, rendered)?,
+            None => rendered?,
+        };
+        Ok(())
+    }
+
+    /// Fails if the machines do not support a step.
+    async fn refuse_unsupported(&self, provider: Option<&dyn Provider>) -> Result<()> {
+        let problems = unsupported(&self.scenario, provider, &self.cancel);
+        let problems = self
+            .cancel
+            .run_until_cancelled(problems)
+            .await
+            .ok_or(Failure::Interrupted)?
+            .map_err(broken)?;
+        code::refuse_or_note(&problems, &self.recorder)
+    }
+
+    async fn node_image(
+        &self,
+        provider: &dyn Provider,
+        kubernetes: &Kubernetes,
+    ) -> Result<NodeImage> {
+        let request = artifact::SoftwareRequest {
+            version: kubernetes.version.clone(),
+            written: kubernetes.kubeadm.versions.clone(),
+            upgrade: self.scenario.upgrades().then(|| artifact::Upgrade {
+                from: kubernetes.upgraded_from.clone(),
+                external_etcd: self.scenario.topology.external_etcd(),
+            }),
+            calico: kubernetes.network_plugin.clone().into_calico(),
+            dns: self.scenario.needs_dns(),
+            sources: self.options.sources.clone(),
+        };
+        let form = provider.form(self.options.vm_box.is_some());
+        let image = artifact::node_image(form, &request, &self.recorder, &self.cancel).await;
+        image.map_err(|error| stopped(&error, &self.cancel))
+    }
+
+    /// Fails if the programs of Kubernetes refuse one of the user's settings.
+    async fn rehearse(&self, kubernetes: &Kubernetes, image: &NodeImage) -> Result<()> {
+        if kubernetes.kubeadm.settings.is_empty() {
+            return Ok(());
+        }
+        let span = self.recorder.span(Phase::Prepare, event::CHECK_SETTINGS);
+        let checked = quorate_cluster::kubeadm::rehearse(&kubernetes.kubeadm, image);
+        let checked = match self.cancel.run_until_cancelled(checked).await {
+            Some(checked) => checked.map_err(broken),
+            None => Err(Failure::Interrupted),
+        };
+        end(&span, checked)
+    }
+
+    /// The machines that the run in `folder` creates or has created.
+    fn fleet(&self, provider: &str, folder: &Folder, vm_box: VmBox) -> Result<Fleet> {
+        let topology = &self.scenario.topology;
+        let recorder = self.recorder.clone();
+        recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
+        let site = Site {
+            run: folder.run().to_owned(),
+            folder: folder.path().to_owned(),
+            log: self.path().join(VAGRANT_LOG),
+            network: topology.network,
+            vm_box,
+        };
+        Ok(Fleet::built(
+            providers::by_name(provider).map_err(broken)?,
+            site,
+            topology,
+            folder.sockets(),
+            recorder,
+        ))
+    }
+
+    /// Runs the scenario on the cluster that `get` gets. Reverts faults and collects logs
+    /// afterwards, even if the scenario failed.
+    ///
+    /// `folder` is that of the run which builds or built the cluster. `setting` describes the
+    /// cluster in the run's settings: a baseline never mixes runs with different ones. Also
+    /// returns whether the cluster was healthy before the first step.
+    async fn run_on(
+        &self,
+        fleet: Fleet,
+        folder: &Folder,
+        setting: Option<&str>,
+        get: impl AsyncFnOnce(&Testbed) -> Result<()>,
+    ) -> (bool, Result<()>) {
+        let scenario = &self.scenario;
+        let recorder = &self.recorder;
+        let own = &self.own.folder;
+        let mut settings = settings::of(scenario);
+        settings.extend(self.workloads.settings());
+        settings.extend(setting.map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
+        recorder.record(What::Settings { settings });
+        let topology = &scenario.topology;
+        let testbed = Testbed {
+            scenario: scenario.clone(),
+            folder: own.clone(),
+            access: Access::new(folder.credentials(), topology.api_port()),
+            active: if fleet.is_built() {
+                Active::default()
+            } else {
+                attach::active(own.clone(), Vec::new())
+            },
+            fleet: Arc::new(fleet),
+            recorder: recorder.clone(),
+            monitor: Monitor::new(recorder, topology),
+            cancel: self.cancel.clone(),
+            seed: self.seed,
+            workloads: self.workloads.clone(),
+            test_steps: RefCell::default(),
+            owned: RefCell::default(),
+            proven: Cell::default(),
+            is_blameless: Cell::default(),
+            reverted: OnceCell::new(),
+            has_run_command: Cell::default(),
+        };
+        let registry = images::serve(&self.images, &testbed, folder);
+        let applications = OnceCell::new();
+        let masters = topology.masters().map(|it| it.ip).collect();
+        let volumes = Volumes::new(folder, &testbed.access, masters);
+        let needs_volumes = testbed.fleet.is_built() && scenario.may_claim_volumes();
+        let ended = tokio::select! {
+            ended = on_cluster(&testbed, &self.link, &applications, get).boxed_local() => ended,
+            never = Box::pin(volumes.provide()), if needs_volumes => match never {},
+        };
+        let applications = applications.into_inner().unwrap_or_default();
+        let ended = images::blame(ended, registry.problem().or(volumes.problem()));
+        // The troubles of a cluster that is replaced now would not explain the verdict of the run.
+        let is_rejected = folder.run() != own.run() && !testbed.proven.get();
+        let reverted = if is_rejected {
+            Ok(())
+        } else {
+            wind_down(&testbed, &ended).await
+        };
+        evidence::collect(&testbed).await;
+        clients::clean_up(&testbed, applications).await;
+        let finished = finally::run(&testbed).await;
+        let finished = finished.and(code::clean_up(&testbed).await);
+        registry.stop().await;
+        let cleaned_up = reverted
+            .and(finished)
+            .and(balancer::use_first_master(&testbed));
+        let is_intact = self.options.ending == Ending::Leave
+            && cleaned_up.is_ok()
+            && is_as_built(&testbed, &ended)
+            && workload::remove_own(&testbed).await;
+        self.is_intact.set(is_intact);
+        testbed.fleet.close().await;
+        (testbed.proven.get(), ended.and(cleaned_up))
+    }
+}
+
+/// Whether a run that has reverted its faults leaves the cluster as it found it. After a failure,
+/// later steps have not undone what a command did.
+fn is_as_built(testbed: &Testbed, ended: &Result<()>) -> bool {
+    match ended {
+        Ok(()) => true,
+        Err(_) if testbed.is_blameless.get() => true,
+        Err(Failure::Failed(_) | Failure::Violated(_)) => {
+            testbed.proven.get() && !testbed.has_run_command.get()
+        }
+        Err(Failure::Broken(_) | Failure::Interrupted) => false,
+    }
+}
+
+/// Prepares a cluster that has passed the gate for the first step.
+async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<Inventory> {
+    observer_pods::provide(testbed, api).await?;
+    // A reused cluster was compared before the gate too, but pods can move while it recovers.
+    versions::save_or_compare(testbed, api).await?;
+    testbed.proven.set(true);
+    workload::complete(testbed, api).await
+}
+
+/// Gets the cluster, and runs the scenario on it under observation.
+async fn on_cluster(
+    testbed: &Testbed,
+    link: &RefCell<Option<Link>>,
+    applications: &OnceCell<Vec<Application>>,
+    get: impl AsyncFnOnce(&Testbed) -> Result<()>,
+) -> Result<()> {
+    get(testbed).await?;
+    balancer::revive(testbed).await?;
+    balancer::use_all_masters(testbed).await?;
+    testbed.fill_database().await?;
+    let observers = Observers::start(
+        &testbed.access,
+        testbed.scenario.subjects(),
+        &testbed.recorder,
+        &testbed.fleet,
+    )
+    .await;
+    let observers = observers.map_err(broken)?;
+    let world = RealWorld {
+        testbed,
+        observers: &observers,
+        applications,
+        saved: Cell::default(),
+        inventory: OnceCell::new(),
+    };
+    let engine = Engine::new(
+        &testbed.scenario,
+        &world,
+        &testbed.monitor,
+        &testbed.recorder,
+        &testbed.cancel,
+        testbed.seed,
+    );
+    // Without optimization, futures of this size would overflow the stack as they are passed on.
+    let work = Box::pin(async {
+        engine.prove().await?;
+        let set_up = Box::pin(set_up(testbed, observers.balancer()));
+        let inventory = testbed.monitor.follow(set_up).await?;
+        world.inventory.get_or_init(|| inventory);
+        let start = clients::start(testbed, observers.balancer(), applications);
+        testbed.monitor.follow(start).await?;
+        testbed.monitor.follow(build::flush(testbed)).await?;
+        let steps = async {
+            match link.take().zip(testbed.scenario.test.clone()) {
+                Some((link, test)) => {
+                    code::run(testbed, &engine, observers.balancer(), test, link).await
+                }
+                None => engine.run(engine.take_all()).await,
+            }
+        };
+        let steps = names::guard(testbed, observers.balancer(), Box::pin(steps));
+        clients::guard(
+            testbed,
+            observers.balancer(),
+            world.applications(),
+            Box::pin(steps),
+        )
+        .await
+    });
+    let ended = watchdog::guard(testbed, work).await;
+    for application in world.applications() {
+        application.stop().await;
+    }
+    match observers.stop().await {
+        // Whatever the verdict was, it may rest on what this observer no longer saw.
+        Err(panic) => Err(broken(format!("an observer failed: {panic}"))),
+        Ok(Some(0)) => ended.and(Err(broken("no write of the background load succeeded"))),
+        Ok(_) => ended,
+    }
+}

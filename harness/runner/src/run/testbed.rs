@@ -1,0 +1,154 @@
+//! The real cluster of a run, and what happens to it before and after the steps.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::sync::Arc;
+
+use quorate_engine::Monitor;
+use quorate_engine::failure::{Failure, Result, end, stopped};
+use quorate_engine::scenario::{Scenario, Step};
+use quorate_machines::access::Access;
+use quorate_machines::machine::Fleet;
+use quorate_model::event::Phase;
+use quorate_model::record::Recorder;
+use quorate_model::{MachineName, Object};
+use quorate_steps::fault;
+use quorate_steps::fault::FaultContext;
+use quorate_steps::fault::active::Active;
+use quorate_syntax::command::{quote, variable};
+use tokio_util::sync::CancellationToken;
+
+use super::render::Workloads;
+use super::store::Folder;
+
+/// The shared state of a run that has a cluster.
+pub(super) struct Testbed {
+    pub(super) scenario: Scenario,
+    /// The folder of this run.
+    pub(super) folder: Folder,
+    pub(super) access: Access,
+    pub(super) fleet: Arc<Fleet>,
+    pub(super) recorder: Recorder,
+    pub(super) monitor: Monitor,
+    pub(super) cancel: CancellationToken,
+    pub(super) active: Active,
+    pub(super) seed: u64,
+    pub(super) workloads: Workloads,
+    /// The steps that a Rust test has asked for.
+    pub(super) test_steps: RefCell<Vec<Step>>,
+    /// The objects that the workload of the scenario has created, or is about to create.
+    pub(super) owned: RefCell<Vec<Object>>,
+    /// Whether the cluster has passed the gate before the first step.
+    pub(super) proven: Cell<bool>,
+    /// Whether the run has failed only because of the code of a Rust test.
+    pub(super) is_blameless: Cell<bool>,
+    /// Whether the faults could be reverted, once the steps are over.
+    pub(super) reverted: OnceCell<Result<()>>,
+    /// Whether a procedure has begun. If the run ends early, it may leave the cluster changed.
+    pub(super) has_run_command: Cell<bool>,
+}
+
+impl Testbed {
+    /// Gives etcd a database of the size that the scenario wants.
+    pub(super) async fn fill_database(&self) -> Result<()> {
+        let member = self.scenario.topology.members().next();
+        let Some((size, member)) = self.scenario.load.database.zip(member) else {
+            return Ok(());
+        };
+        let span = self.recorder.span(Phase::BringUp, "fill etcd's database");
+        let report = |done| span.advance("writing", done, Some(size), "bytes");
+        let filled = fault::etcd::grow(
+            &self.faults(None, &self.cancel).tools(),
+            &member.name,
+            size,
+            report,
+        )
+        .await;
+        end(&span, filled.map_err(|error| stopped(&error, &self.cancel)))
+    }
+
+    pub(super) fn faults<'a>(
+        &'a self,
+        step: Option<usize>,
+        cancel: &'a CancellationToken,
+    ) -> FaultContext<'a> {
+        let machines = self.scenario.topology.machines.keys();
+        FaultContext {
+            fleet: &self.fleet,
+            access: &self.access,
+            recorder: &self.recorder,
+            cancel,
+            step,
+            active: &self.active,
+            layout: self.scenario.topology.layout,
+            exports: machines.map(|it| (it.clone(), self.exports(it))).collect(),
+        }
+    }
+
+    /// Reverts all active faults, even if the run was interrupted.
+    pub(super) async fn revert_faults(&self) -> Result<()> {
+        let span = self.recorder.span(Phase::CleanUp, "revert active faults");
+        let cancel = CancellationToken::new();
+        let faults = self.faults(None, &cancel);
+        let ended = tokio::select! {
+            ended = faults.end_all(|_, _| true) => ended,
+            never = faults.renew_leases() => match never {},
+        };
+        // If a fault was gone, the scenario has not tested what it says, unless an interrupted
+        // step may have ended it.
+        let problems = if self.cancel.is_cancelled() {
+            ended.failed
+        } else {
+            [ended.failed, ended.gone].concat()
+        };
+        end(
+            &span,
+            if problems.is_empty() {
+                Ok(())
+            } else {
+                Err(Failure::Broken(problems.join("; ")))
+            },
+        )
+    }
+
+    /// The variables that the user's commands have wherever they run.
+    pub(super) fn variables(&self) -> Vec<(String, String)> {
+        let topology = &self.scenario.topology;
+        let machines: Vec<&str> = self.fleet.machines().map(|it| it.name.as_str()).collect();
+        let masters: Vec<&str> = topology.masters().map(|it| it.name.as_str()).collect();
+        let history = self.monitor.history();
+        let mut variables = vec![
+            ("MACHINES".to_owned(), machines.join(" ")),
+            ("MASTERS".to_owned(), masters.join(" ")),
+            ("CHOSEN".to_owned(), history.chosen(None).join(" ")),
+        ];
+        for machine in self.fleet.machines() {
+            let name = variable("IP", machine.name.as_str());
+            variables.push((name, machine.ip.to_string()));
+        }
+        for (name, machines) in &history.named_choices {
+            variables.push((variable("CHOSEN", name), machines.join(" ")));
+        }
+        variables
+    }
+
+    /// Bash that sets the variables of the user's commands on a machine.
+    pub(super) fn exports(&self, machine: &MachineName) -> String {
+        let topology = &self.scenario.topology;
+        let mut variables = self.variables();
+        variables.push(("KUBECONFIG".to_owned(), topology.layout.kubeconfig.into()));
+        let export = |(name, value): &(String, String)| format!("export {name}={}\n", quote(value));
+        let address = topology.machines[machine].ip;
+        let interface = format!("ip -o -4 address show to {address} | cut -d ' ' -f 2");
+        let exports: String = variables.iter().map(export).collect();
+        format!("{exports}export INTERFACE=\"$({interface})\"\n")
+    }
+
+    /// A machine by its name.
+    pub(super) fn machine(&self, name: &str) -> Option<&MachineName> {
+        self.scenario
+            .topology
+            .machines
+            .keys()
+            .find(|machine| machine.as_str() == name)
+    }
+}

@@ -1,0 +1,253 @@
+//! The real world for the engine: machines, faults and observers.
+
+use std::cell::{Cell, OnceCell};
+
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
+use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::{Inspection, World};
+use quorate_machines::machine::capability::Capability;
+use quorate_model::history::History;
+use quorate_model::problem::Problem;
+use quorate_model::{App, Doubt, MachineName, Selector, Verb};
+use quorate_observe::client::Application;
+use quorate_observe::probe;
+use quorate_observe::probe::locate::{Holder, RunningPod};
+use quorate_observe::probe::{Observers, locate};
+use quorate_steps::check::{Check, TestContext, Tested};
+use quorate_steps::fault::{Ended, FaultError};
+use quorate_steps::procedure::{Procedure, Snapshot};
+use tokio_util::sync::CancellationToken;
+
+use super::testbed::Testbed;
+use super::workload::Inventory;
+use super::{diagnosis, inspect, pod_network, procedure, workload};
+
+/// A real cluster under observation.
+pub(super) struct RealWorld<'a> {
+    pub(super) testbed: &'a Testbed,
+    pub(super) observers: &'a Observers,
+    /// The applications that have clients, once those have started.
+    pub(super) applications: &'a OnceCell<Vec<Application>>,
+    /// How many writes had been acknowledged before and after the latest snapshot of etcd was
+    /// saved.
+    pub(super) saved: Cell<(usize, usize)>,
+    /// What the workloads consisted of before the first step.
+    pub(super) inventory: OnceCell<Inventory>,
+}
+
+impl RealWorld<'_> {
+    pub(super) fn applications(&self) -> &[Application] {
+        self.applications.get().map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Looks for the cause of a failure, and then reverts all faults, unless that has been done.
+pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<()> {
+    if let Some(reverted) = testbed.reverted.get() {
+        return reverted.clone();
+    }
+    diagnosis::record(testbed, ended).await;
+    let reverted = testbed.revert_faults().await;
+    testbed.reverted.get_or_init(|| reverted).clone()
+}
+
+#[async_trait(?Send)]
+impl World for RealWorld<'_> {
+    fn refresh(&self) {
+        self.observers.refresh();
+    }
+
+    fn use_app(&self, app: &App) -> Result<()> {
+        let Testbed {
+            scenario, fleet, ..
+        } = self.testbed;
+        self.observers
+            .use_app(app, &scenario.topology, fleet)
+            .map_err(broken)
+    }
+
+    async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
+        let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
+        let inject = async {
+            faults.inject(verb, on).await.map_err(|error| match error {
+                FaultError::Blocked { reason, .. } => Failure::Failed(reason),
+                error => broken(error),
+            })
+        };
+        pod_network::verify(self.testbed, verb, on, inject).await
+    }
+
+    async fn revert(&self, on: &[MachineName]) -> Ended {
+        self.testbed
+            .faults(None, &self.testbed.cancel)
+            .end_all(|machine, _| on.contains(machine))
+            .await
+    }
+
+    async fn wind_down(&self, ended: &Result<()>) {
+        // The run gets the result when it asks again.
+        let _ = wind_down(self.testbed, ended).await;
+    }
+
+    async fn run(
+        &self,
+        step: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+        cancel: &CancellationToken,
+    ) -> Result<()> {
+        self.testbed.has_run_command.set(true);
+        let before = self.observers.acknowledged();
+        procedure::run(
+            self.testbed,
+            &format!("step-{}", step + 1),
+            procedure,
+            on,
+            cancel,
+        )
+        .await?;
+        let acknowledged = (before, self.observers.acknowledged());
+        match procedure.snapshot {
+            Some(Snapshot::Saved) => self.saved.set(acknowledged),
+            Some(Snapshot::Restored) => {
+                let is_provable = self.observers.restored(self.saved.get(), acknowledged);
+                if !is_provable {
+                    return Err(broken(Problem::new(
+                        "no write was made between the snapshot and the restore, so nobody can tell whether it was restored",
+                        "add `- hold: 10s` between them",
+                    )));
+                }
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested {
+        let Testbed {
+            scenario,
+            fleet,
+            access,
+            ..
+        } = self.testbed;
+        let topology = &scenario.topology;
+        check
+            .test(&TestContext {
+                topology,
+                fleet,
+                access,
+                observers: self.observers,
+                applications: self.applications(),
+                shell: &|command, on| {
+                    procedure::strict(self.testbed, command, on).map_err(|failure| failure.reason())
+                },
+                history,
+                cancel,
+            })
+            .await
+    }
+
+    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>> {
+        let is_meant = |pod: &&Pod| match workload {
+            Some(name) => probe::workload(pod).is_some_and(|(_, owner)| owner == name),
+            // Whatever the distribution, these pods have this label.
+            None => pod
+                .labels()
+                .get("k8s-app")
+                .is_some_and(|app| app == "kube-dns"),
+        };
+        let pods: Api<Pod> = Api::all(self.observers.balancer().clone());
+        let pods = pods
+            .list(&ListParams::default().fields("status.phase=Running"))
+            .await
+            .map_err(broken)?;
+        let pods = pods
+            .iter()
+            .filter(|pod| pod.metadata.deletion_timestamp.is_none())
+            .filter(is_meant);
+        Ok(pods
+            .filter_map(|pod| Some(probe::machine(pod.spec.as_ref()?.node_name.as_ref()?)))
+            .collect())
+    }
+
+    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+        locate::pods(self.observers.balancer(), selector).await
+    }
+
+    async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {
+        let topology = &self.testbed.scenario.topology;
+        locate::holder(self.observers.balancer(), lease, topology).await
+    }
+
+    async fn inspections(&self) -> Vec<Inspection> {
+        let fleet = &self.testbed.fleet;
+        let mut inspections = vec![
+            Inspection::Runtimes,
+            Inspection::ControlPlanes,
+            Inspection::Peers,
+        ];
+        if fleet
+            .can(
+                fleet.machines().map(|machine| &machine.name),
+                Capability::OwnClock,
+            )
+            .await
+        {
+            inspections.push(Inspection::Clocks);
+        }
+        if fleet.is_built() {
+            inspections.push(Inspection::Dns);
+        }
+        if self
+            .testbed
+            .scenario
+            .workloads()
+            .any(|it| !it.parts.is_empty())
+        {
+            inspections.push(Inspection::Workload);
+        }
+        inspections
+    }
+
+    async fn inspect(&self, inspection: Inspection) -> Result<()> {
+        match inspection {
+            Inspection::Clocks => inspect::clocks(self.testbed).await,
+            Inspection::ControlPlanes => inspect::control_planes(self.testbed).await,
+            Inspection::Runtimes => inspect::runtimes(self.testbed).await,
+            Inspection::Peers => inspect::peers(self.testbed).await,
+            Inspection::Dns => inspect::dns(self.testbed, self.observers.balancer(), self).await,
+            Inspection::Workload => {
+                workload::inspect(
+                    self.testbed,
+                    self.observers.balancer(),
+                    self.inventory.get(),
+                )
+                .await
+            }
+        }
+    }
+
+    async fn stop_writing(&self) -> Result<()> {
+        self.observers
+            .settle()
+            .await
+            .map_err(|panic| broken(format!("an observer failed: {panic}")))
+    }
+
+    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt> {
+        let mut applications = self.applications().iter();
+        let Some(application) = applications.find(|it| Some(it.name.as_str()) == of) else {
+            return self.observers.audit().await.map(drop);
+        };
+        let history = || self.testbed.monitor.history();
+        let audit = application.audit(|node| {
+            history()
+                .cut_off(node.as_str(), &self.testbed.scenario.topology)
+                .is_ongoing()
+        });
+        audit.await.map(drop)
+    }
+}

@@ -1,0 +1,324 @@
+//! Takes the runs of a series, writes their reports, and compares them with a baseline.
+
+mod reference;
+mod store;
+
+use std::error::Error;
+use std::io::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use futures::FutureExt;
+use quorate_model::comparison::Comparison;
+use quorate_model::event::{Verdict, What};
+use quorate_model::history::log;
+use quorate_model::record::EVENTS;
+use quorate_model::{output, record};
+use quorate_reports::compare::baseline::Baseline;
+use quorate_reports::report::html::PAGE;
+use quorate_reports::report::terminal::{Mode, Terminal};
+use quorate_reports::report::{Summary, html, json, junit, markdown, regression};
+use quorate_reports::series::{Conclusion, Done, Finished, Ledger, Page, Partition, Plan, Task};
+pub use reference::Reference;
+use store::Store;
+pub use store::{all, newest_runs, tidy};
+use tokio_util::sync::CancellationToken;
+
+use crate::run::store::{Folder, Owner};
+use crate::run::{Cluster, Session};
+
+/// The runs of one command or test.
+#[derive(Debug)]
+pub struct Series {
+    ledger: Ledger,
+    /// A single run needs no folder but its own.
+    store: Option<Store>,
+    done: Vec<Done>,
+    /// The baseline to compare the runs with.
+    pub reference: Reference,
+    /// No run begins once all runs together have taken this long.
+    pub limit: Option<Duration>,
+}
+
+impl Series {
+    /// Starts a series. Without a seed, it takes a random one.
+    pub fn start(plan: Plan, seed: Option<u64>) -> Result<Self, Box<dyn Error>> {
+        let store = plan.has_several_runs().then(Store::create).transpose()?;
+        let ledger = Ledger {
+            digest: plan.digest(),
+            plan,
+            seed: seed.unwrap_or_else(|| rand::random_range(0..1_000_000)),
+            runs: Vec::new(),
+            resumed: 0,
+        };
+        store.iter().try_for_each(|store| store.save(&ledger))?;
+        Ok(Self::new(ledger, store, Vec::new()))
+    }
+
+    /// Goes on with the newest series that has this plan. Runs without a verdict about the cluster
+    /// are repeated. Call [`clean_up`] first.
+    pub fn resume(plan: &Plan) -> Result<Self, Box<dyn Error>> {
+        let store = Store::find(plan)?;
+        let mut ledger = Ledger::read(&store.folder)?;
+        // The stored one lacks its secrets.
+        ledger.plan = plan.clone();
+        ledger.resumed = ledger.runs.len();
+        store.save(&ledger)?;
+        let done = ledger.done(&store.folder);
+        for Done { run, .. } in &done {
+            write_reports(&run.folder)?;
+        }
+        Ok(Self::new(ledger, Some(store), done))
+    }
+
+    fn new(ledger: Ledger, store: Option<Store>, done: Vec<Done>) -> Self {
+        Self {
+            ledger,
+            store,
+            done,
+            reference: Reference::default(),
+            limit: None,
+        }
+    }
+
+    /// Its folder, unless it has only one run.
+    pub fn folder(&self) -> Option<&Path> {
+        self.store.as_ref().map(|store| store.folder.as_path())
+    }
+
+    /// The seed of its random choices.
+    pub fn seed(&self) -> u64 {
+        self.ledger.seed
+    }
+
+    /// The next task, unless the goal is reached or the time is up.
+    pub fn next_task(&self) -> Option<Task> {
+        let has_time = self.limit.is_none_or(|it| self.spent() < it.as_secs_f64());
+        let next = || self.ledger.plan.next(self.ledger.seed, &self.done);
+        has_time.then(next).flatten()
+    }
+
+    /// The seconds that its runs have taken.
+    fn spent(&self) -> f64 {
+        self.done.iter().map(|it| it.run.summary.run.seconds).sum()
+    }
+
+    /// The number of the next run, and the time that is left.
+    fn progress(&self, task: &Task) -> String {
+        let done = self.done.len();
+        let minutes = |seconds: f64| format!("{} min", (seconds / 60.0).ceil());
+        let mut text = format!("run {}", done + 1);
+        let planned = self.ledger.plan.runs();
+        text.extend(planned.map(|planned| format!(" of {planned}")));
+        if let Some(planned) = planned.filter(|_| done > 0) {
+            let left = self.spent() / done as f64 * planned.saturating_sub(done) as f64;
+            text += &format!(", about {} left", minutes(left));
+        } else if let Some(limit) = self.limit {
+            text += &format!(
+                ", up to {} left",
+                minutes(limit.as_secs_f64() - self.spent())
+            );
+        }
+        format!("{text}: {}", self.ledger.plan.describe(task))
+    }
+
+    /// Takes runs until the goal is reached, the time is up, or `cancel` says so. `open` turns a
+    /// task into a run. Each run passes its `cluster` on to the next, and the last one to the caller.
+    pub async fn run(
+        &mut self,
+        mut open: impl FnMut(&Task) -> Result<Session, Box<dyn Error>>,
+        cluster: &mut Option<Cluster>,
+        mode: Mode,
+        cancel: &CancellationToken,
+    ) -> Result<(), Box<dyn Error>> {
+        while !cancel.is_cancelled()
+            && let Some(task) = self.next_task()
+        {
+            let session = open(&task)?;
+            self.run_one(task, session, cluster, mode)
+                .boxed_local()
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Shows the run of a task until it has ended, and writes its report and the page.
+    async fn run_one(
+        &mut self,
+        task: Task,
+        session: Session,
+        cluster: &mut Option<Cluster>,
+        mode: Mode,
+    ) -> Result<(), Box<dyn Error>> {
+        let folder = session.path().to_owned();
+        if let Some(store) = &self.store {
+            let run = folder.file_name().unwrap_or_default().display();
+            self.ledger.runs.push((run.to_string(), task.clone()));
+            store.save(&self.ledger)?;
+            if mode != Mode::Json {
+                say(&format!("\n{}", self.progress(&task)));
+            }
+        }
+        let terminal = Terminal::new(mode).follow(&session.recorder);
+        *cluster = session.run(cluster.take()).await;
+        let written = write_reports(&folder);
+        match terminal.await {
+            Ok(mut terminal) => terminal.conclude(&folder),
+            Err(error) => tracing::warn!(%error, "the terminal ended early"),
+        }
+        written.map_err(|error| format!("cannot write the report: {error}"))?;
+        let run = Finished::read(&folder)?;
+        self.done.push(Done { task, run });
+        self.write_page().map(drop)
+    }
+
+    /// Writes the page, unless this is a single run.
+    fn write_page(&self) -> Result<Option<Page>, Box<dyn Error>> {
+        let Some(folder) = self.folder() else {
+            return Ok(None);
+        };
+        let mut page = Page::of(&self.ledger.plan, &self.done, folder);
+        let partition = self.ledger.plan.partition;
+        if partition != Partition::default() {
+            let note = format!("This is part {partition}. `quorate series` merges the parts.");
+            page.notes.insert(0, note);
+        }
+        Page::forget_findings(folder)?;
+        page.write(folder)?;
+        Ok(Some(page))
+    }
+
+    /// Compares the runs with the baseline, and prints the result. `summary` and `junit` are files
+    /// for a Markdown summary and a JUnit report.
+    pub fn report(
+        &mut self,
+        mode: Mode,
+        summary: Option<&Path>,
+        junit: Option<&Path>,
+    ) -> Result<Conclusion, Box<dyn Error>> {
+        let comparison = self.reference.compare(&self.summaries())?;
+        if let Some(comparison) = &comparison {
+            self.record(comparison)?;
+        }
+        let page = self.write_page()?;
+        if let Some(path) = summary {
+            std::fs::write(path, self.markdown(page.as_ref(), comparison.as_ref())?)?;
+        }
+        if let Some(path) = junit {
+            let runs = self
+                .done
+                .iter()
+                .map(|it| (&it.run.summary, &*it.run.folder));
+            junit::write(&runs.collect::<Vec<_>>(), std::fs::File::create(path)?)?;
+        }
+        self.print(mode, page.as_ref(), comparison.as_ref())?;
+        Ok(Conclusion::of(&self.done, comparison.as_ref()))
+    }
+
+    fn summaries(&self) -> Vec<&Summary> {
+        self.done.iter().map(|it| &it.run.summary).collect()
+    }
+
+    /// Adds a comparison to the logs and the reports of its runs.
+    fn record(&mut self, comparison: &Comparison) -> Result<(), Box<dyn Error>> {
+        for Done { run, .. } in &mut self.done {
+            let path = run.folder.join(EVENTS);
+            if comparison.after.runs.contains(&run.summary.run.id)
+                && let Some(end) = log::read(&path)?.events.last()
+            {
+                let comparison = comparison.clone();
+                record::append(&path, end, What::Compared { comparison })?;
+                write_reports(&run.folder)?;
+                *run = Finished::read(&run.folder)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The report of a single run, or the page and the reports of listed runs that did not pass.
+    fn markdown(
+        &self,
+        page: Option<&Page>,
+        comparison: Option<&Comparison>,
+    ) -> Result<String, Box<dyn Error>> {
+        let mut text = page.map(Page::markdown).unwrap_or_default();
+        text.extend(page.and(comparison).map(regression::markdown));
+        for Done { task, run } in &self.done {
+            let has_passed = run.summary.headline() == Verdict::Passed.as_str();
+            if page.is_none() || matches!(task, Task::Listed(_)) && !has_passed {
+                let log = log::read(&run.folder.join(EVENTS))?;
+                text += &markdown::markdown(&log, Some(&run.folder));
+            }
+        }
+        Ok(text)
+    }
+
+    fn print(
+        &self,
+        mode: Mode,
+        page: Option<&Page>,
+        comparison: Option<&Comparison>,
+    ) -> Result<(), Box<dyn Error>> {
+        if mode == Mode::Json {
+            if let Some(comparison) = comparison {
+                let event = What::Compared {
+                    comparison: comparison.clone(),
+                };
+                writeln!(output::stdout(), "{}", serde_json::to_string(&event)?)?;
+            }
+            return Ok(());
+        }
+        let mut lines = Vec::new();
+        if let Some((page, folder)) = page.zip(self.folder()) {
+            lines.push(String::new());
+            lines.extend(page.lines(Some(folder)));
+            lines.push(format!("\nthe page: {}", folder.join(PAGE).display()));
+            if !page.figures.is_empty() {
+                let runs = Baseline::of(self.summaries())?.runs.join(" ");
+                lines.push(format!(
+                    "to save these runs as a baseline: quorate baseline FILE {runs}"
+                ));
+            }
+        }
+        match comparison {
+            Some(comparison) if mode == Mode::Quiet => {
+                lines.extend(regression::verdict(comparison));
+            }
+            Some(comparison) => {
+                lines.push(String::new());
+                lines.extend(regression::lines(comparison));
+            }
+            None => {}
+        }
+        for line in lines {
+            writeln!(output::stderr(), "{line}")?;
+        }
+        Ok(())
+    }
+}
+
+/// Reverts the faults of runs that were killed, and removes their machines.
+pub async fn clean_up() -> Result<(), Box<dyn Error>> {
+    for folder in Folder::all()? {
+        // The cluster of a killed run may belong to a run of an earlier command.
+        if !folder.is_test() && folder.owner().is_ok_and(|it| it == Owner::Orphaned) {
+            say(&format!("cleaning up after run {}", folder.run()));
+            folder.remove_orphan().await?.iter().for_each(|it| say(it));
+        }
+    }
+    Ok(())
+}
+
+fn say(line: &str) {
+    let _ = writeln!(output::stderr(), "{line}");
+}
+
+/// Writes the reports of a finished run into its folder.
+fn write_reports(folder: &Path) -> Result<(), Box<dyn Error>> {
+    let log = &log::read(&folder.join(EVENTS))?;
+    json::write(
+        &Summary::of(&log.events),
+        std::fs::File::create(folder.join("report.json"))?,
+    )?;
+    Ok(std::fs::write(folder.join(PAGE), html::html(log)?)?)
+}

@@ -1,0 +1,244 @@
+//! Finds the steps that the machines do not support, or make kinder than they are in reality.
+
+use quorate_engine::plan::walk::Walk;
+use quorate_engine::scenario::{Scenario, Step};
+use quorate_machines::machine::attached::Attached;
+use quorate_machines::machine::capability::Capability;
+use quorate_machines::machine::provider::Provider;
+use quorate_model::problem::{Error, Problem};
+use quorate_model::{Direction, MachineName, Service, Verb};
+use quorate_steps::check::Check;
+use quorate_steps::fault::{Fault, VerbExt};
+use quorate_syntax::Problems;
+use tokio_util::sync::CancellationToken;
+
+use crate::attach::{Needs, lacks};
+
+const SSH: u16 = 22;
+/// The need in `attach/lacks.sh` that containers lack.
+const OWN_KERNEL: &str = "own-kernel";
+
+type Result<T> = std::result::Result<T, Error>;
+
+/// A step with a fault, and what it needs.
+struct Use<'a> {
+    step: &'a Step,
+    verb: &'a Verb,
+    /// The machines that it may act on.
+    machines: Vec<MachineName>,
+    /// What they must have if somebody else built them.
+    needed: Vec<&'static str>,
+}
+
+/// The steps that the machines do not support, with the reason and a fix. `provider` creates the
+/// machines, unless somebody else built the cluster. In that case, this logs in to the machines,
+/// but changes nothing. Steps that work, but are kinder than in reality, get a warning.
+pub async fn unsupported(
+    scenario: &Scenario,
+    provider: Option<&dyn Provider>,
+    cancel: &CancellationToken,
+) -> Result<Problems> {
+    let attached = scenario
+        .topology
+        .attachment()
+        .map(Attached::new)
+        .transpose()?;
+    let mut problems = Problems::default();
+    let mut reported = Vec::new();
+    let mut walk = Walk::new(&scenario.topology);
+    let mut uses = Vec::new();
+    for step in &scenario.steps {
+        let machines = walk.machines(step);
+        let Some(Fault { verb, .. }) = step.fault() else {
+            continue;
+        };
+        let spec = verb.spec();
+        let mut needed = spec.programs.to_vec();
+        let balancer = spec.acts_on.filter(|service| service.is_balancer());
+        needed.extend(balancer.map(Service::as_str));
+        needed.extend(kindness_of_containers(verb).map(|_| OWN_KERNEL));
+        let (who, lacks) = match (&attached, provider, spec.requires) {
+            (_, _, None) | (None, None, _) => ("", None),
+            (None, Some(provider), Some(capability)) => {
+                (provider.name(), provider.lacks(capability).await)
+            }
+            // Only the machines know whether etcd has a disk of its own.
+            (Some(_), _, Some(Capability::SeparateDisk)) => {
+                needed.push("etcd-disk");
+                ("", None)
+            }
+            (Some(_), _, Some(Capability::Volumes)) => (
+                "this cluster",
+                Some(Problem::new(
+                    "a volume may be shared, or move to another node while it has the fault",
+                    "run this scenario on a cluster that Quorate builds",
+                )),
+            ),
+            (Some(attached), _, Some(capability)) => {
+                // Without power from outside, a machine restarts itself.
+                if capability == Capability::Restart
+                    && attached.lack(Capability::Power, &machines).await.is_some()
+                {
+                    needed.push("restart");
+                }
+                ("this cluster", attached.lack(capability, &machines).await)
+            }
+        };
+        // `start` lacks the same as `kill`.
+        if let Some(Problem { what: reason, fix }) = lacks
+            && !reported.contains(&reason)
+        {
+            problems
+                .error(
+                    &step.place,
+                    format!("{who} cannot `{}`: {reason}", verb.as_str()),
+                )
+                .fix(fix);
+            reported.push(reason);
+        }
+        if attached.is_some()
+            && let Verb::Block {
+                ports,
+                direction: Direction::Both | Direction::In,
+            } = verb
+            && ports.contains(&SSH)
+        {
+            let problem = format!("this would cut off Quorate, which logs in through port {SSH}");
+            problems
+                .error(&step.place, problem)
+                .fix("block other ports");
+        }
+        uses.push(Use {
+            step,
+            verb,
+            machines,
+            needed,
+        });
+    }
+    if !problems.is_empty() {
+        return Ok(problems);
+    }
+    if attached.is_some() {
+        return missing(scenario, &uses, cancel).await;
+    }
+    for Use { step, verb, .. } in uses {
+        if let Some(provider) = provider
+            && let Some((capability, kindness)) = kindness_without(verb)
+            && let Some(Problem { what, fix }) = provider.lacks(capability).await
+        {
+            let warning = format!("`{}` {kindness}: {what}", verb.as_str());
+            problems.warning(&step.place, warning).fix(fix);
+        }
+    }
+    Ok(problems)
+}
+
+/// The capability without which a fault is kinder than in reality, and in what way.
+fn kindness_without(verb: &Verb) -> Option<(Capability, &'static str)> {
+    match verb {
+        Verb::Kill | Verb::Crash => {
+            Some((Capability::PowerLoss, "keeps data that was never synced"))
+        }
+        // etcd syncs all that it writes.
+        Verb::SlowDisk { pods: Some(_), .. } => Some((
+            Capability::WritebackRate,
+            "slows down only the writes that pods sync",
+        )),
+        _ => None,
+    }
+}
+
+/// How a fault is kinder than in reality if somebody else built the machine as a container.
+fn kindness_of_containers(verb: &Verb) -> Option<&'static str> {
+    match verb {
+        Verb::Kill | Verb::Crash => {
+            Some("closes their connections, and keeps data that was never synced")
+        }
+        Verb::Pause => Some("lets them go on accepting connections"),
+        _ => None,
+    }
+}
+
+/// Looks for what steps need in a cluster that somebody else built: programs, disks and workloads.
+async fn missing(
+    scenario: &Scenario,
+    uses: &[Use<'_>],
+    cancel: &CancellationToken,
+) -> Result<Problems> {
+    // A Rust test may create its workloads itself. So may the workload of the scenario. The run
+    // then checks the names at its end.
+    let workloads = if scenario.test.is_some() || !scenario.workload.parts.is_empty() {
+        Vec::new()
+    } else {
+        workloads(scenario)
+    };
+    let mut needs = Needs::default();
+    needs
+        .workloads
+        .extend(workloads.iter().map(|(_, workload)| workload.clone()));
+    for Use {
+        machines, needed, ..
+    } in uses.iter().filter(|it| !it.needed.is_empty())
+    {
+        for machine in machines {
+            needs
+                .machines
+                .entry(machine.clone())
+                .or_default()
+                .extend(needed);
+        }
+    }
+    let lacks = lacks(&scenario.topology, needs, cancel).await?;
+    let mut problems = Problems::default();
+    for Use {
+        step,
+        verb,
+        machines,
+        needed,
+    } in uses
+    {
+        let name = verb.as_str();
+        let (kernels, others): (Vec<_>, Vec<_>) = lacks
+            .machines
+            .iter()
+            .filter(|((on, need), _)| machines.contains(on) && needed.contains(&need.as_str()))
+            .partition(|((_, need), _)| need == OWN_KERNEL);
+        if let Some(((on, _), reason)) = others.first() {
+            let problem = format!("this cluster cannot `{name}`: on {on}, {reason}");
+            problems
+                .error(&step.place, problem)
+                .fix("change the machine, or remove the step");
+        } else if let Some(kindness) = kindness_of_containers(verb).filter(|_| !kernels.is_empty())
+        {
+            let warning = format!(
+                "these machines are containers that Quorate did not build, so `{name}` {kindness}"
+            );
+            problems
+                .warning(&step.place, warning)
+                .fix("use virtual machines, or let Quorate build the cluster");
+        }
+    }
+    for (step, (kind, name)) in workloads {
+        if lacks.workloads.contains(&(kind, name.clone())) {
+            let problem = format!("this cluster has no {kind} `{name}`");
+            problems
+                .error(&step.place, problem)
+                .fix("name a workload that it has, or remove the check");
+        }
+    }
+    Ok(problems)
+}
+
+/// The kinds and names of the workloads that checks name, each with its step.
+fn workloads(scenario: &Scenario) -> Vec<(&Step, (&'static str, String))> {
+    let workload = |check: &Check| {
+        check
+            .spec()
+            .workload
+            .map(|(kind, name)| (kind, name.to_owned()))
+    };
+    scenario
+        .checks()
+        .filter_map(|(step, check)| Some((step, workload(check)?)))
+        .collect()
+}

@@ -1,0 +1,101 @@
+//! Tests the script that skews a machine's clock, with a fake `date` and a fake `systemctl`.
+//! Containers share the host's clock, so tests on real containers cannot cover it.
+
+use std::path::{Path, PathBuf};
+use std::process::Output;
+
+use crate::common;
+
+/// A machine with a fake clock and one service that synchronizes it.
+struct FakeMachine {
+    folder: tempfile::TempDir,
+}
+
+impl FakeMachine {
+    fn new() -> Self {
+        let machine = Self {
+            folder: tempfile::tempdir().unwrap(),
+        };
+        std::fs::write(machine.file("clock"), "0\n").unwrap();
+        std::fs::write(machine.file("units"), "chrony\n").unwrap();
+        machine
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    fn run_script(&self, args: &[&str]) -> Output {
+        let harness = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let text =
+            |name| std::fs::read_to_string(harness.join("../steps/src/fault").join(name)).unwrap();
+        let script = text("common.sh") + &text("clock.sh");
+        let args = [&["-c", &script, "clock.sh"], args].concat();
+        common::bash(args, &harness.join("tests/clock"))
+            .env("CLOCK", self.file("clock"))
+            .env("UNITS", self.file("units"))
+            .env("RUNTIME_DIRECTORY", self.file("run"))
+            .run()
+            .unwrap()
+    }
+
+    /// The offset of the clock in milliseconds.
+    fn offset(&self) -> i64 {
+        std::fs::read_to_string(self.file("clock"))
+            .unwrap()
+            .trim()
+            .parse()
+            .unwrap()
+    }
+
+    /// The running services that synchronize the clock.
+    fn running_services(&self) -> String {
+        std::fs::read_to_string(self.file("units")).unwrap()
+    }
+}
+
+fn text(output: &Output) -> String {
+    String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned()
+}
+
+#[test]
+fn a_clock_can_be_skewed_and_restored() {
+    for by in [300_000_i64, -90_000] {
+        let machine = FakeMachine::new();
+        let skewed = machine.run_script(&["skew", &by.to_string()]);
+        assert!(
+            skewed.status.success() && text(&skewed).contains("stopped: chrony"),
+            "{}",
+            text(&skewed)
+        );
+        assert!(
+            (machine.offset() - by).abs() < 1000,
+            "off by {}",
+            machine.offset()
+        );
+        assert_eq!(machine.running_services(), "");
+        let restored = machine.run_script(&["right"]);
+        assert!(
+            restored.status.success() && text(&restored).contains("started: chrony"),
+            "{}",
+            text(&restored)
+        );
+        assert!(machine.offset().abs() < 1000, "off by {}", machine.offset());
+        assert_eq!(machine.running_services(), "chrony\n");
+    }
+}
+
+#[test]
+fn restore_notices_if_something_else_changed_the_clock() {
+    let machine = FakeMachine::new();
+    assert!(machine.run_script(&["skew", "300000"]).status.success());
+    std::fs::write(machine.file("clock"), "0\n").unwrap();
+    let restored = machine.run_script(&["right"]);
+    assert!(
+        !restored.status.success() && text(&restored).contains("the fault did not last"),
+        "{}",
+        text(&restored)
+    );
+    assert!(machine.offset().abs() < 1000, "off by {}", machine.offset());
+    assert_eq!(machine.running_services(), "chrony\n");
+}

@@ -1,0 +1,440 @@
+//! Whether the API answers, through the balancer and directly.
+
+use std::collections::BTreeMap;
+
+use quorate_model::history::{History, Request, between};
+use quorate_model::{App, Doubt, Judgement, Obstacle, Role, Service, Target, Topology};
+use quorate_syntax::table::{Field, Words};
+use quorate_syntax::target;
+use quorate_syntax::target::Scope;
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition, IN_A_STEP, targeted};
+use super::key::Key;
+use super::statement::Check;
+use super::{evidence, key};
+use crate::written;
+
+/// The API counts as unreachable after this many failed requests in a row, all sent since the step
+/// began. That takes two seconds.
+const UNREACHABLE: usize = 8;
+/// After this many answers per master, one without any answer counts as left out. Other clients
+/// take turns at the balancer too, but by chance that happens less than once in 10,000 times.
+const TURNS: usize = 10;
+
+/// For this many seconds after a fault, the last answer of an API server may be out of date. For 3
+/// s, it can repeat that it is ready: it asks etcd once per second and waits 2 s for the answer.
+/// Quorate asks it every half second, and also waits for 2 s.
+const REPEATED: f64 = 5.5;
+
+const BALANCER: &str = "the balancer";
+const REQUEST: &str = "request to the API";
+
+/// The states, given the masters to ask.
+pub(super) static STATES: Words<fn(Option<Target>, &Scope) -> ApiIs> = Words {
+    what: "an API state",
+    words: &[
+        ("reachable", |on, _| {
+            on.map_or(ApiIs::Reachable, |on| ApiIs::Ready { on, ready: true })
+        }),
+        ("unreachable", |on, _| {
+            on.map_or(ApiIs::Unreachable, |on| ApiIs::Ready { on, ready: false })
+        }),
+        ("balanced", |on, scope| ApiIs::Balanced {
+            on: on.unwrap_or_else(|| Target::Machines(scope.of(&[Role::Master]))),
+        }),
+    ],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "api: reachable",
+            "`reachable`: the API answers through the balancer. `unreachable`: eight requests in a row have failed. \
+             `balanced`: every master has answered a request through the balancer since the step began",
+            || STATES.schema(),
+        ),
+        Field::optional(
+            "on: master2",
+            "Masters whose API servers are asked directly, at `/readyz`. With `balanced`: the masters that must \
+             have answered. Default with `balanced`: all masters",
+            target::schema,
+        ),
+    ],
+    decode: |given, problems| {
+        let state = given.word("api", &STATES, problems);
+        let on = given.machines("on", key::MASTERS, problems);
+        Some(Check::new(state?(on, given.scope)))
+    },
+};
+
+/// The state of the API.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ApiIs {
+    /// It answers through the balancer.
+    Reachable,
+    /// It does not answer through the balancer.
+    Unreachable,
+    /// Each of these masters has answered a request through the balancer.
+    Balanced {
+        /// The masters that must answer.
+        on: Target,
+    },
+    /// The API servers of these masters are ready or not, when queried directly.
+    Ready {
+        /// The masters to ask.
+        on: Target,
+        /// Whether they are ready.
+        ready: bool,
+    },
+}
+
+impl Definition for ApiIs {
+    fn spec(&self) -> CheckSpec<'_> {
+        const REACHABLE: &str = "the API reachable through the balancer";
+        let direct = |on, words: String| {
+            let needs = Some(Service::KubeApiserver);
+            CheckSpec {
+                on: Some(on),
+                roles: key::MASTERS,
+                needs,
+                ..CheckSpec::new(words)
+            }
+        };
+        match self {
+            Self::Reachable => CheckSpec {
+                needs: Some(Service::Haproxy),
+                ..CheckSpec::new(REACHABLE)
+            },
+            Self::Unreachable => CheckSpec {
+                negated: Some(REACHABLE),
+                ..CheckSpec::new("the API unreachable through the balancer")
+            },
+            Self::Balanced { on } => CheckSpec {
+                instead_of_always: Some(IN_A_STEP),
+                ..direct(on, format!("the API balanced over {on}"))
+            },
+            Self::Ready { on, ready: true } => direct(on, format!("the API server on {on} ready")),
+            Self::Ready { on, ready: false } => CheckSpec {
+                needs: None,
+                ..direct(
+                    on,
+                    format!("the API server on {on} unreachable or not ready"),
+                )
+            },
+        }
+    }
+
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
+        match self {
+            Self::Reachable if topology.has_local_balancers() => {
+                let workers = from_workers(topology, history, since, reachable);
+                Ok(Judgement::all(workers.chain([reachable(
+                    BALANCER,
+                    &history.requests,
+                    history,
+                    since,
+                )?])))
+            }
+            Self::Unreachable if topology.has_local_balancers() => {
+                let workers: Vec<_> = from_workers(topology, history, since, unreachable).collect();
+                if workers.is_empty() {
+                    return unreachable(BALANCER, &history.requests, history, since);
+                }
+                Ok(Judgement::all(workers))
+            }
+            Self::Reachable => reachable(BALANCER, &history.requests, history, since),
+            Self::Unreachable => unreachable(BALANCER, &history.requests, history, since),
+            Self::Balanced { on } => balanced(
+                &targeted(Some(on), topology, history),
+                topology,
+                history,
+                since,
+            ),
+            Self::Ready { on, ready } => {
+                let each = targeted(Some(on), topology, history)
+                    .into_iter()
+                    .map(|name| server(name, *ready, history, since));
+                Ok(Judgement::all(
+                    each.map(|judged| judged.unwrap_or_else(Judgement::Unknown)),
+                ))
+            }
+        }
+    }
+
+    fn details(&self, topology: &Topology, history: &History, since: f64) -> Option<String> {
+        (matches!(self, Self::Reachable | Self::Unreachable) && !topology.has_local_balancers())
+            .then(|| requests(history, since))
+            .flatten()
+    }
+}
+
+/// Judges the requests of a client. Its first argument is the balancer that they go through.
+type Judge = fn(&str, &[Request], &History, f64) -> Result<Judgement, Doubt>;
+
+/// Judges the requests through the balancer of each worker that runs.
+fn from_workers(
+    topology: &Topology,
+    history: &History,
+    since: f64,
+    judge: Judge,
+) -> impl Iterator<Item = Judgement> {
+    let workers = topology.balancers().map(|worker| &worker.name);
+    let running = workers.filter(|name| history.halted(name.as_str()).is_none());
+    running.map(move |name| {
+        let requests = history.app(&App::ApiFromWorker(name.clone()));
+        judge(&format!("{BALANCER} on {name}"), requests, history, since)
+            .unwrap_or_else(Judgement::Unknown)
+    })
+}
+
+/// Whether the API answers.
+fn reachable(
+    balancer: &str,
+    requests: &[Request],
+    history: &History,
+    since: f64,
+) -> Result<Judgement, Doubt> {
+    let (last, _) = evidence::requests(REQUEST, requests, history, since)?;
+    Ok(Judgement::unless((!last.ok).then(|| {
+        format!("the API does not answer through {balancer}: {}", last.why())
+    })))
+}
+
+/// Whether the API does not answer.
+fn unreachable(
+    balancer: &str,
+    requests: &[Request],
+    history: &History,
+    since: f64,
+) -> Result<Judgement, Doubt> {
+    let (_, sent) = evidence::requests(REQUEST, requests, history, since)?;
+    let latest: Vec<_> = sent.rev().take(UNREACHABLE).collect();
+    let failed = latest.iter().take_while(|request| !request.ok).count();
+    let too_few = format!(
+        "only the last {failed} requests to the API failed; unreachable means {UNREACHABLE} in a row"
+    );
+    Ok(match failed {
+        UNREACHABLE => Judgement::True,
+        0 => Judgement::False(format!(
+            "the API answers through {balancer}: the last request succeeded"
+        )),
+        _ if failed == latest.len() => Judgement::unknown(Obstacle::TooEarly, too_few),
+        _ => Judgement::False(too_few),
+    })
+}
+
+/// Summarizes the requests since `since`: how many failed, at which servers, and which servers
+/// answered the others.
+fn requests(history: &History, since: f64) -> Option<String> {
+    let all = sent_since(history, since).count();
+    if all == 0 {
+        return None;
+    }
+    let failed = sent_since(history, since)
+        .filter(|request| !request.ok)
+        .count();
+    let failing = by_server(sent_since(history, since), false)
+        .into_keys()
+        .flatten();
+    let unready: String = failing
+        .filter_map(|name| unready(name, history))
+        .map(|it| format!("; {it}"))
+        .collect();
+    let answered: Vec<_> = by_server(sent_since(history, since), true)
+        .into_keys()
+        .flatten()
+        .collect();
+    let by = if answered.is_empty() {
+        String::new()
+    } else {
+        format!("; {} answered the others", answered.join(", "))
+    };
+    let at = failures(sent_since(history, since)).map_or(String::new(), |at| format!(" ({at})"));
+    Some(format!(
+        "{failed} of {all} requests since {since:.1} s failed{at}{by}{unready}"
+    ))
+}
+
+/// The number of failed requests by server, for example `2 at master3, 1 reached no server`.
+pub(super) fn failures<'a>(requests: impl Iterator<Item = &'a Request>) -> Option<String> {
+    let said = by_server(requests, false)
+        .into_iter()
+        .map(|(server, count)| match server {
+            Some(server) => format!("{count} at {server}"),
+            None => format!("{count} reached no server"),
+        });
+    let said: Vec<String> = said.collect();
+    (!said.is_empty()).then(|| said.join(", "))
+}
+
+fn by_server<'a>(
+    requests: impl Iterator<Item = &'a Request>,
+    ok: bool,
+) -> BTreeMap<Option<&'a str>, usize> {
+    let mut by = BTreeMap::new();
+    for request in requests.filter(|request| request.ok == ok) {
+        *by.entry(request.server.as_deref()).or_default() += 1;
+    }
+    by
+}
+
+/// Whether every one of these masters has answered a request through the balancer.
+fn balanced(
+    names: &[&str],
+    topology: &Topology,
+    history: &History,
+    since: f64,
+) -> Result<Judgement, Doubt> {
+    let (_, mut sent) = evidence::requests(REQUEST, &history.requests, history, since)?;
+    let answers = by_server(sent_since(history, since), true);
+    let silent = names
+        .iter()
+        .filter(|name| !answers.contains_key(&Some(**name)));
+    let silent: Vec<_> = silent
+        .map(|name| format!("{name} has answered no request through the balancer"))
+        .collect();
+    if silent.is_empty() {
+        return Ok(Judgement::True);
+    }
+    let silent = silent.join("; ");
+    // An answer may have come from a master whose certificate is unknown.
+    if answers.contains_key(&None) && !names.iter().all(|name| is_recognizable(name, history)) {
+        return Err(Doubt::new(
+            Obstacle::Quorate,
+            "it is unknown which API server answered since the step began",
+        ));
+    }
+    let all: usize = answers.values().sum();
+    if all < TURNS * topology.masters().count() {
+        let obstacle = if sent.all(|request| request.ok) {
+            Obstacle::TooEarly
+        } else {
+            Obstacle::Cluster
+        };
+        return Err(Doubt::new(
+            obstacle,
+            format!("{silent} of {all} since the step began"),
+        ));
+    }
+    Ok(Judgement::False(silent))
+}
+
+/// Whether Quorate has ever seen that a request reached the API server of this master.
+fn is_recognizable(name: &str, history: &History) -> bool {
+    history
+        .requests
+        .iter()
+        .any(|request| request.server.as_deref() == Some(name))
+}
+
+/// Whether the API server of a master reports that it is ready, or that it is not.
+fn server(name: &str, ready: bool, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    let what = format!("the API server on {name}");
+    let server = evidence::latest(
+        &what,
+        history.servers.get(name),
+        evidence::ANSWER,
+        history,
+        since,
+    )?;
+    // Answers are recorded only when they change, and every few seconds, so their own time does not
+    // matter.
+    let recent = history
+        .faults
+        .last()
+        .filter(|fault| history.now < fault.confirmed + REPEATED);
+    if let Some(fault) = recent.filter(|_| server.ready) {
+        let reason = format!("{what} may repeat what it knew before the last fault");
+        return Err(Doubt::new(Obstacle::TooEarly, reason).since(fault.confirmed));
+    }
+    Ok(Judgement::unless(if ready {
+        unready(name, history)
+    } else {
+        server.ready.then(|| format!("{what} is ready"))
+    }))
+}
+
+/// Since when and why the API server of a master has not been ready, if it is not.
+fn unready(name: &str, history: &History) -> Option<String> {
+    let server = history.servers.get(name).filter(|server| !server.ready)?;
+    let error = server.error.as_deref().unwrap_or("no reason given");
+    Some(format!(
+        "the API server on {name} has not been ready since {:.1} s: {error}",
+        server.first
+    ))
+}
+
+/// The requests that were sent since then.
+fn sent_since(history: &History, since: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
+    between(&history.requests, since, f64::INFINITY)
+}
+
+impl written::Check {
+    /// The API answers through the balancer.
+    ///
+    /// YAML: `api: reachable`
+    pub fn api_reachable() -> Self {
+        Self(json!({ "api": "reachable" }))
+    }
+
+    /// The API servers of these masters are ready. Quorate asks them directly, at `/readyz`.
+    ///
+    /// YAML: `{ api: reachable, on: master2 }`
+    pub fn api_reachable_on(masters: impl Into<written::Target>) -> Self {
+        Self(json!({ "api": "reachable", "on": masters.into() }))
+    }
+
+    /// Eight requests in a row through the balancer have failed.
+    ///
+    /// YAML: `api: unreachable`
+    pub fn api_unreachable() -> Self {
+        Self(json!({ "api": "unreachable" }))
+    }
+
+    /// The API servers of these masters are not ready. Quorate asks them directly, at `/readyz`.
+    ///
+    /// YAML: `{ api: unreachable, on: master2 }`
+    pub fn api_unreachable_on(masters: impl Into<written::Target>) -> Self {
+        Self(json!({ "api": "unreachable", "on": masters.into() }))
+    }
+
+    /// Every master has answered a request through the balancer since the step began. This cannot
+    /// be an invariant.
+    ///
+    /// YAML: `api: balanced`
+    pub fn api_balanced() -> Self {
+        Self(json!({ "api": "balanced" }))
+    }
+
+    /// Like [`api_balanced`](Self::api_balanced), but only these masters must have answered.
+    ///
+    /// YAML: `{ api: balanced, on: master2 }`
+    pub fn api_balanced_on(masters: impl Into<written::Target>) -> Self {
+        Self(json!({ "api": "balanced", "on": masters.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::Check;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::api_reachable(),
+            Check::api_reachable_on("master2"),
+            Check::api_unreachable(),
+            Check::api_unreachable_on("master2"),
+            Check::api_balanced(),
+            Check::api_balanced_on("master2"),
+        ];
+        assert_documented(include_str!("api.rs"), &values);
+    }
+}

@@ -1,0 +1,264 @@
+//! Whether all API servers and etcd members serve certificates that stay valid.
+//!
+//! Only a new connection shows which certificate a server uses. The files on its machine may be
+//! newer.
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use jiff::{SignedDuration, Timestamp};
+use quorate_model::event::Silence;
+use quorate_model::{Doubt, Judgement, Machine, Obstacle, Service};
+use quorate_observe::probe::{Route, chain};
+use quorate_syntax::duration;
+use quorate_syntax::table::{Field, Words};
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::key::Key;
+use super::statement::Check;
+use crate::written;
+
+static VALID: Words<()> = Words {
+    what: "`valid`",
+    words: &[("valid", ())],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "certificates: valid",
+            "All API servers and etcd members serve certificates that are valid",
+            || VALID.schema(),
+        ),
+        Field::optional(
+            "for: 300d",
+            "How long they must still be valid, in days. Default: they are valid now. With `hold`, `for` is how long the check must stay true",
+            duration::days_schema,
+        ),
+    ],
+    decode: |given, problems| {
+        let days = given
+            .read("for", problems, duration::decode_days)
+            .unwrap_or(0);
+        given
+            .word("certificates", &VALID, problems)
+            .map(|()| Check::new(CertificatesValid { days }))
+    },
+};
+
+/// All certificates stay valid.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct CertificatesValid {
+    /// For at least this many days. With 0, they must only be valid now.
+    pub days: u32,
+}
+
+#[async_trait(?Send)]
+impl Definition for CertificatesValid {
+    fn spec(&self) -> CheckSpec<'_> {
+        let time = if self.days == 0 {
+            String::new()
+        } else {
+            format!(" for {}d", self.days)
+        };
+        CheckSpec {
+            needs: Some(Service::KubeApiserver),
+            is_tested: true,
+            ..CheckSpec::new(format!("all certificates valid{time}"))
+        }
+    }
+
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        let api_servers = context
+            .topology
+            .masters()
+            .map(|machine| (Service::KubeApiserver, "API server", machine));
+        let members = context
+            .topology
+            .members()
+            .map(|machine| (Service::Etcd, "etcd member", machine));
+        let servers = api_servers
+            .chain(members)
+            .map(|(service, server, machine)| async move {
+                (
+                    format!("{server} on {}", machine.name),
+                    expiry(service, machine, context).await,
+                )
+            });
+        let now = Timestamp::now();
+        let servers = join_all(servers).await;
+        let found = servers
+            .iter()
+            .map(|(server, expiry)| (server.clone(), json!(expiry.as_ref().ok())));
+        (valid(self.days, now, &servers), found.collect())
+    }
+}
+
+/// Whether these servers' certificates stay valid for this many days.
+fn valid(days: u32, now: Timestamp, servers: &[(String, Result<Timestamp, Doubt>)]) -> Judgement {
+    let needed = SignedDuration::from_hours(24 * i64::from(days));
+    Judgement::all(servers.iter().map(|(server, expiry)| match expiry {
+        Ok(expires) if expires.duration_since(now) < needed => {
+            let verb = if *expires < now { "expired" } else { "expires" };
+            let date = expires.strftime("%Y-%m-%d %H:%M UTC");
+            Judgement::False(format!(
+                "the {server} serves a certificate that {verb} on {date}"
+            ))
+        }
+        Ok(_) => Judgement::True,
+        Err(Doubt {
+            obstacle, reason, ..
+        }) => Judgement::unknown(
+            *obstacle,
+            format!("the certificate of the {server} is unknown: {reason}"),
+        ),
+    }))
+}
+
+/// When the certificate that a server uses for new connections expires.
+async fn expiry(
+    service: Service,
+    machine: &Machine,
+    context: &TestContext<'_>,
+) -> Result<Timestamp, Doubt> {
+    if let Some(state) = context.history.halted(machine.name.as_str()) {
+        return Err(Doubt::new(
+            Obstacle::Cluster,
+            format!("its machine is {state}"),
+        ));
+    }
+    let connector = match service {
+        Service::Etcd => context.access.etcd_connector(machine.ip).await,
+        _ => context.access.api_server_connector(machine.ip).await,
+    };
+    let connector = connector.map_err(|error| Doubt::new(Obstacle::Quorate, chain(&error)))?;
+    let route = Route::new(connector, &machine.name, context.fleet);
+    let expiry = route
+        .ask(|connector| async move { connector.certificate_expiry().await })
+        .await;
+    expiry
+        .map(timestamp)
+        .map_err(|(silence, reason)| Doubt::new(obstacle(silence), reason))
+}
+
+/// What is to blame if a server shows no certificate.
+fn obstacle(silence: Silence) -> Obstacle {
+    if silence == Silence::Unreached {
+        Obstacle::Quorate
+    } else {
+        Obstacle::Cluster
+    }
+}
+
+/// Some certificates never expire: they end in the last second of the year 9999, which is later
+/// than any [`Timestamp`].
+fn timestamp(seconds: u64) -> Timestamp {
+    i64::try_from(seconds)
+        .ok()
+        .and_then(|seconds| Timestamp::from_second(seconds).ok())
+        .unwrap_or(Timestamp::MAX)
+}
+
+impl written::Check {
+    /// All API servers and etcd members serve certificates that are valid now.
+    ///
+    /// YAML: `certificates: valid`
+    pub fn certificates_valid() -> Self {
+        Self(json!({ "certificates": "valid" }))
+    }
+
+    /// All API servers and etcd members serve certificates that stay valid for 1 to 36500 days. You
+    /// can expect this check, but not hold it: there, `for` is the time to hold it.
+    ///
+    /// YAML: `{ certificates: valid, for: 300d }`
+    pub fn certificates_valid_for_days(days: u32) -> Self {
+        Self(json!({ "certificates": "valid", "for": format!("{days}d") }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::STANDARD;
+    use quorate_connector::expiry;
+
+    use super::*;
+
+    #[test]
+    fn certificates_are_valid_when_every_server_serves_one_that_lasts() {
+        let now: Timestamp = "2026-11-23T06:00:00Z".parse().unwrap();
+        let in_days = |days| now + SignedDuration::from_hours(24 * days);
+        // Another server has a certificate for a year.
+        let judged = |days, master2: Result<i64, &str>| {
+            let master2 = master2
+                .map(in_days)
+                .map_err(|error| Doubt::new(Obstacle::Cluster, error));
+            let servers = [
+                ("API server on master2", master2),
+                ("etcd member on master2", Ok(in_days(365))),
+            ];
+            valid(
+                days,
+                now,
+                &servers.map(|(server, expiry)| (server.to_owned(), expiry)),
+            )
+        };
+        assert_eq!(judged(300, Ok(300)), Judgement::True);
+        assert!(
+            matches!(judged(1, Ok(0)), Judgement::False(reason) if reason.contains("that expires on"))
+        );
+        assert_eq!(judged(0, Ok(299)), Judgement::True);
+        let old =
+            "the API server on master2 serves a certificate that expires on 2027-09-18 06:00 UTC";
+        assert_eq!(judged(300, Ok(299)), Judgement::False(old.to_owned()));
+        let expired =
+            "the API server on master2 serves a certificate that expired on 2026-11-22 06:00 UTC";
+        assert_eq!(judged(0, Ok(-1)), Judgement::False(expired.to_owned()));
+        let unreached =
+            "the certificate of the API server on master2 is unknown: connection refused";
+        assert_eq!(
+            judged(0, Err("connection refused")),
+            Judgement::unknown(Obstacle::Cluster, unreached)
+        );
+    }
+
+    #[test]
+    fn the_cluster_is_not_to_blame_for_a_server_that_quorate_cannot_reach() {
+        assert_eq!(obstacle(Silence::Unreached), Obstacle::Quorate);
+        assert_eq!(obstacle(Silence::Down), Obstacle::Cluster);
+    }
+
+    /// Made with `openssl ca -enddate 20290304050607Z`.
+    const CERTIFICATE: &str = "MIIBcjCCARigAwIBAgIUZK6iesEquLChoAkbvN3cfVk0bnwwCgYIKoZIzj0EAwIwDTELMAkGA1UEAwwCY2EwHhcNMjYwMTAxMDAw\
+        MDAwWhcNMjkwMzA0MDUwNjA3WjAQMQ4wDAYDVQQDDAV2YWxpZDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABCCC6SUipR3bvm6N\
+        UtGDEdeRTjHmPrZQJHajJYtEl4pDRpaJGEca1yBIHk7NlRfV+glnrP6Idx3lJkSGM2ooy5qjUzBRMA8GA1UdEQQIMAaHBH8AAE0w\
+        HQYDVR0OBBYEFNw5+oHwue7gI9+ABweEoL+b3V95MB8GA1UdIwQYMBaAFGSDPAm5ZsMnnoTaJRla4O4bf6FAMAoGCCqGSM49BAMC\
+        A0gAMEUCIFJN11eTVe+UrM4zGUJqKlOUQ//nFaz2UFYRbv1WAejOAiEA7tgETA964FFfsgcpm5YoiN2m7IjuHKTGdmWXrYLSqkU=";
+
+    #[test]
+    fn the_expiry_date_of_a_certificate_is_read() {
+        let certificate = STANDARD.decode(CERTIFICATE).unwrap();
+        assert_eq!(
+            expiry(&certificate).map(timestamp),
+            "2029-03-04T05:06:07Z".parse().ok()
+        );
+        assert_eq!(expiry(&certificate[1..]), None);
+    }
+
+    #[test]
+    fn a_certificate_that_never_expires_has_the_last_date() {
+        assert_eq!(timestamp(253_402_300_799), Timestamp::MAX);
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::written::Check;
+        use crate::written::tests::assert_documented;
+
+        let values = [
+            Check::certificates_valid(),
+            Check::certificates_valid_for_days(300),
+        ];
+        assert_documented(include_str!("certificates.rs"), &values);
+    }
+}

@@ -1,0 +1,195 @@
+//! Whether a command of the user's succeeds.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use quorate_machines::process::ProcessError;
+use quorate_model::{Judgement, MachineName, Obstacle, Role, Target};
+use quorate_syntax::command::{HOST, Runs};
+use quorate_syntax::table::{Field, text_schema};
+use quorate_syntax::{Problems, command, target};
+use serde_json::{Value as Json, json};
+use sha2::{Digest, Sha256};
+
+use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
+use super::key::{Given, Key};
+use super::statement::Check;
+use crate::written;
+
+/// The time limit for one attempt. The result of a test counts for a little longer than that.
+const LIMIT: Duration = Duration::from_secs(20);
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "command: test -e /run/ready",
+            "[Bash commands](#commands) as for `run`, repeated every second. Exit status 0: true. 1: false. Any other: they could not look",
+            text_schema,
+        ),
+        Field::optional(
+            "on: master1",
+            "Machines to run them on as root. They must succeed on all. Default: `host`, the one that Quorate runs on",
+            || json!({ "anyOf": [{ "const": HOST }, target::schema()] }),
+        ),
+    ],
+    decode,
+};
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let machines = given.get("on").filter(|node| node.scalar() != Some(HOST));
+    let on = machines.and_then(|_| given.machines("on", &Role::ALL, problems));
+    let runs = machines.map_or(Runs::OnHost, |_| Runs::OnMachines);
+    let command = given.read("command", problems, |node, problems| {
+        command::decode(node, runs, &[], given.scope, problems)
+    })?;
+    Some(Check::new(Succeeds { command, on }))
+}
+
+/// A command succeeds on this host, or on all of some machines.
+#[derive(Debug)]
+struct Succeeds {
+    command: String,
+    on: Option<Target>,
+}
+
+#[async_trait(?Send)]
+impl Definition for Succeeds {
+    fn spec(&self) -> CheckSpec<'_> {
+        let place = self
+            .on
+            .as_ref()
+            .map_or(String::new(), |on| format!(" on {on}"));
+        CheckSpec {
+            on: self.on.as_ref(),
+            roles: &Role::ALL,
+            is_tested: true,
+            ..CheckSpec::new(format!("{} succeeding{place}", name(&self.command)))
+        }
+    }
+
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        let Some(on) = &self.on else {
+            return (self.attempt(None, context).await, Json::Null);
+        };
+        let names = targeted(Some(on), context.topology, &context.history);
+        if names.is_empty() {
+            let early = Judgement::unknown(Obstacle::TooEarly, "no machine had been chosen");
+            return (early, Json::Null);
+        }
+        let machines = context.topology.machines.keys();
+        let meant = machines.filter(|machine| names.contains(&machine.as_str()));
+        let each = join_all(meant.map(|machine| self.attempt(Some(machine), context))).await;
+        (Judgement::all(each), json!({ "machines": names }))
+    }
+}
+
+impl Succeeds {
+    async fn attempt(&self, on: Option<&MachineName>, context: &TestContext<'_>) -> Judgement {
+        if let Some(machine) = on.filter(|it| context.history.halted(it.as_str()).is_some()) {
+            let reason = format!("{machine} is down, so the command cannot run there");
+            return Judgement::unknown(Obstacle::Cluster, reason);
+        }
+        let command = match (context.shell)(&self.command, on) {
+            Ok(command) => command.deadline(context.fleet.timeout(LIMIT)),
+            Err(reason) => return Judgement::unknown(Obstacle::Quorate, reason),
+        };
+        let ended = command.on_line(|_| {}).run_async(context.cancel).await;
+        let place = on.map_or(String::new(), |on| format!(" on {on}"));
+        judge(&format!("the command{place}"), ended.map(drop))
+    }
+}
+
+/// How messages name a command. Results are stored under this name, so two commands with the same
+/// first line get a part of their hash.
+fn name(command: &str) -> String {
+    let title = command::title(command);
+    if title == command.trim() {
+        return format!("`{title}`");
+    }
+    let hash = Sha256::digest(command);
+    format!("`{title}` ({:02x}{:02x}{:02x})", hash[0], hash[1], hash[2])
+}
+
+fn judge(what: &str, ended: Result<(), ProcessError>) -> Judgement {
+    let Err(error) = ended else {
+        return Judgement::True;
+    };
+    let last = error
+        .tail()
+        .last()
+        .map_or(String::new(), |line| format!(": {line}"));
+    match &error {
+        ProcessError::Status { status, .. } if status.code() == Some(1) => {
+            Judgement::False(format!("{what} failed{last}"))
+        }
+        ProcessError::Status { status, .. } => Judgement::unknown(
+            Obstacle::Quorate,
+            format!("{what} could not look ({status}; only 1 means false){last}"),
+        ),
+        // As with `run`, a command that hangs is taken to wait for the cluster.
+        ProcessError::Deadline { deadline, .. } => Judgement::unknown(
+            Obstacle::Cluster,
+            format!("{what} did not finish within {deadline:?}{last}"),
+        ),
+        _ => Judgement::unknown(Obstacle::Quorate, error.to_string()),
+    }
+}
+
+impl written::Check {
+    /// Bash commands succeed on this host. Quorate repeats them every second. The exit status 1
+    /// means false, and any higher one that they could not look.
+    ///
+    /// YAML: `command: test -e /run/ready`
+    pub fn command(command: impl Into<String>) -> Self {
+        Self(json!({ "command": command.into() }))
+    }
+
+    /// Like [`command`](Self::command), as root on all of these machines.
+    ///
+    /// YAML: `{ command: test -e /run/ready, on: master1 }`
+    pub fn command_on(command: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "command": command.into(), "on": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_machines::process::Command;
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn only_the_exit_status_1_is_false() {
+        let judged = |text| {
+            let shell = Command::new("bash").args(["-c", text]).on_line(|_| {});
+            judge("it", shell.run(&CancellationToken::new()).map(drop))
+        };
+        assert_eq!(judged("true"), Judgement::True);
+        let failed = Judgement::False("it failed: 2 replicas".to_owned());
+        assert_eq!(judged("echo 2 replicas; false"), failed);
+        for text in ["exit 2", "no-such-program", "exit 255", "kill $$"] {
+            let Judgement::Unknown(doubt) = judged(text) else {
+                panic!("`{text}` could not look");
+            };
+            assert_eq!(doubt.obstacle, Obstacle::Quorate);
+        }
+    }
+
+    #[test]
+    fn commands_with_the_same_first_line_are_different_checks() {
+        assert_eq!(name("true\n"), "`true`");
+        assert_ne!(name("# healthy\ntrue"), name("# healthy\nfalse"));
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            written::Check::command("test -e /run/ready"),
+            written::Check::command_on("test -e /run/ready", "master1"),
+        ];
+        assert_documented(include_str!("command.rs"), &values);
+    }
+}

@@ -1,0 +1,189 @@
+//! Which containers have crashed.
+
+use quorate_model::event::{Window, names};
+use quorate_model::history::{ContainerExit, History};
+use quorate_model::{Doubt, Obstacle, Topology};
+
+use super::except::Exception;
+use super::invariant::Violation;
+use super::{evidence, kubelet};
+
+/// Kubernetes rounds the times of a container down to this many seconds.
+const ROUNDING: f64 = 1.0;
+/// Within this many seconds, a kubelet reports that a container has ended.
+const REPORT_DELAY: f64 = 4.0;
+
+/// Fails while a crash before the steps `ended` may not have been reported.
+pub(super) fn are_reported(
+    except: &[Exception],
+    topology: &Topology,
+    history: &History,
+    ended: f64,
+) -> Result<(), Doubt> {
+    evidence::watched(names::CONTAINERS, history, ended)?;
+    for node in topology.nodes().map(|it| it.name.as_str()) {
+        let mut of_all_containers = except.iter().filter(|it| it.containers.is_empty());
+        let is_left_out = of_all_containers
+            .any(|it| it.periods(Some(node), None, topology, history).is_ongoing());
+        if !is_left_out && !history.off(node).is_ongoing() {
+            kubelet::confirms_node(node, topology, history).map_err(|it| {
+                it.doubt(format!(
+                    "nobody has heard from {node} since {:.1} s",
+                    it.since
+                ))
+            })?;
+        }
+    }
+    if !evidence::is_older(ended, REPORT_DELAY, history) {
+        return Err(Doubt::new(
+            Obstacle::TooEarly,
+            "kubelets report a crash after a moment",
+        ));
+    }
+    Ok(())
+}
+
+/// The crashes that no exception leaves out, in the order in which they were reported.
+pub(super) fn crashes(
+    except: &[Exception],
+    topology: &Topology,
+    history: &History,
+    window: Window,
+) -> Vec<Violation> {
+    history
+        .exits
+        .iter()
+        .filter(|it| it.ended + ROUNDING > window.from && it.ended <= window.to)
+        .filter(|it| !has_ended_with_machine(it, history))
+        .filter(|it| {
+            !except
+                .iter()
+                .any(|exception| leaves_out(exception, it, topology, history))
+        })
+        .map(|it| Violation {
+            message: it.exit.to_string(),
+            began: Some(it.ended),
+        })
+        .collect()
+}
+
+/// Whether the container ran when its machine went off. A paused machine keeps its containers.
+fn has_ended_with_machine(container: &ContainerExit, history: &History) -> bool {
+    let started = container.started.unwrap_or(container.ended);
+    history.injected().any(|fault| {
+        fault.machine == container.exit.node
+            && fault.verb.powers_off()
+            && started <= fault.confirmed
+            && fault.begun < latest_end(container)
+    })
+}
+
+/// Kubernetes rounds the end of a container down, but cannot report it before it has happened.
+/// So it ended just before the earlier of these two times.
+fn latest_end(container: &ContainerExit) -> f64 {
+    container
+        .reported
+        .clamp(container.ended, container.ended + ROUNDING)
+        - 1e-6
+}
+
+fn leaves_out(
+    exception: &Exception,
+    container: &ContainerExit,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    let exit = &container.exit;
+    let is_named =
+        exception.containers.is_empty() || exception.containers.contains(&exit.container);
+    is_named
+        && exception
+            .periods(Some(&exit.node), None, topology, history)
+            .overlaps(container.ended, latest_end(container))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use jiff::{SignedDuration, Timestamp};
+    use quorate_model::Verb;
+    use quorate_model::event::{Event, Exit, What};
+
+    use super::*;
+    use crate::check::except::During;
+    use crate::check::tests::story::topology;
+
+    fn wall(at: i64) -> Timestamp {
+        Timestamp::UNIX_EPOCH + SignedDuration::from_secs(1000 + at)
+    }
+
+    /// Whether the end of a scheduler on master1 counts. The steps begin at 10.5 s, and the fault
+    /// hits master1 from 20 s to 21 s.
+    fn counts(verb: Verb, ran: std::ops::Range<i64>, except: &[Exception]) -> bool {
+        let fault = What::Fault {
+            step: Some(0),
+            verb,
+            machine: "master1".to_owned(),
+            begun: wall(20),
+            reverted: Vec::new(),
+            proof: String::new(),
+        };
+        let exit = What::Exit(Exit {
+            pod: "kube-system/kube-scheduler-master1".to_owned(),
+            container: "kube-scheduler".to_owned(),
+            node: "master1".to_owned(),
+            code: 2,
+            started: Some(wall(ran.start)),
+            ended: wall(ran.end),
+        });
+        let events = [(21, fault), (60, exit)].map(|(at, what)| Event {
+            at: at as f64,
+            wall: wall(at),
+            what,
+        });
+        let window = Window {
+            from: 10.5,
+            steps_ended: 60.0,
+            to: 60.0,
+        };
+        !crashes(except, &topology(), &History::of(&events), window).is_empty()
+    }
+
+    #[test]
+    fn a_crash_counts_from_the_second_in_which_the_steps_began() {
+        assert!(!counts(Verb::Isolate, 0..9, &[]));
+        assert!(counts(Verb::Isolate, 0..10, &[]));
+        assert!(counts(Verb::Isolate, 0..30, &[]));
+    }
+
+    #[test]
+    fn only_a_container_that_ran_when_the_power_went_off_has_not_crashed() {
+        assert!(!counts(Verb::Crash, 0..30, &[]));
+        assert!(counts(Verb::Crash, 0..15, &[]));
+        assert!(counts(Verb::Crash, 25..30, &[]));
+        assert!(counts(Verb::Pause, 0..30, &[]));
+    }
+
+    #[test]
+    fn an_exception_leaves_out_only_its_containers_and_its_time() {
+        for (container, ended, expected) in [
+            ("kube-scheduler", 25, false),
+            ("kube-scheduler", 27, true),
+            ("etcd", 25, true),
+        ] {
+            let except = Exception {
+                on: Vec::new(),
+                containers: vec![container.to_owned()],
+                during: Some(During::LocalFault),
+                plus: Duration::from_secs(5),
+            };
+            let verb = Verb::KillProcess { name: "a".into() };
+            assert_eq!(
+                counts(verb, 0..ended, &[except]),
+                expected,
+                "{container} {ended}"
+            );
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Whether controllers react to new objects. A renewed lease does not prove that.
+
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::{Endpoints, Service as KubeService};
+use kube::api::{DeleteParams, GetParams, PostParams};
+use kube::{Api, ResourceExt};
+use quorate_model::history::History;
+use quorate_model::slowness::slowness;
+use quorate_model::{Judgement, Machine, Service};
+use quorate_observe::probe::{NAMESPACE, NoAnswer, within};
+use quorate_syntax::table::{Field, Words};
+use serde_json::{Value as Json, json};
+
+use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::key::Key;
+use super::statement::Check;
+use crate::written;
+
+/// How long working controllers may take to react on a busy host.
+const REACTION: Duration = Duration::from_secs(5);
+/// How long the writer may take to create the namespace.
+const NAMESPACE_CREATED: Duration = Duration::from_secs(1);
+/// The time limit for an answer of an API server.
+const TIMEOUT: Duration = Duration::from_secs(4);
+/// The time between two requests. A watch would depend on the same watch caches as the controllers.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+static WORKING: Words<ControllersWorking> = Words {
+    what: "`working`",
+    words: &[("working", ControllersWorking)],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[Field::required(
+        "controllers: working",
+        "A new Service gets its Endpoints from the controller manager",
+        || WORKING.schema(),
+    )],
+    decode: |given, problems| {
+        given
+            .word("controllers", &WORKING, problems)
+            .map(Check::new)
+    },
+};
+
+/// The controllers create Endpoints for a new Service.
+#[derive(Debug, Clone)]
+pub struct ControllersWorking;
+
+#[async_trait(?Send)]
+impl Definition for ControllersWorking {
+    fn spec(&self) -> CheckSpec<'_> {
+        CheckSpec {
+            needs: Some(Service::Haproxy),
+            is_tested: true,
+            ..CheckSpec::new("controllers working")
+        }
+    }
+
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        match react(context).await {
+            Ok(None) => (Judgement::True, Json::Null),
+            Ok(Some(stale)) => (
+                Judgement::False(ignored(&context.history, &stale)),
+                json!({ "stale": stale }),
+            ),
+            Err(error) => {
+                let what = "the API could not be asked whether controllers react to a new Service";
+                (
+                    Judgement::unknown(error.obstacle(), format!("{what}: {error}")),
+                    Json::Null,
+                )
+            }
+        }
+    }
+}
+
+/// Creates a Service and waits until it has Endpoints. If it gets none, returns the masters whose
+/// API server does not have it in its watch cache: controllers there cannot see it.
+async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswer> {
+    let balancer = context.observers.balancer();
+    let services: Api<KubeService> = Api::namespaced(balancer.clone(), NAMESPACE);
+    let endpoints: Api<Endpoints> = Api::namespaced(balancer.clone(), NAMESPACE);
+    let service = json!({
+        "metadata": { "generateName": "controllers-" },
+        "spec": { "clusterIP": "None", "selector": { "app": "none" }, "ports": [{ "port": 80 }] },
+    });
+    let service = serde_json::from_value(service).map_err(|error| NoAnswer::own(&error))?;
+    let started = Instant::now();
+    let name = loop {
+        match within(
+            TIMEOUT,
+            "answer",
+            services.create(&PostParams::default(), &service),
+        )
+        .await
+        {
+            Ok(created) => break created.name_any(),
+            Err(error) if started.elapsed() >= NAMESPACE_CREATED => return Err(error),
+            Err(_) => tokio::time::sleep(INTERVAL).await,
+        }
+    };
+    let created = Instant::now();
+    let stale = loop {
+        match within(TIMEOUT, "answer", endpoints.get_opt(&name)).await {
+            Ok(Some(_)) => break Ok(None),
+            last if created.elapsed() >= REACTION * slowness() => {
+                let masters = join_all(
+                    context
+                        .topology
+                        .masters()
+                        .map(|master| lacks(context, master, &name)),
+                )
+                .await;
+                break last.map(|_| Some(masters.into_iter().flatten().collect()));
+            }
+            _ => tokio::time::sleep(INTERVAL).await,
+        }
+    };
+    // If this fails, the Service stays until its namespace is deleted.
+    let _ = within(
+        TIMEOUT,
+        "answer",
+        services.delete(&name, &DeleteParams::default()),
+    )
+    .await;
+    stale
+}
+
+/// The name of a master if its API server does not have the Service in its watch cache.
+async fn lacks(context: &TestContext<'_>, master: &Machine, service: &str) -> Option<String> {
+    let services: Api<KubeService> =
+        Api::namespaced(context.access.directly(master.ip).await.ok()?, NAMESPACE);
+    let cached =
+        tokio::time::timeout(TIMEOUT, services.get_with(service, &GetParams::at("0"))).await;
+    matches!(cached, Ok(Err(kube::Error::Api(status))) if status.is_not_found())
+        .then(|| master.name.to_string())
+}
+
+fn ignored(history: &History, stale: &[String]) -> String {
+    let leader = match history.leaders.get(Service::KubeControllerManager.as_str()) {
+        Some(machine) => format!(
+            "the controller manager on {machine} holds the lease, but ignores a new Service"
+        ),
+        None => {
+            "a new Service is ignored, because no controller manager holds the lease".to_owned()
+        }
+    };
+    match stale {
+        [] => leader,
+        stale => format!(
+            "{leader}; the watch cache of the API server is stale on {}",
+            stale.join(", ")
+        ),
+    }
+}
+
+impl written::Check {
+    /// A new Service gets its Endpoints from the controller manager within 5 s.
+    ///
+    /// YAML: `controllers: working`
+    pub fn controllers_working() -> Self {
+        Self(json!({ "controllers": "working" }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_without_endpoints_is_explained() {
+        let mut history = History::default();
+        assert_eq!(
+            ignored(&history, &[]),
+            "a new Service is ignored, because no controller manager holds the lease"
+        );
+        history
+            .leaders
+            .insert("kube-controller-manager".to_owned(), "master2".to_owned());
+        let ignores =
+            "the controller manager on master2 holds the lease, but ignores a new Service";
+        assert_eq!(ignored(&history, &[]), ignores);
+        let stale = format!("{ignores}; the watch cache of the API server is stale on master2");
+        assert_eq!(ignored(&history, &["master2".to_owned()]), stale);
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::written::Check;
+        use crate::written::tests::assert_documented;
+
+        let values = [Check::controllers_working()];
+        assert_documented(include_str!("controllers.rs"), &values);
+    }
+}

@@ -1,0 +1,133 @@
+//! Whether a DaemonSet has one Running and Ready pod on each machine where it should, and none
+//! elsewhere.
+
+use quorate_model::event::Pod;
+use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
+use quorate_model::history::History;
+use quorate_model::{Doubt, Judgement, Placement, Service, Topology};
+use quorate_syntax::name;
+use quorate_syntax::table::{Field, Words};
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition};
+use super::key::Key;
+use super::statement::Check;
+use super::{key, pods};
+use crate::written;
+
+static PLACEMENTS: Words<Placement> = Words {
+    what: "a pod placement",
+    words: Placement::WORDS,
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "daemonset: sh-cgi",
+            "Name of a DaemonSet. Write `kube-system/kube-proxy` for one outside the `default` namespace",
+            name::object_schema,
+        ),
+        Field::required(
+            "pods: one-per-master",
+            "Where its Running and Ready pods are: one on each master or on each node, and none elsewhere",
+            || PLACEMENTS.schema(),
+        ),
+    ],
+    decode: |given, problems| {
+        let name = given.object("daemonset", "DaemonSet", problems);
+        let pods = given.word("pods", &PLACEMENTS, problems);
+        Some(Check::new(DaemonSet {
+            name: name?,
+            pods: pods?,
+        }))
+    },
+};
+
+/// A DaemonSet has its pods where they should be.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DaemonSet {
+    /// The DaemonSet: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    pub name: String,
+    /// The machines that must have one of its pods.
+    pub pods: Placement,
+}
+
+impl Definition for DaemonSet {
+    fn spec(&self) -> CheckSpec<'_> {
+        let (kind, roles) = match self.pods {
+            Placement::OnePerMaster => ("master", key::MASTERS),
+            Placement::OnePerNode => ("node", key::NODES),
+        };
+        let workload = Some(("DaemonSet", self.name.as_str()));
+        let needs = Some(Service::Kubelet);
+        let words = format!("one pod of {} on every {kind}", self.name);
+        CheckSpec {
+            roles,
+            needs,
+            workload,
+            watches: &[DAEMON_SETS, PODS, NODES, LEASES],
+            ..CheckSpec::new(words)
+        }
+    }
+
+    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+        let Self { name, pods } = self;
+        if !history.daemon_sets.contains(name) {
+            return Ok(Judgement::False(format!("there is no DaemonSet `{name}`")));
+        }
+        let machines: Vec<&str> = topology
+            .placed(*pods)
+            .map(|machine| machine.name.as_str())
+            .collect();
+        let mine: Vec<(&String, &Pod)> = history
+            .pods
+            .iter()
+            .filter(|(_, pod)| pod.owner == *name && !pod.has_ended())
+            .collect();
+        let on = |machine: &str| {
+            mine.iter()
+                .filter(|(_, pod)| pod.node.as_deref() == Some(machine))
+                .count()
+        };
+        let wrong = |machine: &&str| match on(machine) {
+            0 => Some(format!("{machine} has no such pod")),
+            1 => None,
+            several => Some(format!("{machine} has {several} such pods")),
+        };
+        let missing = machines.iter().filter_map(wrong).collect();
+        Ok(pods::run_on(&machines, &mine, missing, topology, history))
+    }
+}
+
+impl written::Check {
+    /// A DaemonSet has one Running and Ready pod on each master, and none elsewhere. Write
+    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ daemonset: sh-cgi, pods: one-per-master }`
+    pub fn daemonset_on_every_master(name: impl Into<String>) -> Self {
+        Self(json!({ "daemonset": name.into(), "pods": Placement::OnePerMaster }))
+    }
+
+    /// A DaemonSet has one Running and Ready pod on each node, and none elsewhere. Write
+    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ daemonset: sh-cgi, pods: one-per-node }`
+    pub fn daemonset_on_every_node(name: impl Into<String>) -> Self {
+        Self(json!({ "daemonset": name.into(), "pods": Placement::OnePerNode }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::Check;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::daemonset_on_every_master("sh-cgi"),
+            Check::daemonset_on_every_node("sh-cgi"),
+        ];
+        assert_documented(include_str!("daemonset.rs"), &values);
+    }
+}

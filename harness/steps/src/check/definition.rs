@@ -1,0 +1,163 @@
+//! What the module of a check says about it.
+
+use std::any::Any;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use quorate_machines::access::Access;
+use quorate_machines::machine::Fleet;
+use quorate_machines::process::Command;
+use quorate_model::history::History;
+use quorate_model::{
+    App, Doubt, Judgement, MachineName, Obstacle, Role, Service, Target, Topology,
+};
+use quorate_observe::client::Application;
+use quorate_observe::probe::Observers;
+use serde_json::Value as Json;
+use tokio_util::sync::CancellationToken;
+
+use super::evidence;
+
+/// All that is particular to a check.
+#[async_trait(?Send)]
+pub trait Definition: Any + Debug + Send + Sync {
+    /// What it says and needs.
+    fn spec(&self) -> CheckSpec<'_>;
+
+    /// Judges the check by what the observers have seen. Only what was seen since `since`, in
+    /// seconds of the run, counts as current. Without this, the latest test decides. It is
+    /// called only when the `watches` in its spec are current, and `on` selects a machine.
+    ///
+    /// Get all observations through [`evidence`]. It fails with a doubt if they do not count.
+    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+        latest_test(&self.spec().words, history, since)
+    }
+
+    /// Tests the cluster, if its spec says `is_tested`. This is repeated as long as a step or an
+    /// invariant needs it. An error of the test itself is never [`Judgement::False`].
+    async fn test(&self, _: &TestContext<'_>) -> Tested {
+        (
+            Judgement::unknown(Obstacle::Quorate, "this check has no test"),
+            Json::Null,
+        )
+    }
+
+    /// Details for the message of a failed check. They change all the time, so they are not a part
+    /// of the [`Judgement`].
+    fn details(&self, _: &Topology, _: &History, _: f64) -> Option<String> {
+        None
+    }
+}
+
+/// The result of a test, and what it found, for the event log.
+pub type Tested = (Judgement, Json);
+
+/// What is known about a check without a cluster.
+#[derive(Default)]
+pub struct CheckSpec<'a> {
+    /// What it says, for example `all nodes Ready`. Results of tests are stored under these words,
+    /// so they contain all parameters.
+    pub words: String,
+    /// Its opposite, where `not` before these words would be a double negative.
+    pub(crate) negated: Option<&'static str>,
+    /// The machines that it names. Without them, it is about all machines that matter.
+    pub on: Option<&'a Target>,
+    /// The roles of these machines. Without them, they are all that run the service in `needs`.
+    pub roles: &'static [Role],
+    /// The service that must run on these machines for the check to succeed.
+    pub needs: Option<Service>,
+    /// The kind and the name of the workload that it is about. If the name has a namespace, the
+    /// watches cover all namespaces.
+    pub workload: Option<(&'static str, &'a str)>,
+    /// The watches that it relies on. Its result is unknown until each has listed all objects
+    /// since the step began.
+    pub watches: &'static [&'static str],
+    /// What to write instead in `always`, if it makes sense only in a step.
+    pub(crate) instead_of_always: Option<&'static str>,
+    /// Whether it needs a test of its own, because the observers do not see enough.
+    pub is_tested: bool,
+    /// The application whose client it relies on.
+    pub app: Option<&'a App>,
+}
+
+impl CheckSpec<'_> {
+    /// A check that says this.
+    pub(super) fn new(words: impl Into<String>) -> Self {
+        Self {
+            words: words.into(),
+            ..Self::default()
+        }
+    }
+}
+
+/// Prepares Bash commands of the user's for a machine or for this host, as those of `run`.
+pub(crate) type Shell<'a> = dyn Fn(&str, Option<&MachineName>) -> Result<Command, String> + 'a;
+
+/// What tests can use.
+pub struct TestContext<'a> {
+    /// The cluster.
+    pub topology: &'a Topology,
+    /// The machines.
+    pub fleet: &'a Arc<Fleet>,
+    /// The credentials of the cluster.
+    pub access: &'a Access,
+    /// Its observers.
+    pub observers: &'a Observers,
+    /// The applications that have clients.
+    pub applications: &'a [Application],
+    /// Runs the user's commands.
+    pub shell: &'a Shell<'a>,
+    /// What was known when the test began.
+    pub history: History,
+    /// Ends the test early.
+    pub cancel: &'a CancellationToken,
+}
+
+/// The result of the latest test of a check, if the test began after `since`.
+pub(super) fn latest_test(check: &str, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    let test = history.tests.get(check).filter(|test| test.began >= since);
+    evidence::latest(
+        &format!("`{check}`"),
+        test,
+        evidence::SURVEY,
+        history,
+        since,
+    )
+    .map(|test| match test.judgement.clone() {
+        Judgement::Unknown(doubt) => doubt.since(test.last_evidence).into(),
+        answer => answer,
+    })
+}
+
+/// What to do with an invariant that makes sense only after something has happened.
+pub(super) const IN_A_STEP: &str = "move it into a step with `expect` or `hold`";
+
+/// The machines that a target currently selects, or all nodes if there is no target.
+pub(super) fn targeted<'a>(
+    target: Option<&'a Target>,
+    topology: &'a Topology,
+    history: &'a History,
+) -> Vec<&'a str> {
+    match target {
+        None => topology
+            .nodes()
+            .map(|machine| machine.name.as_str())
+            .collect(),
+        Some(Target::Machines(machines)) => machines.iter().map(MachineName::as_str).collect(),
+        Some(Target::Part { .. }) => history.chosen(None).iter().map(String::as_str).collect(),
+        Some(Target::Chosen(name)) => history
+            .chosen(name.as_deref())
+            .iter()
+            .map(String::as_str)
+            .collect(),
+        Some(Target::Except(except)) => {
+            let without = targeted(Some(&except.without), topology, history);
+            if without.is_empty() {
+                // No step has made that choice yet.
+                return Vec::new();
+            }
+            except.rest(&without).map(MachineName::as_str).collect()
+        }
+    }
+}

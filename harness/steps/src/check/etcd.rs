@@ -1,0 +1,384 @@
+//! Whether all etcd members are there, serve and agree with each other.
+
+use std::collections::BTreeSet;
+
+use quorate_model::event::{Etcd, Silence};
+use quorate_model::history::History;
+use quorate_model::text::member::named;
+use quorate_model::{Doubt, Judgement, Obstacle, Service, Topology};
+use quorate_syntax::Problems;
+use quorate_syntax::table::{Field, Words, number, number_schema};
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition};
+use super::evidence;
+use super::key::{Given, Key};
+use super::statement::Check;
+use crate::written;
+
+/// The states, given the expected number of members.
+static STATES: Words<fn(usize) -> EtcdIs> = Words {
+    what: "an etcd state",
+    words: &[
+        ("healthy", |members| EtcdIs::Healthy { members }),
+        ("leaderless", |_| EtcdIs::Leaderless),
+        ("alarmed", |_| EtcdIs::Alarmed),
+    ],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "etcd: healthy",
+            "`healthy`: all members serve, raise no alarm, follow the same leader and hold the same data. \
+             `leaderless`: no member has a leader. `alarmed`: a member has raised an alarm, such as `NOSPACE`",
+            || STATES.schema(),
+        ),
+        Field::optional(
+            "members: 3",
+            "Expected number of members, with `healthy` only. Default: one on every machine that runs etcd",
+            || number_schema(1, 1000),
+        ),
+    ],
+    decode,
+};
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let state = given.word("etcd", &STATES, problems);
+    let all = given.scope.members();
+    let members = given.read("members", problems, |node, problems| {
+        number(node, 1, 1000, problems)
+    });
+    if let (Some(all), Some(node)) = (all, given.get("members"))
+        && members.is_some_and(|members| members > all)
+    {
+        problems
+            .error(
+                &node.place,
+                format!("the topology has only {all} etcd members"),
+            )
+            .fix(format!("write at most `members: {all}`"));
+    }
+    let state = state?(members.or(all).unwrap_or(1));
+    if let (EtcdIs::Leaderless | EtcdIs::Alarmed, Some(node)) = (&state, given.get("members")) {
+        problems
+            .error(&node.place, "`members` works only with `etcd: healthy`")
+            .fix("remove `members`");
+    }
+    Some(Check::new(state))
+}
+
+/// The state of etcd.
+#[derive(Debug, Clone, PartialEq)]
+pub enum EtcdIs {
+    /// All members are healthy, follow the same leader and have the same data.
+    Healthy {
+        /// The number of members; by default all of the topology.
+        members: usize,
+    },
+    /// No member follows a leader.
+    Leaderless,
+    /// A member has an active alarm.
+    Alarmed,
+}
+
+impl Definition for EtcdIs {
+    fn spec(&self) -> CheckSpec<'_> {
+        match self {
+            Self::Healthy { members } => {
+                let s = if *members == 1 { "" } else { "s" };
+                let words = format!("etcd healthy with {members} member{s}");
+                CheckSpec {
+                    needs: Some(Service::Etcd),
+                    ..CheckSpec::new(words)
+                }
+            }
+            Self::Leaderless => CheckSpec {
+                negated: Some("etcd with a leader"),
+                ..CheckSpec::new("etcd without a leader")
+            },
+            Self::Alarmed => CheckSpec {
+                negated: Some("no etcd alarm"),
+                ..CheckSpec::new("an etcd alarm")
+            },
+        }
+    }
+
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
+        let names = topology.members().map(|machine| machine.name.as_str());
+        let all: Vec<_> = names
+            .map(|name| (name, member(name, history, since)))
+            .collect();
+        match self {
+            Self::Healthy { members } => healthy(*members, &all, history, since),
+            Self::Leaderless => Ok(Judgement::all(
+                all.iter().map(|(name, it)| leaderless(name, it, history)),
+            )),
+            Self::Alarmed => alarmed(&all),
+        }
+    }
+}
+
+/// What is known about the member on a machine.
+enum MemberState<'a> {
+    /// It reported this status.
+    Answers(&'a Etcd),
+    /// It runs, but does not answer, for this reason. Nobody knows what it thinks.
+    Mute(&'a str),
+    /// Its process or its machine does not run, which this shows.
+    Down(String),
+    Unknown(Doubt),
+}
+
+fn member<'a>(name: &str, history: &'a History, since: f64) -> MemberState<'a> {
+    let what = format!("the etcd member on {name}");
+    let status = match evidence::latest(
+        &what,
+        history.etcd.get(name),
+        evidence::ANSWER,
+        history,
+        since,
+    ) {
+        Ok(status) => status,
+        Err(doubt) => return MemberState::Unknown(doubt),
+    };
+    let error = status.error.as_deref().unwrap_or("no reason given");
+    match (status.silence, history.halted(name)) {
+        (None, _) => MemberState::Answers(status),
+        (Some(_), Some(state)) => MemberState::Down(format!("its machine is {state}")),
+        (Some(Silence::Down), None) => MemberState::Down(error.to_owned()),
+        (Some(Silence::Mute), None) => MemberState::Mute(error),
+        (Some(Silence::Unreached), None) => MemberState::Unknown(
+            Doubt::new(Obstacle::Quorate, format!("cannot reach {what}: {error}"))
+                .since(status.last_evidence),
+        ),
+    }
+}
+
+/// Whether etcd has this many members, and all of them are healthy. Machines whose member was
+/// removed do not matter.
+fn healthy(
+    members: usize,
+    all: &[(&str, MemberState<'_>)],
+    history: &History,
+    since: f64,
+) -> Result<Judgement, Doubt> {
+    let mut serving = Vec::new();
+    let mut leaders = BTreeSet::new();
+    // What is wrong with the other machines, and what is wrong in any case.
+    let mut others = Vec::new();
+    let mut wrong = Vec::new();
+    for (name, member) in all {
+        let unhealthy = |error: &str| {
+            Judgement::False(format!("the etcd member on {name} is unhealthy: {error}"))
+        };
+        match member {
+            MemberState::Unknown(doubt) => others.push(doubt.clone().into()),
+            MemberState::Mute(error) => others.push(unhealthy(error)),
+            MemberState::Down(proof) => others.push(unhealthy(proof)),
+            MemberState::Answers(status) if !status.healthy => {
+                let error = status.error.as_deref().unwrap_or("it has no leader");
+                others.push(unhealthy(&named(error, |id| {
+                    history.members.get(id).cloned()
+                })));
+            }
+            MemberState::Answers(status) if status.members != Some(members) => {
+                let knows = status.members.unwrap_or_default();
+                wrong.push(Judgement::False(format!(
+                    "the etcd member on {name} knows {knows} members, not {members}"
+                )));
+            }
+            MemberState::Answers(status) => {
+                serving.push(*name);
+                leaders.extend(
+                    status
+                        .leader
+                        .as_deref()
+                        .map(|leader| called(history, leader)),
+                );
+            }
+        }
+    }
+    if serving.len() == members {
+        others.clear();
+    } else if let Some(doubt) = undecided(members - serving.len().min(members), &others) {
+        others = vec![doubt.into()];
+    }
+    if leaders.len() > 1 {
+        let leaders = Vec::from_iter(leaders);
+        wrong.push(Judgement::False(format!(
+            "the etcd members follow {} leaders: {}",
+            leaders.len(),
+            leaders.join(", ")
+        )));
+    }
+    match Judgement::all(others.into_iter().chain(wrong)) {
+        Judgement::True => agreed(&serving, history, since),
+        other => Ok(other),
+    }
+}
+
+/// The doubts about the other machines, if they could be all the members that are `missing`.
+fn undecided(missing: usize, others: &[Judgement]) -> Option<Doubt> {
+    let doubts = others.iter().filter_map(|other| {
+        if let Judgement::Unknown(doubt) = other {
+            Some(doubt)
+        } else {
+            None
+        }
+    });
+    let doubts: Vec<Doubt> = doubts.cloned().collect();
+    let is_possible = doubts.len() >= missing;
+    doubts
+        .into_iter()
+        .reduce(Doubt::and)
+        .filter(|_| is_possible)
+}
+
+/// Whether these members have the same data.
+fn agreed(names: &[&str], history: &History, since: f64) -> Result<Judgement, Doubt> {
+    let hash = evidence::latest(
+        "the data of the etcd members",
+        history.hash.as_ref(),
+        evidence::SURVEY,
+        history,
+        since,
+    )?;
+    let revision = hash.revision;
+    if hash.hashes.values().collect::<BTreeSet<_>>().len() > 1 {
+        let each: Vec<_> = hash
+            .hashes
+            .iter()
+            .map(|(name, hash)| format!("{name} {hash:08x}"))
+            .collect();
+        let each = each.join(", ");
+        return Ok(Judgement::False(format!(
+            "the data of the etcd members differs at revision {revision}: hashes {each}"
+        )));
+    }
+    let without_hash = names
+        .iter()
+        .filter(|name| !hash.hashes.contains_key(**name));
+    Ok(Judgement::all(without_hash.map(|name| {
+        if hash.behind.contains(*name) {
+            Judgement::False(format!(
+                "the etcd member on {name} lags behind: it has not reached revision {revision}"
+            ))
+        } else {
+            let reason =
+                format!("the etcd member on {name} has not sent its hash for revision {revision}");
+            Judgement::unknown(Obstacle::Cluster, reason)
+        }
+    })))
+}
+
+fn called(history: &History, id: &str) -> String {
+    history.members.get(id).map_or_else(
+        || format!("the unknown member {id}"),
+        |name| format!("the one on {name}"),
+    )
+}
+
+/// Whether a member follows no leader.
+fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Judgement {
+    match member {
+        MemberState::Answers(Etcd { leader: None, .. }) | MemberState::Down(_) => Judgement::True,
+        MemberState::Answers(Etcd { leader, member, .. }) if leader == member => {
+            Judgement::False(format!("the etcd member on {name} leads"))
+        }
+        MemberState::Answers(Etcd {
+            leader: Some(leader),
+            ..
+        }) => Judgement::False(format!(
+            "the etcd member on {name} follows {}",
+            called(history, leader)
+        )),
+        MemberState::Mute(error) => {
+            let reason =
+                format!("the etcd member on {name} does not say whether it has a leader: {error}");
+            Judgement::unknown(Obstacle::Cluster, reason)
+        }
+        MemberState::Unknown(doubt) => doubt.clone().into(),
+    }
+}
+
+/// Whether a member has raised an alarm. Each member that has a leader knows the alarms of all.
+fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Judgement, Doubt> {
+    let mut is_known = false;
+    let mut doubts = Vec::new();
+    for (_, member) in all {
+        match member {
+            MemberState::Answers(status) if !status.alarms.is_empty() => {
+                return Ok(Judgement::True);
+            }
+            MemberState::Answers(status) => is_known |= status.leader.is_some(),
+            MemberState::Unknown(doubt) => doubts.push(doubt.clone()),
+            MemberState::Mute(_) | MemberState::Down(_) => {}
+        }
+    }
+    if is_known {
+        return Ok(Judgement::False(
+            "no etcd member has raised an alarm".into(),
+        ));
+    }
+    let silent = || {
+        Doubt::new(
+            Obstacle::Cluster,
+            "no etcd member with a leader answers, so the alarms are unknown",
+        )
+    };
+    Err(doubts.into_iter().reduce(Doubt::and).unwrap_or_else(silent))
+}
+
+impl written::Check {
+    /// All etcd members serve, raise no alarm, follow the same leader and hold the same data.
+    ///
+    /// YAML: `etcd: healthy`
+    pub fn etcd_healthy() -> Self {
+        Self(json!({ "etcd": "healthy" }))
+    }
+
+    /// Like [`etcd_healthy`](Self::etcd_healthy), with this many members instead of one on every
+    /// machine that runs etcd.
+    ///
+    /// YAML: `{ etcd: healthy, members: 2 }`
+    pub fn etcd_healthy_with_members(members: u32) -> Self {
+        Self(json!({ "etcd": "healthy", "members": members }))
+    }
+
+    /// No etcd member has a leader.
+    ///
+    /// YAML: `etcd: leaderless`
+    pub fn etcd_leaderless() -> Self {
+        Self(json!({ "etcd": "leaderless" }))
+    }
+
+    /// An etcd member has raised an alarm, such as `NOSPACE`.
+    ///
+    /// YAML: `etcd: alarmed`
+    pub fn etcd_alarmed() -> Self {
+        Self(json!({ "etcd": "alarmed" }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::Check;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::etcd_healthy(),
+            Check::etcd_healthy_with_members(2),
+            Check::etcd_leaderless(),
+            Check::etcd_alarmed(),
+        ];
+        assert_documented(include_str!("etcd.rs"), &values);
+    }
+}

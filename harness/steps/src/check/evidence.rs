@@ -1,0 +1,140 @@
+//! Which observations count as evidence: those that were made since the step began, by an observer
+//! that still reports.
+
+use std::time::Duration;
+
+use quorate_model::history::{History, Request, Seen, between};
+use quorate_model::slowness::slowness;
+use quorate_model::{App, Doubt, Obstacle};
+
+/// For how long `hold` and `always` go on without evidence. After a fault, a kubelet may take 21 s
+/// to confirm its pods.
+pub const TOLERANCE: Duration = Duration::from_secs(30);
+
+/// For how many seconds an answer of a server counts. Clients send a request every second or more
+/// often, and wait 4 s for the answer. Observers that poll a server repeat its answer every 5 s.
+pub(super) const ANSWER: f64 = 10.0;
+/// The same for what takes longer: a list of objects, a comparison of etcd's data, or a test.
+pub(super) const SURVEY: f64 = 25.0;
+
+/// Whether more than these seconds have passed since then. A slow host gets more time.
+pub(super) fn is_older(at: f64, seconds: f64, history: &History) -> bool {
+    history.now - at > seconds * f64::from(slowness())
+}
+
+/// The latest observation of something, if it was made since `since` and is at most `lifetime`
+/// seconds old.
+pub(super) fn latest<'a, T>(
+    what: &str,
+    seen: Option<&'a Seen<T>>,
+    lifetime: f64,
+    history: &History,
+    since: f64,
+) -> Result<&'a Seen<T>, Doubt> {
+    match seen.filter(|seen| seen.at >= since) {
+        None => Err(Doubt::new(
+            Obstacle::TooEarly,
+            format!("{what} has not been checked since the step began"),
+        )),
+        Some(seen) if is_older(seen.at, lifetime, history) => {
+            let reason = format!("{what} has not been checked since {:.1} s", seen.at);
+            Err(Doubt::new(Obstacle::Quorate, reason).since(seen.last_evidence))
+        }
+        Some(seen) => Ok(seen),
+    }
+}
+
+/// The requests that a client has sent since `since`, unless it has sent none or has stopped.
+/// `what` names one of them.
+pub(super) fn requests<'a>(
+    what: &str,
+    all: &'a [Request],
+    history: &History,
+    since: f64,
+) -> Result<
+    (
+        &'a Request,
+        impl DoubleEndedIterator<Item = &'a Request> + Clone + use<'a>,
+    ),
+    Doubt,
+> {
+    let last = last_request(what, all, ANSWER, history, since)?;
+    Ok((last, between(all, since, f64::INFINITY)))
+}
+
+/// The last of these requests, for a client whose answers count for `lifetime` seconds.
+pub(super) fn last_request<'a>(
+    what: &str,
+    all: &'a [Request],
+    lifetime: f64,
+    history: &History,
+    since: f64,
+) -> Result<&'a Request, Doubt> {
+    match between(all, since, f64::INFINITY).next_back() {
+        None => Err(Doubt::new(
+            Obstacle::TooEarly,
+            format!("no {what} has finished since the step began"),
+        )),
+        Some(last) if is_older(last.done, lifetime, history) => {
+            let reason = format!("no {what} has finished since {:.1} s", last.done);
+            Err(Doubt::new(Obstacle::Quorate, reason).since(last.done))
+        }
+        Some(last) => Ok(last),
+    }
+}
+
+/// Fails unless the watch of `of` has listed all objects since `since`, and still follows their
+/// changes.
+pub(super) fn watched(of: &str, history: &History, since: f64) -> Result<(), Doubt> {
+    let listing = history.listed.get(of).cloned().unwrap_or_default();
+    let why = listing
+        .error
+        .as_ref()
+        .map_or("no answer yet", |error| error.as_str());
+    let has_failed = listing
+        .error
+        .as_ref()
+        .is_some_and(|error| !is_older(error.at, ANSWER, history));
+    let Some(at) = listing.at.filter(|at| *at >= since) else {
+        let obstacle = if has_failed || api_has_failed(history, since) {
+            Obstacle::Cluster
+        } else {
+            Obstacle::TooEarly
+        };
+        return Err(Doubt::new(
+            obstacle,
+            format!("the API has not listed {of} since the step began: {why}"),
+        ));
+    };
+    // Balancers cut idle watches all the time, and they are back in a moment.
+    let is_cut = listing
+        .cut
+        .is_some_and(|cut| is_older(cut, ANSWER, history));
+    if !is_cut && !is_older(at, SURVEY, history) {
+        return Ok(());
+    }
+    let obstacle = if has_failed || api_has_failed(history, at) {
+        Obstacle::Cluster
+    } else {
+        Obstacle::Quorate
+    };
+    Err(Doubt::new(
+        obstacle,
+        format!("the API has not reported {of} since {at:.1} s: {why}"),
+    )
+    .since(at))
+}
+
+/// Whether a client has had no answer from the API since then. A watch that hangs has no error of
+/// its own.
+fn api_has_failed(history: &History, since: f64) -> bool {
+    let clients = [
+        &history.requests[..],
+        &history.writes,
+        history.app(&App::ReusedConnection),
+    ];
+    let mut recent = clients
+        .into_iter()
+        .flat_map(|all| all.iter().rev().take_while(|request| request.done >= since));
+    recent.any(|request| !request.ok)
+}

@@ -1,0 +1,297 @@
+//! `except`: the one way in which a scenario says which clients or which time a limit leaves out.
+
+use std::time::Duration;
+use std::{fmt, slice};
+
+use quorate_model::history::{History, Periods};
+use quorate_model::named::named;
+use quorate_model::text::format_duration;
+use quorate_model::{MachineName, Target, Topology};
+use quorate_syntax::table::{Field, Table, Words, at_most, list};
+use quorate_syntax::{Node, Problems, Scope, duration, name, target};
+use serde_json::{Value as Json, json};
+
+use crate::written;
+
+/// The key, which stands beside an invariant.
+pub(super) const KEY: &str = "except";
+/// The most items in its list, and the most containers in one item.
+const MOST_ITEMS: usize = 20;
+
+/// Something that a limit leaves out: whatever matches all fields.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Exception {
+    /// The machines of the clients or containers. Empty for all.
+    pub(super) on: Vec<MachineName>,
+    /// The names of the containers. Empty for all.
+    pub(super) containers: Vec<String>,
+    /// The time, unless it is the whole run.
+    pub(super) during: Option<During>,
+    /// How much longer each of these times lasts.
+    pub plus: Duration,
+}
+
+named! {
+    /// A time that a limit can leave out.
+    pub(super) enum During {
+        CutOff = "cut-off",
+        LocalFault = "local-fault",
+        AnyFault = "any-fault",
+        StartUp = "start-up",
+    }
+}
+
+static DURING: Words<During> = Words {
+    what: "a time to leave out",
+    words: During::WORDS,
+};
+
+static TABLE: Table = Table {
+    what: "`except`",
+    fields: &[
+        Field::optional(
+            "during: cut-off",
+            "The time to leave out. Default: the whole run",
+            || DURING.schema(),
+        ),
+        Field::optional(
+            "plus: 30s",
+            "Also leave out this long after each such time",
+            duration::schema,
+        ),
+        Field::optional(
+            "on: worker1",
+            "Only the clients or containers on these machines: names or a group. Default: all",
+            target::schema,
+        ),
+        Field::optional(
+            "containers: [kube-scheduler]",
+            "Only the containers with these names. For `none-crashed`",
+            || json!({ "type": "array", "items": name::label_schema(), "minItems": 1 }),
+        ),
+    ],
+};
+
+pub(super) fn schema() -> Json {
+    json!({
+        "description": "The clients or the time that these limits leave out",
+        "anyOf": [TABLE.schema(), { "type": "array", "items": TABLE.schema() }],
+    })
+}
+
+/// Reads one exception, or a list.
+pub(super) fn decode(
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Vec<Exception>> {
+    at_most(node, MOST_ITEMS, "exceptions", problems)?;
+    let items = node.items().unwrap_or(slice::from_ref(node));
+    items
+        .iter()
+        .map(|item| decode_one(item, scope, problems))
+        .collect()
+}
+
+fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Exception> {
+    let fields = TABLE.open(node, problems)?;
+    let needs_time = fields.get("plus").is_some() || node.entries()?.is_empty();
+    if needs_time && fields.get("during").is_none() {
+        problems
+            .error(&node.place, "`except` does not say which time to leave out")
+            .fix("add for example `during: any-fault`");
+    }
+    let on = fields.read("on", problems, |n, p| decode_machines(n, scope, p));
+    let containers = fields.read("containers", problems, decode_containers);
+    Some(Exception {
+        on: on.unwrap_or_default(),
+        containers: containers.unwrap_or_default(),
+        during: fields.read("during", problems, |n, p| DURING.decode(n, p)),
+        plus: fields
+            .read("plus", problems, duration::decode)
+            .unwrap_or_default(),
+    })
+}
+
+fn decode_machines(
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Vec<MachineName>> {
+    if let Target::Machines(machines) = target::decode(node, scope, problems)? {
+        return Some(machines);
+    }
+    problems
+        .error(&node.place, "`except` cannot refer to a choice")
+        .fix("name the machines, or write `during: local-fault` instead of `on`");
+    None
+}
+
+fn decode_containers(node: &Node, problems: &mut Problems) -> Option<Vec<String>> {
+    at_most(node, MOST_ITEMS, "containers", problems)?;
+    let names = list(node, problems)?;
+    if names.is_empty() {
+        problems
+            .error(&node.place, "this list names no container")
+            .fix("write for example `[kube-scheduler]`");
+    }
+    names
+        .iter()
+        .map(|it| name::decode_label(it, "a container", problems))
+        .collect()
+}
+
+impl Exception {
+    /// Whether it leaves out the time before the first success.
+    pub(crate) fn is_start_up(&self) -> bool {
+        self.during == Some(During::StartUp)
+    }
+
+    /// Whether it can leave out anything on this machine. `None` is the host of Quorate.
+    pub(super) fn applies_on(&self, machine: Option<&str>) -> bool {
+        match machine {
+            Some(machine) => self.on.is_empty() || self.on.iter().any(|it| it.as_str() == machine),
+            None => {
+                self.on.is_empty()
+                    && !matches!(self.during, Some(During::CutOff | During::LocalFault))
+            }
+        }
+    }
+
+    /// The times that it leaves out on a machine, for a client that had its first success then.
+    pub(super) fn periods(
+        &self,
+        machine: Option<&str>,
+        first_success: Option<f64>,
+        topology: &Topology,
+        history: &History,
+    ) -> Periods {
+        if !self.applies_on(machine) {
+            return Periods::default();
+        }
+        let machine = machine.unwrap_or_default();
+        let periods = match self.during {
+            None => Periods::always(),
+            Some(During::CutOff) => history.cut_off(machine, topology),
+            Some(During::LocalFault) => history.faulty(machine, topology),
+            Some(During::AnyFault) => history.injected().map(|it| it.period()).collect(),
+            Some(During::StartUp) => {
+                (f64::NEG_INFINITY..first_success.unwrap_or(f64::INFINITY)).into()
+            }
+        };
+        let plus = self.plus.as_secs_f64();
+        periods.iter().map(|it| it.start..it.end + plus).collect()
+    }
+
+    /// What it leaves out on each of its machines, such as `while cut off, plus 30s`.
+    pub fn why(&self) -> String {
+        let during = match self.during {
+            None => "at any time",
+            Some(During::CutOff) => "while cut off",
+            Some(During::LocalFault) => "during a local fault",
+            Some(During::AnyFault) => "during any fault",
+            Some(During::StartUp) => "during start-up",
+        };
+        let mut words = during.to_owned();
+        if !self.containers.is_empty() {
+            words = format!("for {} {words}", self.containers.join(" and "));
+        }
+        if !self.plus.is_zero() {
+            words += &format!(" plus {}", format_duration(self.plus));
+        }
+        words
+    }
+}
+
+impl fmt::Display for Exception {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.on.is_empty() {
+            write!(f, "on {} ", MachineName::list(&self.on))?;
+        }
+        f.write_str(&self.why())
+    }
+}
+
+impl written::Invariant {
+    /// Leaves out some clients or some time. Call it again to leave out more. It never excuses a
+    /// lost write, and a check takes only [`Except::start_up`](written::Except::start_up).
+    pub fn except(mut self, exception: written::Except) -> Self {
+        match &mut self.0[KEY] {
+            Json::Array(all) => all.push(exception.0),
+            none => *none = Json::Array(vec![exception.0]),
+        }
+        self
+    }
+}
+
+impl written::Except {
+    /// The time in which a client's machine is off, or separated from at least half of the etcd
+    /// members.
+    pub fn cut_off() -> Self {
+        Self(json!({ "during": During::CutOff }))
+    }
+
+    /// The time in which the machine of a client or a container has a fault.
+    pub fn local_fault() -> Self {
+        Self(json!({ "during": During::LocalFault }))
+    }
+
+    /// The time in which any machine has a fault.
+    pub fn any_fault() -> Self {
+        Self(json!({ "during": During::AnyFault }))
+    }
+
+    /// The time until the first success, for an application that the test installs.
+    pub fn start_up() -> Self {
+        Self(json!({ "during": During::StartUp }))
+    }
+
+    /// The whole run. Narrow it with [`on`](Self::on) or [`containers`](Self::containers).
+    pub fn whole_run() -> Self {
+        Self(json!({}))
+    }
+
+    /// Also leaves out this long after each such time.
+    pub fn plus(mut self, time: Duration) -> Self {
+        self.0["plus"] = json!(format_duration(time));
+        self
+    }
+
+    /// Leaves out only the clients or containers on these machines. They cannot be a choice.
+    pub fn on(mut self, machines: impl Into<written::Target>) -> Self {
+        self.0["on"] = json!(machines.into());
+        self
+    }
+
+    /// Leaves out only the containers with these names.
+    pub fn containers(mut self, names: &[&str]) -> Self {
+        self.0["containers"] = json!(names);
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::written::tests::assert_valid;
+    use crate::written::{Except, Invariant};
+
+    #[test]
+    fn the_constructors_make_valid_exceptions() {
+        let crashes = Invariant::no_container_crashes()
+            .except(Except::cut_off().plus(Duration::from_secs(30)))
+            .except(Except::local_fault().on("worker1"))
+            .except(Except::any_fault())
+            .except(Except::whole_run().containers(&["etcd"]));
+        assert_valid(&crashes);
+        assert_eq!(
+            crashes.0[KEY][0],
+            json!({ "during": "cut-off", "plus": "30s" })
+        );
+        assert_valid(
+            &Invariant::no_write_lost()
+                .except(Except::start_up())
+                .of("db"),
+        );
+    }
+}

@@ -1,0 +1,107 @@
+//! How checks are written in a scenario: what their modules have in common.
+
+use quorate_model::text::quoted;
+use quorate_model::{Except, MachineName, Role, Target};
+use quorate_syntax::table::{Field, Fields, Words};
+use quorate_syntax::target::Scope;
+use quorate_syntax::yaml::Node;
+use quorate_syntax::{Problems, name, target};
+
+use super::statement::Check;
+
+/// How a check is written: its keys, beginning with the one that names it, and the function that
+/// reads them.
+pub(crate) struct Key {
+    pub(super) fields: &'static [Field],
+    pub(super) decode: fn(&Given<'_>, &mut Problems) -> Option<Check>,
+}
+
+/// The mapping of a check.
+pub(super) struct Given<'a> {
+    /// The key that names the check.
+    pub(super) key: &'static str,
+    pub(super) scope: &'a Scope,
+    pub(super) fields: Fields<'a>,
+    /// The key for the time of the check. It replaces one of the same name.
+    pub(super) time: Option<&'static str>,
+}
+
+pub(super) const MASTERS: &[Role] = &[Role::Master];
+/// The roles of nodes.
+pub(super) const NODES: &[Role] = &[Role::Master, Role::Worker];
+
+impl<'a> Given<'a> {
+    /// The value of a key, unless the key for the time replaces it.
+    pub(super) fn get(&self, key: &'static str) -> Option<&'a Node> {
+        self.fields.get(key).filter(|_| self.time != Some(key))
+    }
+
+    /// The decoded value of a key, if it is there and valid.
+    pub(super) fn read<T>(
+        &self,
+        key: &'static str,
+        problems: &mut Problems,
+        decode: impl FnOnce(&'a Node, &mut Problems) -> Option<T>,
+    ) -> Option<T> {
+        decode(self.get(key)?, problems)
+    }
+
+    /// What the word after a key stands for.
+    pub(super) fn word<T: Clone + 'static>(
+        &self,
+        key: &'static str,
+        words: &Words<T>,
+        problems: &mut Problems,
+    ) -> Option<T> {
+        self.read(key, problems, |node, problems| words.decode(node, problems))
+    }
+
+    /// The name of an object in the workload.
+    pub(super) fn object(
+        &self,
+        key: &'static str,
+        kind: &str,
+        problems: &mut Problems,
+    ) -> Option<String> {
+        let node = self.get(key)?;
+        let name = name::decode_object(node, kind, problems)?;
+        self.scope
+            .has_object(&[kind], &name, &node.place, problems)
+            .then_some(name)
+    }
+
+    /// The machines that a check is about. All of them must have one of the roles.
+    pub(super) fn machines(
+        &self,
+        key: &'static str,
+        roles: &[Role],
+        problems: &mut Problems,
+    ) -> Option<Target> {
+        let node = self.get(key)?;
+        let target = target::decode(node, self.scope, problems)?;
+        let allowed = if roles.contains(&Role::Worker) {
+            "a master or a worker"
+        } else {
+            "a master"
+        };
+        let problem = match &target {
+            Target::Chosen(_) => return Some(target),
+            Target::Part { .. } => "a check cannot choose machines".to_owned(),
+            Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
+                let is_wrong = |machine: &&MachineName| {
+                    self.scope
+                        .role(machine)
+                        .is_some_and(|role| !roles.contains(&role))
+                };
+                let Some(machine) = machines.iter().find(is_wrong) else {
+                    return Some(target);
+                };
+                format!("{} is not {allowed}", quoted(machine.as_str()))
+            }
+        };
+        problems.error(&node.place, problem).fix(format!(
+            "name {allowed}, or write `chosen` for the latest choice"
+        ));
+        None
+    }
+}

@@ -1,0 +1,179 @@
+//! Whether a kubelet can have confirmed what the API says. The API repeats the last report of a
+//! kubelet for 40 s and more after its machine was killed, paused or cut off.
+
+use jiff::Timestamp;
+use quorate_model::event::names::LEASES;
+use quorate_model::event::{Pod, Ready};
+use quorate_model::history::History;
+use quorate_model::slowness::slowness;
+use quorate_model::{Doubt, Judgement, Obstacle, Role, Service, Topology};
+
+use super::evidence::is_older;
+use crate::fault::VerbExt;
+
+/// How often a kubelet reports the changes of its pods, and by default renews its lease, in seconds.
+const PERIOD: f64 = 10.0;
+/// After this many periods without a renewal of its lease, a kubelet counts as silent.
+const SILENT: f64 = 2.0;
+/// If the API shows no renewal for this many periods, the kubelet has missed one.
+const OVERDUE: f64 = 1.2;
+
+/// The seconds between two renewals of a lease. The user's settings can change them.
+fn renewal(topology: &Topology) -> f64 {
+    topology
+        .kubeadm()
+        .map_or(PERIOD, |it| it.lease_renewal().as_secs_f64())
+}
+
+/// The seconds within which a healthy kubelet renews its lease and reports its pods.
+fn period(topology: &Topology) -> f64 {
+    renewal(topology).max(PERIOD)
+}
+
+/// A kubelet has not confirmed what the API says. Times are in seconds since the run started.
+pub(super) struct Unconfirmed {
+    /// The time of its last report that counts.
+    pub(super) since: f64,
+    /// When it last showed that it works.
+    alive: f64,
+    obstacle: Obstacle,
+}
+
+impl Unconfirmed {
+    pub(super) fn judgement(&self, reason: String) -> Judgement {
+        self.doubt(reason).into()
+    }
+
+    pub(super) fn doubt(&self, reason: String) -> Doubt {
+        Doubt::new(self.obstacle, reason).since(self.alive)
+    }
+}
+
+/// Fails if a node may have changed since its kubelet last reported.
+pub(super) fn confirms_node(
+    machine: &str,
+    topology: &Topology,
+    history: &History,
+) -> Result<(), Unconfirmed> {
+    has_renewed(machine, 1, topology, history)
+}
+
+/// The same for a pod.
+///
+/// When a kubelet renews its lease again, it is back. It reports within 10 s how its pods have
+/// changed in the meantime, so they count with the first renewal after that, or earlier if they
+/// have started since.
+pub(super) fn confirms_pod(
+    pod: &Pod,
+    machine: &str,
+    topology: &Topology,
+    history: &History,
+) -> Result<(), Unconfirmed> {
+    if let Some(since) = blind_since(machine, history) {
+        return Err(Unconfirmed {
+            since,
+            alive: since,
+            obstacle: Obstacle::Cluster,
+        });
+    }
+    let is_new =
+        disturbed(machine, topology, history).is_some_and(|since| has_started_since(pod, since));
+    let within_period = (0..).take_while(|n| f64::from(*n) * renewal(topology) < PERIOD);
+    let needed = if is_new { 1 } else { 1 + within_period.count() };
+    has_renewed(machine, needed, topology, history)
+}
+
+/// Whether a container of the pod has started since then. Kubernetes reports that in whole seconds.
+pub(super) fn has_started_since(pod: &Pod, time: Timestamp) -> bool {
+    pod.started
+        .is_some_and(|started| started.as_second() >= time.as_second())
+}
+
+/// The machines that the reports of a kubelet depend on: its own, and the balancers through which
+/// it reaches the API.
+fn path<'a>(machine: &'a str, topology: &'a Topology) -> impl Iterator<Item = &'a str> {
+    let balancers = topology
+        .balancers()
+        .filter(|it| it.role == Role::Balancer || topology.virtual_address().is_some());
+    balancers
+        .map(|balancer| balancer.name.as_str())
+        .chain([machine])
+}
+
+/// When a step last acted on one of these machines.
+fn disturbed(machine: &str, topology: &Topology, history: &History) -> Option<Timestamp> {
+    path(machine, topology)
+        .filter_map(|name| Some(history.disturbed.get(name)?.wall))
+        .max()
+}
+
+/// Fails if a kubelet is silent, or has renewed its lease fewer than `needed` times since a step
+/// acted on its machine.
+fn has_renewed(
+    machine: &str,
+    needed: usize,
+    topology: &Topology,
+    history: &History,
+) -> Result<(), Unconfirmed> {
+    let renewals = history
+        .nodes
+        .get(machine)
+        .map_or(&[][..], |node| &node.renewals);
+    let last = |renewals: &[(f64, Timestamp)]| renewals.last().map_or(0.0, |(at, _)| at.max(0.0));
+    let alive = last(renewals);
+    let unconfirmed = |since| Unconfirmed {
+        since,
+        alive,
+        obstacle: obstacle(machine, alive, topology, history),
+    };
+    if renewals.is_empty() || is_older(alive, SILENT * period(topology), history) {
+        return Err(unconfirmed(alive));
+    }
+    let Some(disturbed) = disturbed(machine, topology, history) else {
+        return Ok(());
+    };
+    let (before, after) =
+        renewals.split_at(renewals.partition_point(|(_, renewed)| *renewed <= disturbed));
+    if after.len() < needed {
+        Err(unconfirmed(last(before)))
+    } else {
+        Ok(())
+    }
+}
+
+/// Whether something keeps a kubelet from reporting, or its next report is not due yet.
+fn obstacle(machine: &str, alive: f64, topology: &Topology, history: &History) -> Obstacle {
+    let mut disabled = path(machine, topology)
+        .flat_map(|it| history.active_faults(it))
+        .flat_map(|it| it.verb.spec().disables);
+    let is_disabled = disabled.any(|service| service == Service::Kubelet || service.is_balancer());
+    // Only a watch that works can show that a renewal is missing. One that fails shows that the API
+    // does not answer.
+    let leases = history.listed.get(LEASES);
+    let looked =
+        leases.and_then(|leases| leases.error.as_ref().map(|error| error.at).or(leases.at));
+    let limit = OVERDUE * period(topology) * f64::from(slowness());
+    let is_overdue = looked.is_some_and(|at| at - alive > limit);
+    if is_disabled || is_overdue {
+        Obstacle::Cluster
+    } else {
+        Obstacle::TooEarly
+    }
+}
+
+/// Since when a kubelet cannot see its containers. It then repeats what it knew before.
+fn blind_since(machine: &str, history: &History) -> Option<f64> {
+    let mut active = history.active_faults(machine);
+    let stopped = active.find(|fault| fault.verb.spec().disables == [Service::Containerd]);
+    let not_ready = || {
+        history
+            .nodes
+            .get(machine)
+            .filter(|node| node.ready != Ready::True)?
+            .turns
+            .last()
+    };
+    stopped
+        .map(|fault| fault.begun)
+        .or_else(|| not_ready().map(|(at, _)| *at))
+}

@@ -1,0 +1,228 @@
+//! Whether somebody else has taken over a Lease: that of a component of the control plane, or any
+//! other.
+
+use jiff::Timestamp;
+use quorate_model::event::names::{COMPONENT_LEASES, OTHER_LEASES};
+use quorate_model::history::{History, LastFault};
+use quorate_model::text::quoted;
+use quorate_model::{Doubt, Judgement, Obstacle, Service, Topology};
+use quorate_observe::probe::watch::without_uuid;
+use quorate_syntax::diagnostic::nearest;
+use quorate_syntax::table::{Field, Words};
+use quorate_syntax::{Node, Problems, name};
+use serde_json::{Value as Json, json};
+
+use super::definition::{CheckSpec, Definition, IN_A_STEP};
+use super::key::{Given, Key};
+use super::statement::Check;
+use crate::fault::VerbExt;
+use crate::written;
+
+static COMPONENTS: Words<Service> = Words {
+    what: "a component with a lease",
+    words: &[
+        ("kube-scheduler", Service::KubeScheduler),
+        ("kube-controller-manager", Service::KubeControllerManager),
+    ],
+};
+static MOVED: Words<()> = Words {
+    what: "`moved`",
+    words: &[("moved", ())],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "lease: kube-scheduler",
+            "`kube-scheduler`, `kube-controller-manager`, or any Lease. Write `NAMESPACE/NAME` for one outside the `default` namespace",
+            schema,
+        ),
+        Field::required(
+            "is: moved",
+            "The lease has another holder than before the latest fault",
+            || MOVED.schema(),
+        ),
+    ],
+    decode,
+};
+
+fn schema() -> Json {
+    let mut schema = name::object_schema();
+    schema["examples"] = json!([
+        "kube-scheduler",
+        "kube-controller-manager",
+        "operators/my-lease"
+    ]);
+    schema
+}
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let check = given.read("lease", problems, decode_lease);
+    given.word("is", &MOVED, problems)?;
+    check
+}
+
+fn decode_lease(node: &Node, problems: &mut Problems) -> Option<Check> {
+    let lease = name::decode_object(node, "Lease", problems)?;
+    let written = node.scalar()?;
+    let short = written.strip_prefix("kube-system/").unwrap_or(written);
+    if let Some(component) = COMPONENTS.get(short) {
+        return Some(Check::new(LeaseMoved { component }));
+    }
+    let components = COMPONENTS.words.iter().map(|(word, _)| *word);
+    if let Some(meant) = nearest(written, components).filter(|_| !written.contains('/')) {
+        problems
+            .error(
+                &node.place,
+                format!("{} is not {}", quoted(written), COMPONENTS.what),
+            )
+            .fix(format!(
+                "write `{meant}`, or `default/{written}` for a Lease of yours"
+            ));
+        return None;
+    }
+    Some(Check::new(HolderChanged { lease }))
+}
+
+/// The fault since which a lease must have moved.
+fn last_fault<'a>(name: &str, history: &'a History) -> Result<&'a LastFault, Doubt> {
+    history.last_fault.as_ref().ok_or_else(|| {
+        let reason =
+            format!("no fault has been injected yet, so the lease of {name} had no reason to move");
+        Doubt::new(Obstacle::Quorate, reason)
+    })
+}
+
+/// Any other Lease has another holder than before the latest fault.
+#[derive(Debug)]
+pub struct HolderChanged {
+    /// `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    pub lease: String,
+}
+
+impl Definition for HolderChanged {
+    fn spec(&self) -> CheckSpec<'_> {
+        CheckSpec {
+            instead_of_always: Some(IN_A_STEP),
+            watches: &[OTHER_LEASES],
+            ..CheckSpec::new(format!("the Lease {} moved", self.lease))
+        }
+    }
+
+    fn judge(&self, _: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+        let Self { lease } = self;
+        let fault = last_fault(lease, history)?;
+        let verb = fault.verb.as_str();
+        let Some(before) = history.holder(lease, fault.begun) else {
+            let reason =
+                format!("the Lease {lease} did not exist before `{verb}`, or nobody held it");
+            return Err(Doubt::new(Obstacle::Quorate, reason));
+        };
+        Ok(match history.holder(lease, Timestamp::MAX) {
+            None => Judgement::False(format!("nobody holds the Lease {lease}")),
+            Some(now) if is_same_holder(now, before, history) => Judgement::False(format!(
+                "{now} still holds the Lease {lease}, as before `{verb}`"
+            )),
+            Some(_) => Judgement::True,
+        })
+    }
+}
+
+/// `NAME-UUID` stands for one holder only if `NAME` is a pod. Otherwise, all may share that name.
+fn is_same_holder(one: &str, other: &str, history: &History) -> bool {
+    let name = without_uuid(one, '-');
+    let mut pods = history.pods.keys();
+    one == other
+        || name == without_uuid(other, '-') && pods.any(|it| it.rsplit('/').next() == Some(name))
+}
+
+/// The lease of a component has moved to another machine since the latest fault.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LeaseMoved {
+    /// The scheduler or the controller manager.
+    pub component: Service,
+}
+
+impl Definition for LeaseMoved {
+    fn spec(&self) -> CheckSpec<'_> {
+        let words = format!("the lease of {} moved", self.component);
+        CheckSpec {
+            instead_of_always: Some(IN_A_STEP),
+            watches: &[COMPONENT_LEASES],
+            ..CheckSpec::new(words)
+        }
+    }
+
+    fn judge(&self, _: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+        let name = self.component.as_str();
+        let fault = last_fault(name, history)?;
+        let verb = fault.verb.as_str();
+        let Some(before) = fault.leaders.get(name) else {
+            let reason = format!("the holder of the lease of {name} before `{verb}` is unknown");
+            return Err(Doubt::new(Obstacle::Quorate, reason));
+        };
+        Ok(match history.leaders.get(name) {
+            None => Judgement::False(format!("nobody holds the lease of {name}")),
+            Some(now) if now == before => Judgement::False(format!(
+                "{now} still holds the lease of {name}, as before `{verb}`"
+            )),
+            Some(_) => Judgement::True,
+        })
+    }
+}
+
+impl written::Check {
+    /// The lease of the scheduler has moved to another machine since the latest fault. This cannot
+    /// be an invariant.
+    ///
+    /// YAML: `{ lease: kube-scheduler, is: moved }`
+    pub fn scheduler_lease_moved() -> Self {
+        Self(json!({ "lease": Service::KubeScheduler, "is": "moved" }))
+    }
+
+    /// The lease of the controller manager has moved to another machine since the latest fault.
+    /// This cannot be an invariant.
+    ///
+    /// YAML: `{ lease: kube-controller-manager, is: moved }`
+    pub fn controller_manager_lease_moved() -> Self {
+        Self(json!({ "lease": Service::KubeControllerManager, "is": "moved" }))
+    }
+
+    /// A Lease has another holder than before the latest fault. Write `NAMESPACE/NAME` for one
+    /// outside the `default` namespace. This cannot be an invariant.
+    ///
+    /// YAML: `{ lease: operators/my-lease, is: moved }`
+    pub fn lease_moved(lease: impl Into<String>) -> Self {
+        Self(json!({ "lease": lease.into(), "is": "moved" }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_same_holder;
+    use crate::check::tests::story::Story;
+    use crate::written::Check;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn another_uuid_is_another_holder_unless_it_follows_the_name_of_a_pod() {
+        let story = Story::default().pod(1.0, "ops/db-0", None, 1.0);
+        for (name, is_same) in [("db-0", true), ("controller", false)] {
+            let identity = |digit| format!("{name}-0123456{digit}-89ab-cdef-0123-456789abcdef");
+            assert_eq!(
+                is_same_holder(&identity(1), &identity(2), &story.0),
+                is_same
+            );
+        }
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::scheduler_lease_moved(),
+            Check::controller_manager_lease_moved(),
+            Check::lease_moved("operators/my-lease"),
+        ];
+        assert_documented(include_str!("lease.rs"), &values);
+    }
+}

@@ -1,0 +1,255 @@
+//! Whether the clients of a limit have looked all the time: at the start, at the end, and in
+//! between.
+
+use std::ops::Range;
+
+use quorate_model::event::Window;
+use quorate_model::history::{Outage, Periods, SHORTEST_OUTAGE, between, idle, longest_break};
+use quorate_model::slowness::slowness;
+use quorate_model::{Doubt, Judgement, Obstacle};
+
+use super::{Client, ENOUGH_REQUESTS, Limit};
+use crate::check::containers;
+use crate::check::evidence::TOLERANCE;
+use crate::check::invariant::{Invariant, Traffic};
+
+impl Limit<'_> {
+    /// Whether each client has had a success. False if one has only failed so far.
+    pub fn has_worked(&self) -> Judgement {
+        if self.is_about_watch() && !self.history.stream.begun {
+            return Judgement::unknown(Obstacle::TooEarly, "the watch never worked");
+        }
+        let clients = self.clients();
+        let unanswered = clients
+            .iter()
+            .filter(|it| it.left_out != Periods::always() || self.always.starts_up())
+            .filter(|it| !it.requests.iter().any(|request| request.ok));
+        Judgement::all(unanswered.map(|client| {
+            let problem = format!("{} never worked", client.traffic);
+            match client.requests.last() {
+                Some(last) => Judgement::False(format!("{problem}: {}", last.why())),
+                None => {
+                    let why = self.why_silent(client, &(0.0..self.window.to)).reason;
+                    Judgement::unknown(Obstacle::TooEarly, format!("{problem}: {why}"))
+                }
+            }
+        }))
+    }
+
+    /// Fails while evidence from after the steps is missing. An outage must end first.
+    pub fn has_last_evidence(&self) -> Result<(), Doubt> {
+        let ended = self.window.steps_ended;
+        if self.always.invariant == Invariant::NoneCrashed {
+            return containers::are_reported(
+                &self.always.except,
+                self.topology,
+                self.history,
+                ended,
+            );
+        }
+        for client in self.clients().iter().filter(|it| !it.left_out.is_ongoing()) {
+            let Some(last) = between(client.requests, ended, self.window.to).next_back() else {
+                return Err(self.why_silent(client, &(ended..self.window.to)));
+            };
+            if self.longest_outage().is_some() && self.is_in_outage(client) {
+                let reason = match self.is_about_watch() {
+                    true => "the watch has not resumed".to_owned(),
+                    false => format!(
+                        "an outage of {} has not ended: {}",
+                        client.traffic,
+                        last.why()
+                    ),
+                };
+                return Err(Doubt::new(Obstacle::TooEarly, reason));
+            }
+            self.has_enough_requests(client)?;
+            // A request that hangs looks like a silence until it is recorded.
+            let window = Window {
+                from: last.done,
+                ..self.window
+            };
+            Self { window, ..*self }.was_looking(client)?;
+        }
+        Ok(())
+    }
+
+    fn is_in_outage(&self, client: &Client<'_>) -> bool {
+        let to = self.window.to;
+        let has_succeeded = between(client.requests, self.window.steps_ended, to).any(|it| it.ok);
+        if self.is_about_watch() {
+            let mut reads = between(&self.history.requests, self.window.steps_ended, to);
+            return self.history.stream.gap_since.is_some()
+                || !(has_succeeded || reads.any(|it| it.ok));
+        }
+        !has_succeeded
+            || Outage::among(client.requests, client.success_before(to), to)
+                .iter()
+                .any(|it| it.open)
+    }
+
+    fn has_enough_requests(&self, client: &Client<'_>) -> Result<(), Doubt> {
+        let sent = client.counted().take(ENOUGH_REQUESTS).count();
+        let (count, what) = match self.always.invariant {
+            Invariant::ErrorShareBelow(..) => (sent, "were sent"),
+            Invariant::LatencyBelow(..) => (
+                client
+                    .counted()
+                    .filter(|it| it.ok)
+                    .take(ENOUGH_REQUESTS)
+                    .count(),
+                "were answered",
+            ),
+            _ => return Ok(()),
+        };
+        let obstacle = match count {
+            ENOUGH_REQUESTS => return Ok(()),
+            _ if count < sent => Obstacle::Cluster,
+            _ => Obstacle::TooEarly,
+        };
+        Err(Doubt::new(
+            obstacle,
+            format!("only {count} of the {ENOUGH_REQUESTS} requests that it needs {what}"),
+        ))
+    }
+
+    /// Fails if a violation could have gone unnoticed. The writes have been read back by now.
+    pub fn was_observed(&self) -> Result<(), Doubt> {
+        let clients = self.clients();
+        for client in &clients {
+            self.was_looking(client)?;
+        }
+        let lack = match &self.always.invariant {
+            Invariant::WritesNoneLost(on) | Invariant::RefusedAbsent(on) => self
+                .audit(on)
+                .is_none()
+                .then_some("the writes were not read back"),
+            Invariant::WatchNoneMissed | Invariant::WatchNoneRepeated => {
+                (self.history.stream.reported < self.window.to)
+                    .then_some("the watch has not reported what it delivered")
+            }
+            Invariant::NoneCrashed | Invariant::Stays(_) => None,
+            Invariant::OutageBelow(..)
+            | Invariant::ErrorShareBelow(..)
+            | Invariant::LatencyBelow(..) => {
+                let counted: Vec<_> = clients
+                    .iter()
+                    .filter(|it| it.counted().next().is_some())
+                    .collect();
+                counted
+                    .iter()
+                    .try_for_each(|it| self.has_enough_requests(it))?;
+                counted
+                    .is_empty()
+                    .then_some("all of its requests are left out")
+            }
+        };
+        lack.map_or(Ok(()), |lack| Err(Doubt::new(Obstacle::Quorate, lack)))
+    }
+
+    /// Fails if a client was silent for too long.
+    fn was_looking(&self, client: &Client<'_>) -> Result<(), Doubt> {
+        for silence in self.silences(client) {
+            let is_too_long =
+                client.seconds(silence.clone()) >= (TOLERANCE * slowness()).as_secs_f64();
+            if is_too_long
+                || self
+                    .longest_outage()
+                    .is_some_and(|limit| self.could_hide(client, &silence) >= limit)
+            {
+                let Doubt {
+                    obstacle, reason, ..
+                } = self.why_silent(client, &silence);
+                let mut reason = format!(
+                    "from {:.1} s to {:.1} s, {reason}",
+                    silence.start, silence.end
+                );
+                if self
+                    .off(&client.traffic)
+                    .overlaps(silence.start - longest_break(), silence.end)
+                {
+                    reason += "; to give a client time after its machine was off, write `except: { during: cut-off, plus: 1m }`";
+                }
+                return Err(Doubt::new(obstacle, reason).since(silence.start));
+            }
+        }
+        Ok(())
+    }
+
+    /// The seconds of the longest outage that a silence could be a part of.
+    fn could_hide(&self, client: &Client<'_>, silence: &Range<f64>) -> f64 {
+        let mut outage = client.success_before(silence.start)..client.success_after(silence.start);
+        if self.is_about_watch() {
+            let gaps = self.history.watch_gaps(self.window.from, self.window.to);
+            let joined: Periods = gaps.iter().chain([outage.clone()]).collect();
+            outage = joined
+                .iter()
+                .find(|it| it.contains(&silence.start))
+                .unwrap_or(outage);
+        }
+        client.seconds(outage)
+    }
+
+    /// The longest time in which a client was silent, in seconds.
+    pub fn longest_silence(&self) -> f64 {
+        let clients = self.clients();
+        let seconds = clients.iter().flat_map(|client| {
+            self.silences(client)
+                .into_iter()
+                .map(|it| client.seconds(it))
+        });
+        seconds.fold(0.0, f64::max)
+    }
+
+    /// The times in which a client should have had a request under way, but had none. Time that
+    /// is left out makes a silence shorter, but does not end it.
+    fn silences(&self, client: &Client<'_>) -> Vec<Range<f64>> {
+        let mut silences = Vec::new();
+        for time in idle(client.requests, self.window.from, self.window.to) {
+            let has_cause = self.cause_of_silence(client, &time).is_some();
+            let usual = if has_cause {
+                SHORTEST_OUTAGE.as_secs_f64()
+            } else {
+                longest_break()
+            };
+            let parts = Periods::from(time).without(&client.left_out);
+            let whole = parts.iter().reduce(|first, last| first.start..last.end);
+            silences.extend(whole.filter(|it| client.seconds(it.clone()) > usual));
+        }
+        silences
+    }
+
+    fn cause_of_silence(&self, client: &Client<'_>, time: &Range<f64>) -> Option<Doubt> {
+        let unsent = self.history.unsent.get(&client.traffic.to_string());
+        match unsent
+            .into_iter()
+            .flatten()
+            .rfind(|it| (time.start..=time.end).contains(&it.at))
+        {
+            Some(doubt) => Some(Doubt::clone(doubt)),
+            None => self
+                .history
+                .has_stalled(time.start, time.end)
+                .then(|| Doubt::new(Obstacle::Quorate, "the host did not let Quorate run")),
+        }
+    }
+
+    fn why_silent(&self, client: &Client<'_>, time: &Range<f64>) -> Doubt {
+        self.cause_of_silence(client, time).unwrap_or_else(|| {
+            let from = client
+                .traffic
+                .machine()
+                .map(|it| format!(" from {it}"))
+                .unwrap_or_default();
+            Doubt::new(Obstacle::Quorate, format!("no request{from} was seen"))
+        })
+    }
+
+    /// The limit in seconds, if it is one on outages.
+    fn longest_outage(&self) -> Option<f64> {
+        Some(self.always.invariant.longest_outage()?.as_secs_f64())
+    }
+
+    fn is_about_watch(&self) -> bool {
+        self.always.invariant.traffic() == Some(&Traffic::Watch)
+    }
+}

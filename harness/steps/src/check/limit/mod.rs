@@ -1,0 +1,150 @@
+//! Judges a limit in two parts: `number` measures its one number, and `coverage` says whether a
+//! violation could have gone unnoticed. This file says which clients and which times count.
+
+mod coverage;
+mod number;
+
+use std::ops::Range;
+
+use quorate_model::Topology;
+use quorate_model::event::{LeftOut, Window, rounded};
+use quorate_model::history::{History, Periods, Request, between};
+
+use super::invariant::{Always, Invariant, Traffic};
+
+/// A share or a percentile needs this many requests.
+const ENOUGH_REQUESTS: usize = 40;
+
+/// A limit with all that it is judged by.
+#[derive(Clone, Copy)]
+pub struct Limit<'a> {
+    /// The invariant, with its exceptions.
+    pub always: &'a Always,
+    /// The cluster.
+    pub topology: &'a Topology,
+    /// What was observed.
+    pub history: &'a History,
+    /// The time that counts.
+    pub window: Window,
+}
+
+/// One client of a limit.
+struct Client<'a> {
+    traffic: Traffic,
+    /// All of its requests, in the order in which they ended.
+    requests: &'a [Request],
+    left_out: Periods,
+    window: Window,
+}
+
+impl<'a> Limit<'a> {
+    fn clients(&self) -> Vec<Client<'a>> {
+        let mut clients = Vec::new();
+        for traffic in self.always.invariant.clients() {
+            let reasons = self.left_out_of(&traffic);
+            clients.push(Client {
+                requests: traffic.requests(self.history),
+                left_out: reasons.iter().flat_map(|(_, it)| it.iter()).collect(),
+                window: self.window,
+                traffic,
+            });
+        }
+        clients
+    }
+
+    /// The times that do not count for a client, by their reason.
+    fn left_out_of(&self, client: &Traffic) -> Vec<(String, Periods)> {
+        let first_success = Request::first_answered(client.requests(self.history));
+        let mut reasons = self.exceptions(client.machine(), first_success);
+        let off = self.off(client).without(&self.nobody_writes());
+        reasons.push(("while it was off".to_owned(), off));
+        reasons
+    }
+
+    fn exceptions(
+        &self,
+        machine: Option<&str>,
+        first_success: Option<f64>,
+    ) -> Vec<(String, Periods)> {
+        let all = self.always.except.iter();
+        all.map(|it| {
+            (
+                it.why(),
+                it.periods(machine, first_success, self.topology, self.history),
+            )
+        })
+        .collect()
+    }
+
+    fn off(&self, client: &Traffic) -> Periods {
+        client
+            .machine()
+            .map(|it| self.history.off(it))
+            .unwrap_or_default()
+    }
+
+    /// When all clients of an application were off. A limit on their pauses has no evidence then.
+    fn nobody_writes(&self) -> Periods {
+        let Invariant::OutageBelow(all @ Traffic::Clients(..), _) = &self.always.invariant else {
+            return Periods::default();
+        };
+        all.clients().iter().fold(Periods::always(), |times, it| {
+            times.intersection(&self.off(it))
+        })
+    }
+
+    /// What was left out, for the report.
+    pub fn left_out(&self) -> Vec<LeftOut> {
+        let invariant = &self.always.invariant;
+        let clients = invariant.clients();
+        let places: Vec<_> = match invariant {
+            Invariant::NoneCrashed => {
+                let nodes = self.topology.nodes().map(|it| Some(it.name.as_str()));
+                nodes.map(|it| (it, self.exceptions(it, None))).collect()
+            }
+            // Every write counts.
+            _ if invariant.is_about_each_write() => Vec::new(),
+            _ => clients
+                .iter()
+                .map(|it| (it.machine(), self.left_out_of(it)))
+                .collect(),
+        };
+        let mut all = Vec::new();
+        for (machine, reasons) in places {
+            all.extend(reasons.into_iter().map(|(why, periods)| LeftOut {
+                machine: machine.map(str::to_owned),
+                why,
+                seconds: periods.seconds_within(self.window.from..self.window.to),
+            }));
+        }
+        all.retain(|it| it.seconds > 0.0);
+        all
+    }
+}
+
+impl Client<'_> {
+    /// Its requests that count.
+    fn counted(&self) -> impl DoubleEndedIterator<Item = &Request> + Clone {
+        between(self.requests, self.window.from, self.window.to)
+            .filter(|it| !self.left_out.overlaps(it.sent, it.done))
+    }
+
+    /// The seconds of a period that count.
+    fn seconds(&self, period: Range<f64>) -> f64 {
+        rounded(period.end - period.start - self.left_out.seconds_within(period))
+    }
+
+    /// When its last success up to this time came, or else when the window begins.
+    fn success_before(&self, at: f64) -> f64 {
+        let earlier = &self.requests[..self.requests.partition_point(|it| it.done <= at)];
+        let success = earlier.iter().rfind(|it| it.ok);
+        success.map_or(self.window.from, |it| it.done.max(self.window.from))
+    }
+
+    /// When its first success after this time came, or else when the window ends.
+    fn success_after(&self, at: f64) -> f64 {
+        let later = &self.requests[self.requests.partition_point(|it| it.done <= at)..];
+        let success = later.iter().find(|it| it.ok);
+        success.map_or(self.window.to, |it| it.done.min(self.window.to))
+    }
+}

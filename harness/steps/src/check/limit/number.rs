@@ -1,0 +1,288 @@
+//! Measures the one number of a limit.
+
+use std::time::Duration;
+
+use quorate_model::App;
+use quorate_model::event::{Measurement, Unit, WritesAudit};
+use quorate_model::history::{Outage, between, percentile};
+use quorate_model::text::format_duration;
+use quorate_syntax::share::Share;
+
+use super::{Client, ENOUGH_REQUESTS, Limit};
+use crate::check::invariant::{Invariant, Traffic, Violation};
+use crate::check::{TOLERANCE, api, app, containers, writes};
+
+/// The number of a limit.
+pub struct Number {
+    pub measurement: Measurement,
+    /// The details, if it has reached the limit.
+    pub violation: Option<Violation>,
+}
+
+impl Number {
+    fn new(measurement: Measurement, explain: impl FnOnce(&str) -> Violation) -> Self {
+        Self {
+            violation: measurement
+                .is_violation()
+                .then(|| explain(&measurement.amount())),
+            measurement,
+        }
+    }
+
+    /// The number of something that must never happen.
+    fn count(count: u64, name: &str, explain: impl FnOnce(&str) -> Violation) -> Self {
+        Self::new(measurement(name, Unit::Count, count as f64, 1.0), explain)
+    }
+}
+
+fn measurement(name: &str, unit: Unit, value: f64, limit: f64) -> Measurement {
+    Measurement {
+        name: name.to_owned(),
+        unit,
+        value,
+        limit,
+        is_cut_short: false,
+    }
+}
+
+impl Limit<'_> {
+    /// Its number, unless there is too little to measure.
+    pub fn measure(&self) -> Option<Number> {
+        self.measure_since(self.window.from)
+    }
+
+    /// A violation that later events cannot take back, if there was none at the time `checked`.
+    /// This runs all the time, so it must not get slower with the age of the run.
+    pub fn violation_since(&self, checked: f64) -> Option<Violation> {
+        match self.always.invariant {
+            Invariant::OutageBelow(..)
+            | Invariant::WatchNoneMissed
+            | Invariant::WatchNoneRepeated
+            | Invariant::NoneCrashed => self.measure_since(checked)?.violation,
+            _ => None,
+        }
+    }
+
+    /// Its number, without the outages that were over at the time `checked`.
+    fn measure_since(&self, checked: f64) -> Option<Number> {
+        const WATCH: &str = "the watch through the balancer";
+        let stream = &self.history.stream;
+        match &self.always.invariant {
+            Invariant::OutageBelow(Traffic::Watch, bound) => {
+                self.worst(|it| Some(self.gap(it, *bound, checked)))
+            }
+            Invariant::OutageBelow(_, bound) => {
+                self.worst(|it| Some(self.outage(it, *bound, checked)))
+            }
+            Invariant::ErrorShareBelow(_, bound) => self.worst(|it| self.error_share(it, *bound)),
+            Invariant::LatencyBelow(_, bound) => self.worst(|it| latency(it, *bound)),
+            Invariant::WritesNoneLost(on) => self.audit(on).map(lost),
+            Invariant::RefusedAbsent(on) => self.audit(on).map(refused_present),
+            Invariant::WatchNoneMissed => Some(Number::count(stream.missed, "missed", |count| {
+                format!("{WATCH} did not deliver {count} acknowledged writes to the API").into()
+            })),
+            Invariant::WatchNoneRepeated => {
+                Some(Number::count(stream.repeated, "repeated", |count| {
+                    format!("{WATCH} delivered {count} changes twice").into()
+                }))
+            }
+            Invariant::NoneCrashed => {
+                let crashes = containers::crashes(
+                    &self.always.except,
+                    self.topology,
+                    self.history,
+                    self.window,
+                );
+                Some(Number::count(crashes.len() as u64, "crashed", |_| {
+                    crashes[0].clone()
+                }))
+            }
+            Invariant::Stays(_) => None,
+        }
+    }
+
+    /// The number of the client that was worst off.
+    fn worst(&self, measure: impl Fn(&Client<'_>) -> Option<Number>) -> Option<Number> {
+        self.clients()
+            .iter()
+            .rev()
+            .filter_map(measure)
+            .max_by(|one, other| one.measurement.value.total_cmp(&other.measurement.value))
+    }
+
+    /// What was found when the writes were read back after the steps.
+    pub(super) fn audit(&self, on: &Traffic) -> Option<&WritesAudit> {
+        let audit = self.history.audit(on.application())?;
+        // Only the writer of the API has stopped by then.
+        let written = on.requests(self.history).iter().filter(|it| it.ok).count();
+        (audit.at >= self.window.to && audit.acknowledged >= written.max(1)).then_some(audit)
+    }
+
+    fn outage(&self, client: &Client<'_>, bound: Duration, checked: f64) -> Number {
+        let on = &client.traffic;
+        let (name, what) = match on {
+            Traffic::Api => (
+                "longest outage",
+                "the API did not answer through the balancer".to_owned(),
+            ),
+            Traffic::Writes => (
+                "longest pause",
+                "no write to the API was acknowledged".to_owned(),
+            ),
+            Traffic::App(App::Client(..)) => ("longest pause", format!("{on} could not write")),
+            _ => ("longest outage", format!("{on} did not work")),
+        };
+        let outages = Outage::across(
+            &client.left_out,
+            client.requests,
+            client.success_before(checked),
+            self.window.to,
+        );
+        let (outage, measurement) = client.longest(outages, name, bound);
+        Number::new(measurement, |amount| {
+            let why = between(client.requests, outage.start, self.window.to)
+                .rfind(|it| !it.ok && it.sent <= outage.end)
+                .map_or("the requests hung".to_owned(), |it| {
+                    format!("last error: {}", it.why())
+                });
+            let mut message = format!(
+                "{what} for {amount} (limit {}); {why}",
+                format_duration(bound)
+            );
+            let during = between(client.requests, outage.start, self.window.to);
+            if *on == Traffic::Api
+                && let Some(servers) = api::failures(during.filter(|it| it.sent <= outage.end))
+            {
+                message += &format!("; failed requests: {servers}");
+            }
+            Violation {
+                message,
+                began: Some(outage.start),
+            }
+        })
+    }
+
+    fn gap(&self, writer: &Client<'_>, bound: Duration, checked: f64) -> Number {
+        // Look back far enough for a gap of the limit's length, which may be reported late.
+        let left_out = writer.left_out.seconds_within(self.window.from..checked);
+        let recent = (bound + TOLERANCE).as_secs_f64() + left_out;
+        let from = self.window.from.max(checked - recent);
+        let gaps = self
+            .history
+            .watch_gaps(from, self.window.to)
+            .without(&self.history.stalls());
+        let gaps = gaps.iter().map(|gap| Outage {
+            start: gap.start,
+            end: gap.end,
+            open: gap.end >= self.window.to,
+            ..Outage::default()
+        });
+        let (gap, measurement) = writer.longest(gaps, "longest gap", bound);
+        let error = self.history.stream.error.as_deref();
+        Number::new(measurement, |amount| Violation {
+            message: format!(
+                "the watch through the balancer delivered nothing for {amount} (limit {}); last error: {}",
+                format_duration(bound),
+                error.unwrap_or("it was connected, but delivered nothing")
+            ),
+            began: Some(gap.start),
+        })
+    }
+
+    fn error_share(&self, client: &Client<'_>, bound: Share) -> Option<Number> {
+        let all = Some(client.counted().count()).filter(|all| *all >= ENOUGH_REQUESTS)?;
+        let failures = client.counted().filter(|it| !it.ok);
+        let failed = failures.clone().count();
+        let share = 100.0 * failed as f64 / all as f64;
+        Some(Number::new(
+            measurement("failed requests", Unit::Percent, share, bound.0),
+            |amount| {
+                let (what, details) = match &client.traffic {
+                    Traffic::App(app) => (
+                        format!("attempts to use {app}"),
+                        app::failures(&client.counted(), self.history),
+                    ),
+                    _ => (
+                        "requests to the API".to_owned(),
+                        api::failures(client.counted()).unwrap_or_default(),
+                    ),
+                };
+                Violation {
+                    message: format!(
+                        "{amount} of the {what} failed (limit {bound}): {failed} of {all}; {details}"
+                    ),
+                    began: failures.map(|it| it.sent).reduce(f64::min),
+                }
+            },
+        ))
+    }
+}
+
+impl Client<'_> {
+    /// The outage with the most seconds that count, and its measurement.
+    fn longest(
+        &self,
+        outages: impl IntoIterator<Item = Outage>,
+        name: &str,
+        bound: Duration,
+    ) -> (Outage, Measurement) {
+        let (outage, seconds) = outages
+            .into_iter()
+            .map(|it| (it, self.seconds(it.start..it.end)))
+            .max_by(|(_, one), (_, other)| one.total_cmp(other))
+            .unwrap_or_default();
+        let measurement = Measurement {
+            is_cut_short: outage.open && !self.left_out.overlaps(self.window.to, self.window.to),
+            ..measurement(name, Unit::Seconds, seconds, bound.as_secs_f64())
+        };
+        (outage, measurement)
+    }
+}
+
+fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
+    let limit = bound.as_secs_f64();
+    let successes = client.counted().filter(|it| it.ok);
+    let latencies: Vec<f64> = successes.clone().map(|it| it.latency_ms / 1e3).collect();
+    if latencies.len() < ENOUGH_REQUESTS {
+        return None;
+    }
+    let p99 = percentile(latencies, 0.99)?;
+    Some(Number::new(
+        measurement("p99", Unit::Latency, p99, limit),
+        |amount| Violation {
+            message: format!(
+                "the p99 latency of {} was {amount} (limit {})",
+                client.traffic,
+                format_duration(bound)
+            ),
+            began: successes
+                .filter(|it| it.latency_ms / 1e3 >= limit)
+                .map(|it| it.sent)
+                .reduce(f64::min),
+        },
+    ))
+}
+
+fn lost(audit: &WritesAudit) -> Number {
+    let wrong = audit.lost + audit.disordered + audit.leftover;
+    let what = if wrong == audit.lost { "lost" } else { "wrong" };
+    Number::count(
+        wrong as u64,
+        &format!("of {} {what}", audit.acknowledged),
+        |_| Violation {
+            message: writes::wrong(audit).unwrap_or_default(),
+            began: audit.losses.iter().map(|it| it.start).reduce(f64::min),
+        },
+    )
+}
+
+fn refused_present(audit: &WritesAudit) -> Number {
+    Number::count(audit.refused_present as u64, "stored", |count| {
+        let examples = audit.refused_examples.join(", ");
+        format!(
+            "{} has stored {count} of the writes that it has refused ({examples})",
+            audit.subject()
+        )
+        .into()
+    })
+}

@@ -1,0 +1,181 @@
+//! Whether nodes are Ready, as far as their kubelets can have confirmed it.
+
+use quorate_model::event::Ready;
+use quorate_model::event::names::{LEASES, NODES};
+use quorate_model::history::History;
+use quorate_model::named::named;
+use quorate_model::{Doubt, Judgement, Service, Target, Topology};
+use quorate_syntax::table::{Field, Words};
+use quorate_syntax::target;
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition, targeted};
+use super::key::Key;
+use super::statement::Check;
+use super::{key, kubelet};
+use crate::written;
+
+static READY: Words<NodesAre> = Words {
+    what: "`ready`",
+    words: &[("ready", NodesAre::ALL_READY)],
+};
+static STATES: Words<NodeState> = Words {
+    what: "a node state",
+    words: NodeState::WORDS,
+};
+
+pub(super) static ALL: Key = Key {
+    fields: &[Field::required(
+        "nodes: ready",
+        "All masters and workers are Ready",
+        || READY.schema(),
+    )],
+    decode: |given, problems| given.word("nodes", &READY, problems).map(Check::new),
+};
+
+pub(super) static SOME: Key = Key {
+    fields: &[
+        Field::required(
+            "node: master2",
+            "Masters or workers to check, such as `master2`, `workers` or `chosen`",
+            target::schema,
+        ),
+        Field::required(
+            "is: ready",
+            "`ready`: all of them are Ready. `not-ready`: the Ready condition of all of them is False or Unknown",
+            || STATES.schema(),
+        ),
+    ],
+    decode: |given, problems| {
+        let node = given.machines("node", key::NODES, problems);
+        let is = given.word("is", &STATES, problems);
+        Some(Check::new(NodesAre {
+            node: Some(node?),
+            is: is?,
+        }))
+    },
+};
+
+/// Nodes are in a state.
+#[derive(Debug, Clone, PartialEq)]
+pub struct NodesAre {
+    /// The node, or the chosen nodes; all by default.
+    pub node: Option<Target>,
+    /// The state that they must be in.
+    pub is: NodeState,
+}
+
+named! {
+    /// The state of a node.
+    pub enum NodeState {
+        /// Its Ready condition is True.
+        Ready = "ready",
+        /// Its Ready condition is False or Unknown.
+        NotReady = "not-ready",
+    }
+}
+
+impl NodesAre {
+    /// All nodes are Ready.
+    pub const ALL_READY: Self = Self {
+        node: None,
+        is: NodeState::Ready,
+    };
+}
+
+impl Definition for NodesAre {
+    fn spec(&self) -> CheckSpec<'_> {
+        let (state, needs) = match self.is {
+            NodeState::Ready => ("Ready", Some(Service::Kubelet)),
+            NodeState::NotReady => ("NotReady", None),
+        };
+        let words = match &self.node {
+            Some(node) => format!("{node} {state}"),
+            None => format!("all nodes {state}"),
+        };
+        CheckSpec {
+            on: self.node.as_ref(),
+            roles: key::NODES,
+            needs,
+            watches: &[NODES, LEASES],
+            ..CheckSpec::new(words)
+        }
+    }
+
+    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+        let names = targeted(self.node.as_ref(), topology, history);
+        Ok(Judgement::all(
+            names
+                .into_iter()
+                .map(|name| has_state(name, self.is, topology, history)),
+        ))
+    }
+}
+
+fn has_state(name: &str, state: NodeState, topology: &Topology, history: &History) -> Judgement {
+    let Some(node) = history
+        .nodes
+        .get(name)
+        .filter(|node| node.ready != Ready::Absent)
+    else {
+        return Judgement::False(format!("{name} is not a node of the cluster"));
+    };
+    if node.ready != Ready::True {
+        let since = node.turns.last().map_or(0.0, |(since, _)| *since);
+        let reason = || {
+            format!(
+                "{name} has been NotReady since {since:.1} s ({})",
+                node.reason
+            )
+        };
+        return Judgement::unless((state == NodeState::Ready).then(reason));
+    }
+    match kubelet::confirms_node(name, topology, history) {
+        Ok(()) => Judgement::unless(
+            (state == NodeState::NotReady).then(|| format!("{name} is still Ready")),
+        ),
+        Err(unconfirmed) => unconfirmed.judgement(format!(
+            "nobody has heard from {name} since {:.1} s, but the API still reports it as Ready",
+            unconfirmed.since
+        )),
+    }
+}
+
+impl written::Check {
+    /// All masters and workers are Ready.
+    ///
+    /// YAML: `nodes: ready`
+    pub fn nodes_ready() -> Self {
+        Self(json!({ "nodes": "ready" }))
+    }
+
+    /// These masters or workers are Ready.
+    ///
+    /// YAML: `{ node: master2, is: ready }`
+    pub fn node_ready(node: impl Into<written::Target>) -> Self {
+        Self(json!({ "node": node.into(), "is": NodeState::Ready }))
+    }
+
+    /// The Ready condition of all these masters or workers is False or Unknown.
+    ///
+    /// YAML: `{ node: master2, is: not-ready }`
+    pub fn node_not_ready(node: impl Into<written::Target>) -> Self {
+        Self(json!({ "node": node.into(), "is": NodeState::NotReady }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::Check;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::nodes_ready(),
+            Check::node_ready("master2"),
+            Check::node_not_ready("master2"),
+        ];
+        assert_documented(include_str!("nodes.rs"), &values);
+    }
+}

@@ -1,0 +1,66 @@
+//! Whether pods are Running and Ready where they should be, and nowhere else.
+
+use std::collections::BTreeMap;
+
+use quorate_model::event::Pod;
+use quorate_model::history::History;
+use quorate_model::{Judgement, Topology};
+
+use super::kubelet;
+use super::kubelet::Unconfirmed;
+
+/// Judges pods that should run on some machines. `missing` is what is wrong besides.
+pub(super) fn run_on(
+    machines: &[&str],
+    pods: &[(&String, &Pod)],
+    mut missing: Vec<String>,
+    topology: &Topology,
+    history: &History,
+) -> Judgement {
+    let mut silent: BTreeMap<&str, (Unconfirmed, Vec<&str>)> = BTreeMap::new();
+    for (name, pod) in pods {
+        let Some(machine) = pod.node.as_deref() else {
+            missing.push(format!("{name} is not scheduled to a node"));
+            continue;
+        };
+        if !machines.contains(&machine) {
+            missing.push(format!("{name} is on {machine}, where it should not be"));
+        } else if let Some(reason) = unwell(name, pod, machine, history) {
+            missing.push(reason);
+        } else if let Err(unconfirmed) = kubelet::confirms_pod(pod, machine, topology, history) {
+            silent
+                .entry(machine)
+                .or_insert((unconfirmed, Vec::new()))
+                .1
+                .push(name);
+        }
+    }
+    let silent = silent.into_iter().map(|(machine, (unconfirmed, pods))| {
+        let them = if pods.len() == 1 { "it" } else { "them" };
+        let pods = pods.join(", ");
+        let since = unconfirmed.since;
+        let reason = format!(
+            "nobody has heard from {pods} on {machine} since {since:.1} s, but the API still reports {them} as running"
+        );
+        if history.halted(machine).is_some() { Judgement::False(reason) } else { unconfirmed.judgement(reason) }
+    });
+    Judgement::all(missing.into_iter().map(Judgement::False).chain(silent))
+}
+
+/// Why a pod is certain not to run on its machine.
+fn unwell(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<String> {
+    if pod.terminating {
+        return Some(format!("{name} on {machine} is being deleted"));
+    }
+    if pod.phase != "Running" || !pod.ready {
+        let ready = if pod.ready { "ready" } else { "not ready" };
+        return Some(format!("{name} on {machine} is {} and {ready}", pod.phase));
+    }
+    let booted = history
+        .disturbed
+        .get(machine)
+        .and_then(|disturbance| disturbance.booted)?;
+    (!kubelet::has_started_since(pod, booted)).then(|| {
+        format!("the API says that {name} on {machine} is Running, but that status dates from before {machine} booted")
+    })
+}

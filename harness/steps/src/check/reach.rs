@@ -1,0 +1,369 @@
+//! Whether pods reach the pods on other machines over HTTP.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use quorate_machines::machine::Fleet;
+use quorate_model::event::names::PODS;
+use quorate_model::history::History;
+use quorate_model::{Doubt, Judgement, MachineName, NetworkPlugin, Obstacle, Placement, Topology};
+use quorate_observe::probe::pod::doubt;
+use quorate_syntax::name;
+use quorate_syntax::table::{Field, Words, number, number_schema};
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+
+use super::daemonset::DaemonSet;
+use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::key::Key;
+use super::statement::Check;
+use crate::written;
+
+/// The time limit for the script, which waits two seconds for each answer.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The port that the DaemonSet `sh-cgi` listens on.
+pub const PORT: u16 = 8080;
+/// The DaemonSet of the observers, which also tests the user's network plugin.
+pub const POD_NETWORK: &str = "kube-system/quorate-observer";
+
+static CONNECTED: Words<()> = Words {
+    what: "`connected`",
+    words: &[("connected", ())],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "pods: connected",
+            "All running pods of a DaemonSet reach each other across machines over HTTP",
+            || CONNECTED.schema(),
+        ),
+        Field::required("of: sh-cgi", "Name of the DaemonSet", name::object_schema),
+        Field::optional(
+            "port: 8080",
+            "Port that the pods listen on. Default: 8080",
+            || number_schema(1, 65_535),
+        ),
+    ],
+    decode: |given, problems| {
+        let of = given.object("of", "DaemonSet", problems);
+        let port = given
+            .read("port", problems, |node, problems| {
+                number(node, 1, 65_535, problems)
+            })
+            .unwrap_or(PORT);
+        given.word("pods", &CONNECTED, problems)?;
+        Some(Check::new(PodsConnected { of: of?, port }))
+    },
+};
+
+/// The pods of a DaemonSet on different machines reach each other.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PodsConnected {
+    /// The DaemonSet: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    pub of: String,
+    /// The port on which the pods answer HTTP.
+    pub port: u16,
+}
+
+/// A pod and the machine that it runs on.
+#[derive(Debug, Clone)]
+pub struct PodAddress {
+    /// The machine that it runs on.
+    pub machine: MachineName,
+    /// Its IP address.
+    pub address: String,
+}
+
+/// What the gate checks to see that the network plugin works.
+pub fn network_checks(topology: &Topology) -> Vec<Check> {
+    let on_every_node = |name: &str| {
+        Check::new(DaemonSet {
+            name: name.to_owned(),
+            pods: Placement::OnePerNode,
+        })
+    };
+    let connected = Check::new(PodsConnected {
+        of: POD_NETWORK.to_owned(),
+        port: PORT,
+    });
+    match topology.recipe().map(|it| &it.kubernetes.network_plugin) {
+        None | Some(NetworkPlugin::Bridge) => Vec::new(),
+        Some(NetworkPlugin::Calico(_)) => vec![on_every_node("kube-system/calico-node")],
+        Some(NetworkPlugin::Workload) if topology.nodes().count() == 1 => {
+            vec![on_every_node(POD_NETWORK)]
+        }
+        Some(NetworkPlugin::Workload) => vec![on_every_node(POD_NETWORK), connected],
+    }
+}
+
+#[async_trait(?Send)]
+impl Definition for PodsConnected {
+    fn spec(&self) -> CheckSpec<'_> {
+        let port = if self.port == PORT {
+            String::new()
+        } else {
+            format!(" on port {}", self.port)
+        };
+        let words = format!("the pods of {} connected{port}", self.of);
+        CheckSpec {
+            workload: Some(("DaemonSet", self.of.as_str())),
+            is_tested: true,
+            ..CheckSpec::new(words)
+        }
+    }
+
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        let pods = match self.pods(context.topology, &context.history) {
+            Ok(pods) => pods,
+            Err(judgement) => return (judgement, json!({ "machines": [] })),
+        };
+        let each = join_all(
+            pods.iter()
+                .map(|pod| reach_from(pod, &pods, self.port, context)),
+        )
+        .await;
+        let machines: Vec<_> = pods.iter().map(|pod| pod.machine.as_str()).collect();
+        (Judgement::all(each), json!({ "machines": machines }))
+    }
+}
+
+impl PodsConnected {
+    /// The pods that should reach each other, as the API last reported them. Fails with the answer
+    /// if there is nothing to test.
+    fn pods(&self, topology: &Topology, history: &History) -> Result<Vec<PodAddress>, Judgement> {
+        if history
+            .listed
+            .get(PODS)
+            .is_none_or(|listing| listing.at.is_none())
+        {
+            return Err(Judgement::unknown(
+                Obstacle::TooEarly,
+                "the API has not listed the pods yet",
+            ));
+        }
+        let running = history
+            .pods
+            .values()
+            .filter(|pod| pod.owner == self.of && pod.phase == "Running");
+        let mut pods = Vec::new();
+        for pod in running.filter(|pod| !pod.terminating) {
+            let machine = MachineName(pod.node.clone().unwrap_or_default());
+            // The API goes on reporting the pods of a machine that is off as Running.
+            if !topology.machines.contains_key(&machine)
+                || history.halted(machine.as_str()).is_some()
+            {
+                continue;
+            }
+            let Some(address) = pod.address.clone() else {
+                return Err(Judgement::False(format!(
+                    "the pod on {machine} has no address yet"
+                )));
+            };
+            pods.push(PodAddress { machine, address });
+        }
+        if pods.iter().all(|pod| pod.machine == pods[0].machine) {
+            let reason = format!("{} does not have running pods on two machines", self.of);
+            return Err(Judgement::unknown(Obstacle::Cluster, reason));
+        }
+        Ok(pods)
+    }
+}
+
+/// Whether a pod reaches all pods on other machines.
+async fn reach_from(
+    from: &PodAddress,
+    pods: &[PodAddress],
+    port: u16,
+    context: &TestContext<'_>,
+) -> Judgement {
+    let others: Vec<_> = pods
+        .iter()
+        .filter(|pod| pod.machine != from.machine)
+        .collect();
+    match send(context.fleet, from, &others, port, context.cancel).await {
+        Ok(output) => Judgement::all(others.iter().map(|to| reached(&from.machine, to, &output))),
+        Err(doubt) => doubt.into(),
+    }
+}
+
+/// Sends a request from a pod to each of the others. Returns what the script prints.
+async fn send(
+    fleet: &Fleet,
+    from: &PodAddress,
+    others: &[&PodAddress],
+    port: u16,
+    cancel: &CancellationToken,
+) -> Result<String, Doubt> {
+    let port = port.to_string();
+    let mut args = vec![from.address.as_str(), &port];
+    args.extend(others.iter().map(|pod| pod.address.as_str()));
+    let session = fleet
+        .ssh(&from.machine)
+        .map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
+    let script = session
+        .script(include_str!("reach.sh"), &args)
+        .label("reach.sh")
+        .deadline(fleet.timeout(TIMEOUT));
+    let output = script.run_async(cancel).await;
+    Ok(output.map_err(|error| doubt(&from.machine, &error))?.stdout)
+}
+
+/// Whether one pod reaches a port of another. If not, the reason has the error of the request.
+pub async fn request(
+    fleet: &Fleet,
+    from: &PodAddress,
+    to: &PodAddress,
+    port: u16,
+    cancel: &CancellationToken,
+) -> Judgement {
+    match send(fleet, from, &[to], port, cancel).await {
+        Ok(output) => reached(&from.machine, to, &output),
+        Err(doubt) => doubt.into(),
+    }
+}
+
+/// Whether a pod was reached. The output of the script has one line for each address, with an error
+/// or nothing.
+fn reached(from: &MachineName, to: &PodAddress, output: &str) -> Judgement {
+    let mut lines = output
+        .lines()
+        .map(|line| line.split_once(' ').unwrap_or((line, "")));
+    let PodAddress { machine, address } = to;
+    match lines
+        .find(|(other, _)| other == address)
+        .map(|(_, error)| error.trim())
+    {
+        Some("") => Judgement::True,
+        Some(error) => Judgement::False(format!(
+            "the pod on {from} does not reach the pod on {machine} ({address}): {error}"
+        )),
+        None => Judgement::unknown(
+            Obstacle::Quorate,
+            format!("the pod on {from} sent no request to {address}"),
+        ),
+    }
+}
+
+impl written::Check {
+    /// All running pods of a DaemonSet reach each other across machines, over HTTP on port 8080.
+    /// Write `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ pods: connected, of: sh-cgi }`
+    pub fn pods_connected(daemonset: impl Into<String>) -> Self {
+        Self(json!({ "pods": "connected", "of": daemonset.into() }))
+    }
+
+    /// Like [`pods_connected`](Self::pods_connected), for pods that listen on another port.
+    ///
+    /// YAML: `{ pods: connected, of: sh-cgi, port: 80 }`
+    pub fn pods_connected_on_port(daemonset: impl Into<String>, port: u16) -> Self {
+        Self(json!({ "pods": "connected", "of": daemonset.into(), "port": port }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::State;
+
+    use super::*;
+    use crate::check::tests::story::{Story, topology};
+
+    #[test]
+    fn only_running_pods_with_an_address_on_two_machines_are_tested() {
+        let pods = |story: Story| {
+            PodsConnected {
+                of: "sh-cgi".into(),
+                port: PORT,
+            }
+            .pods(&topology(), &story.0)
+        };
+        let wrong = |story| match pods(story) {
+            Err(Judgement::False(reason)) => reason,
+            other => panic!("{other:?}"),
+        };
+        let addressed = |mut story: Story| {
+            story
+                .0
+                .pods
+                .values_mut()
+                .for_each(|pod| pod.address = Some("10.244.0.5".into()));
+            story
+        };
+        assert!(matches!(pods(Story::default()), Err(Judgement::Unknown(_))));
+        assert_eq!(
+            wrong(Story::healthy()),
+            "the pod on master1 has no address yet"
+        );
+        assert_eq!(pods(addressed(Story::healthy())).unwrap().len(), 3);
+        let others = Story::healthy()
+            .owned_pod("other", 11.0, "other-a", Some("master1"), 8.0)
+            .deleted_pod("sh-cgi", 11.0, "sh-cgi-old", "master1")
+            .pod_as(
+                11.0,
+                "sh-cgi-new",
+                Some("master1"),
+                8.0,
+                "Pending",
+                false,
+                false,
+            )
+            .pod(
+                11.0,
+                "sh-cgi-elsewhere",
+                Some("not-in-the-cluster-file"),
+                8.0,
+            );
+        assert_eq!(pods(addressed(others)).unwrap().len(), 3);
+        let off = addressed(Story::healthy()).machine(11.0, "master2", State::Stopped);
+        let running = pods(off).unwrap().into_iter().map(|pod| pod.machine.0);
+        assert_eq!(running.collect::<Vec<_>>(), ["master1", "master3"]);
+        let two_off = addressed(Story::healthy())
+            .machine(11.0, "master2", State::Stopped)
+            .machine(11.0, "master3", State::Stopped);
+        assert!(matches!(pods(two_off), Err(Judgement::Unknown(_))));
+        let alone = addressed(Story::default().listed(10.0).pod(
+            10.0,
+            "sh-cgi-a",
+            Some("master1"),
+            8.0,
+        ));
+        let untested = Judgement::unknown(
+            Obstacle::Cluster,
+            "sh-cgi does not have running pods on two machines",
+        );
+        assert_eq!(pods(alone).unwrap_err(), untested);
+    }
+
+    #[test]
+    fn only_a_request_that_was_sent_can_have_failed() {
+        let to = PodAddress {
+            machine: MachineName("master2".into()),
+            address: "10.244.1.5".into(),
+        };
+        let reached = |output| reached(&MachineName("master1".into()), &to, output);
+        assert_eq!(
+            reached("10.244.2.5 curl: (7) refused\n10.244.1.5 \n"),
+            Judgement::True
+        );
+        let failed = "the pod on master1 does not reach the pod on master2 (10.244.1.5): curl: (28) Connection timed out";
+        assert_eq!(
+            reached("10.244.1.5 curl: (28) Connection timed out\n"),
+            Judgement::False(failed.to_owned())
+        );
+        assert!(matches!(reached("10.244.2.5 \n"), Judgement::Unknown(_)));
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::written::Check;
+        use crate::written::tests::assert_documented;
+
+        let values = [
+            Check::pods_connected("sh-cgi"),
+            Check::pods_connected_on_port("sh-cgi", 80),
+        ];
+        assert_documented(include_str!("reach.rs"), &values);
+    }
+}

@@ -1,0 +1,133 @@
+//! The list of all checks, and how a check is read from a scenario.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use quorate_syntax::table::{Choice, Field, Table};
+use quorate_syntax::target::Scope;
+use quorate_syntax::yaml::Node;
+use quorate_syntax::{Problems, duration};
+
+use super::key::{Given, Key};
+use super::statement::Check;
+
+/// The checks in the order of the reference. `not` is the last.
+static KEYS: &[&Key] = &[
+    &super::nodes::ALL,
+    &super::nodes::SOME,
+    &super::daemonset::KEY,
+    &super::replicas::DEPLOYMENT,
+    &super::replicas::STATEFUL_SET,
+    &super::etcd::KEY,
+    &super::api::KEY,
+    &super::virtual_address::KEY,
+    &super::certificates::KEY,
+    &super::writes::KEY,
+    &super::lease::KEY,
+    &super::controllers::KEY,
+    &super::reach::KEY,
+    &super::dns::KEY,
+    &super::object::KEY,
+    &super::answers::HTTP,
+    &super::answers::TCP,
+    &super::command::KEY,
+    &NOT,
+];
+
+const WITHIN: Field = Field::required("within: 2m", "Time limit", duration::schema);
+
+const FOR: Field = Field::required(
+    "for: 30s",
+    "How long the check must stay true",
+    duration::schema,
+);
+
+/// Checks with a time limit, for `expect`.
+pub static EXPECTED: LazyLock<Choice> =
+    LazyLock::new(|| choice("expect: { nodes: ready, within: 2m }", KEYS, Some(WITHIN)));
+
+/// Checks with a duration, for `hold`.
+pub static HELD: LazyLock<Choice> =
+    LazyLock::new(|| choice("hold: { api: reachable, for: 30s }", KEYS, Some(FOR)));
+
+/// Checks without a time, for `always`.
+pub static INVARIANT: LazyLock<Choice> =
+    LazyLock::new(|| choice("api: { outage-below: 15s }", KEYS, None));
+
+/// The checks that `not` can negate: all but itself.
+static NEGATED: LazyLock<Choice> =
+    LazyLock::new(|| choice("not: { nodes: ready }", &KEYS[..KEYS.len() - 1], None));
+
+static NOT: Key = Key {
+    fields: &[Field::required(
+        "not: { nodes: ready }",
+        "Check that must not be true",
+        || NEGATED.schema(),
+    )],
+    decode: |given, problems| {
+        let check = given.read("not", problems, |node, problems| {
+            decode(&NEGATED, node, given.scope, problems)
+        })?;
+        Some(!check)
+    },
+};
+
+fn choice(example: &'static str, keys: &[&Key], time: Option<Field>) -> Choice {
+    let table = |key: &&Key| {
+        let own = key
+            .fields
+            .iter()
+            .filter(|field| time.is_none_or(|time| time.name != field.name));
+        Table {
+            what: "a check",
+            fields: own.copied().chain(time).collect::<Vec<_>>().leak(),
+        }
+    };
+    Choice {
+        what: "a check",
+        example,
+        tables: keys.iter().map(table).collect(),
+    }
+}
+
+/// Reads a check and the time in which it must become true or for which it must stay true.
+pub fn decode_timed(
+    choice: &Choice,
+    time: &'static str,
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<(Check, Duration)> {
+    let (key, fields) = choice.open(node, problems)?;
+    let given = Given {
+        key,
+        scope,
+        fields,
+        time: Some(time),
+    };
+    let check = decode_given(&given, problems);
+    let time = given.fields.read(time, problems, duration::decode);
+    Some((check?, time?))
+}
+
+/// Reads a check without a time.
+pub(crate) fn decode(
+    choice: &Choice,
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Check> {
+    let (key, fields) = choice.open(node, problems)?;
+    let given = Given {
+        key,
+        scope,
+        fields,
+        time: None,
+    };
+    decode_given(&given, problems)
+}
+
+fn decode_given(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let key = KEYS.iter().find(|key| key.fields[0].name == given.key)?;
+    (key.decode)(given, problems)
+}

@@ -1,0 +1,226 @@
+//! Whether a Deployment or a StatefulSet has all its pods, Running and Ready, on the given machines
+//! and nowhere else.
+
+use quorate_model::event::names::{LEASES, NODES, PODS};
+use quorate_model::event::{Pod, Ready};
+use quorate_model::history::History;
+use quorate_model::{Doubt, Judgement, Machine, Program, Replicated, Target, Topology};
+use quorate_syntax::table::{Field, number, number_schema};
+use quorate_syntax::{Problems, name, target};
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition, targeted};
+use super::key::{Given, Key};
+use super::statement::Check;
+use super::{key, pods};
+use crate::written;
+
+/// From this percentage of dead nodes on, and from three dead nodes on, Kubernetes evicts no pods.
+/// Source: pkg/controller/nodelifecycle/node_lifecycle_controller.go of Kubernetes.
+const NO_EVICTIONS: usize = 55;
+
+const COUNT: Field = Field::required("pods: 4", "Exact number of Running and Ready pods", || {
+    number_schema(1, 1000)
+});
+const ON: Field = Field::optional(
+    "on: [worker1, worker2]",
+    "Nodes that run all of these pods. Default: any node",
+    target::schema,
+);
+
+pub(super) static DEPLOYMENT: Key = Key {
+    fields: &[
+        Field::required(
+            "deployment: web",
+            "Name of a Deployment. Write `kube-system/coredns` for one outside the `default` namespace",
+            name::object_schema,
+        ),
+        COUNT,
+        ON,
+    ],
+    decode: |given, problems| decode(Replicated::Deployment, given, problems),
+};
+
+pub(super) static STATEFUL_SET: Key = Key {
+    fields: &[
+        Field::required(
+            "statefulset: db",
+            "Name of a StatefulSet",
+            name::object_schema,
+        ),
+        COUNT,
+        ON,
+    ],
+    decode: |given, problems| decode(Replicated::StatefulSet, given, problems),
+};
+
+fn decode(kind: Replicated, given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let name = given.object(given.key, kind.as_str(), problems);
+    let pods = given.read("pods", problems, |node, problems| {
+        number(node, 1, 1000, problems)
+    });
+    let on = given.machines("on", key::NODES, problems);
+    Some(Check::new(Replicas {
+        kind,
+        name: name?,
+        pods: pods?,
+        on,
+    }))
+}
+
+/// A workload has a number of pods, and all of them are on the given machines, if any.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Replicas {
+    pub kind: Replicated,
+    /// Its name: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    pub name: String,
+    /// The number of pods.
+    pub pods: usize,
+    /// The nodes that run them; any by default.
+    pub on: Option<Target>,
+}
+
+impl Definition for Replicas {
+    fn spec(&self) -> CheckSpec<'_> {
+        let Self {
+            kind,
+            name,
+            pods,
+            on,
+        } = self;
+        let place = on.as_ref().map_or(String::new(), |on| format!(" on {on}"));
+        let words = format!(
+            "{pods} {} of {name}{place}",
+            if *pods == 1 { "pod" } else { "pods" }
+        );
+        let workload = Some((kind.as_str(), name.as_str()));
+        CheckSpec {
+            on: on.as_ref(),
+            roles: key::NODES,
+            workload,
+            watches: &[PODS, NODES, LEASES],
+            ..CheckSpec::new(words)
+        }
+    }
+
+    /// Terminating pods do not count: a machine that is off cannot confirm that they are gone. Nor
+    /// do pods that have ended.
+    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+        let Self {
+            kind,
+            name,
+            pods,
+            on,
+        } = self;
+        let machines = targeted(on.as_ref(), topology, history);
+        let owner = kind.owner(name);
+        let mine: Vec<(&String, &Pod)> = history
+            .pods
+            .iter()
+            .filter(|(_, pod)| pod.owner == owner && pod.is_live())
+            .collect();
+        let count = (mine.len() != *pods)
+            .then(|| format!("the {kind} `{name}` has {} pods, not {pods}", mine.len()));
+        Ok(pods::run_on(
+            &machines,
+            &mine,
+            count.into_iter().collect(),
+            topology,
+            history,
+        ))
+    }
+
+    /// Why Kubernetes does not replace pods on dead nodes, or not yet, although it works as
+    /// intended.
+    fn details(&self, topology: &Topology, history: &History, _: f64) -> Option<String> {
+        let is_dead = |machine: &&Machine| {
+            history
+                .nodes
+                .get(machine.name.as_str())
+                .is_some_and(|node| matches!(node.ready, Ready::False | Ready::Unknown))
+        };
+        let dead: Vec<&str> = topology
+            .nodes()
+            .filter(is_dead)
+            .map(|machine| machine.name.as_str())
+            .collect();
+        let owner = self.kind.owner(&self.name);
+        let is_there = |pod: &Pod| {
+            pod.owner == owner && pod.node.as_deref().is_some_and(|node| dead.contains(&node))
+        };
+        if !history.pods.values().any(is_there) {
+            return None;
+        }
+        Some(match self.kind {
+            Replicated::StatefulSet => {
+                "Kubernetes replaces pods of a StatefulSet only when their node is back, or after somebody has deleted the node".to_owned()
+            }
+            Replicated::Deployment if dead.len() > 2 && 100 * dead.len() >= NO_EVICTIONS * topology.nodes().count() => {
+                format!("Kubernetes replaces no pods while {NO_EVICTIONS} % of the nodes or more are dead")
+            }
+            Replicated::Deployment => {
+                let flag = "default-unreachable-toleration-seconds";
+                let own = topology.kubeadm().and_then(|it| it.flag(Program::ApiServer, flag));
+                let default = own.map_or("5 minutes".to_owned(), |seconds| format!("{seconds} s (`{flag}`)"));
+                format!("Kubernetes replaces pods on a dead node after their `tolerationSeconds`, by default {default}")
+            }
+        })
+    }
+}
+
+impl written::Check {
+    /// A Deployment has exactly this many Running and Ready pods, from 1 to 1000. Write
+    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ deployment: web, pods: 4 }`
+    pub fn deployment_ready(name: impl Into<String>, pods: u32) -> Self {
+        Self(json!({ "deployment": name.into(), "pods": pods }))
+    }
+
+    /// Like [`deployment_ready`](Self::deployment_ready), and all pods run on these nodes.
+    ///
+    /// YAML: `{ deployment: web, pods: 4, on: workers }`
+    pub fn deployment_ready_on(
+        name: impl Into<String>,
+        pods: u32,
+        on: impl Into<written::Target>,
+    ) -> Self {
+        Self(json!({ "deployment": name.into(), "pods": pods, "on": on.into() }))
+    }
+
+    /// A StatefulSet has exactly this many Running and Ready pods, from 1 to 1000. Write
+    /// `NAMESPACE/NAME` for one outside the `default` namespace.
+    ///
+    /// YAML: `{ statefulset: db, pods: 4 }`
+    pub fn statefulset_ready(name: impl Into<String>, pods: u32) -> Self {
+        Self(json!({ "statefulset": name.into(), "pods": pods }))
+    }
+
+    /// Like [`statefulset_ready`](Self::statefulset_ready), and all pods run on these nodes.
+    ///
+    /// YAML: `{ statefulset: db, pods: 4, on: workers }`
+    pub fn statefulset_ready_on(
+        name: impl Into<String>,
+        pods: u32,
+        on: impl Into<written::Target>,
+    ) -> Self {
+        Self(json!({ "statefulset": name.into(), "pods": pods, "on": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::tests::assert_documented;
+    use crate::written::{Check, Target};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Check::deployment_ready("web", 4),
+            Check::deployment_ready_on("web", 4, Target::Workers),
+            Check::statefulset_ready("db", 4),
+            Check::statefulset_ready_on("db", 4, Target::Workers),
+        ];
+        assert_documented(include_str!("replicas.rs"), &values);
+    }
+}

@@ -1,0 +1,147 @@
+//! A check of any kind, with or without `not`, and how it is judged.
+
+use std::any::Any;
+use std::fmt;
+use std::ops::Not;
+use std::sync::Arc;
+
+use quorate_model::history::History;
+use quorate_model::{Judgement, Obstacle, Topology};
+
+use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
+use super::evidence;
+
+/// A statement about the cluster. It is true or false, or nobody could look: see [`Judgement`].
+#[derive(Debug, Clone)]
+pub struct Check {
+    definition: Arc<dyn Definition>,
+    is_negated: bool,
+}
+
+impl Check {
+    /// The check that this defines.
+    pub fn new(definition: impl Definition) -> Self {
+        Self {
+            definition: Arc::new(definition),
+            is_negated: false,
+        }
+    }
+
+    /// The check itself, without `not`, if it is of this kind.
+    pub fn downcast<T: Any>(&self) -> Option<&T> {
+        let definition: &dyn Any = &*self.definition;
+        definition.downcast_ref()
+    }
+
+    /// Whether the check itself is of this kind, with or without `not`.
+    pub fn is<T: Any>(&self) -> bool {
+        self.downcast::<T>().is_some()
+    }
+
+    /// Whether it has `not`.
+    pub fn is_negated(&self) -> bool {
+        self.is_negated
+    }
+
+    /// The check itself, without `not`.
+    pub fn inner(&self) -> Self {
+        Self {
+            is_negated: false,
+            ..self.clone()
+        }
+    }
+
+    /// What it says and needs, without `not`.
+    pub fn spec(&self) -> CheckSpec<'_> {
+        self.definition.spec()
+    }
+
+    /// Tests the cluster for this check, without `not`. Only for checks whose spec says
+    /// `is_tested`.
+    pub async fn test(&self, context: &TestContext<'_>) -> Tested {
+        self.definition.test(context).await
+    }
+
+    /// Whether it is about machines that no step has chosen yet.
+    pub fn awaits_choice(&self, topology: &Topology, history: &History) -> bool {
+        targeted(self.spec().on, topology, history).is_empty()
+    }
+
+    /// Whether it is about an object outside the `default` namespace.
+    pub fn needs_all_namespaces(&self) -> bool {
+        self.spec()
+            .workload
+            .is_some_and(|(_, name)| name.contains('/'))
+    }
+}
+
+impl Not for Check {
+    type Output = Self;
+
+    fn not(self) -> Self {
+        Self {
+            is_negated: !self.is_negated,
+            ..self
+        }
+    }
+}
+
+/// Checks are equal if they say the same. Their words contain all parameters, except for the kind
+/// of a workload.
+impl PartialEq for Check {
+    fn eq(&self, other: &Self) -> bool {
+        let this = self.spec();
+        let that = other.spec();
+        self.is_negated == other.is_negated
+            && this.words == that.words
+            && this.workload == that.workload
+    }
+}
+
+impl fmt::Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let CheckSpec { words, negated, .. } = self.spec();
+        if !self.is_negated {
+            return f.write_str(&words);
+        }
+        match negated {
+            Some(opposite) => f.write_str(opposite),
+            None => write!(f, "not {words}"),
+        }
+    }
+}
+
+/// Judges a check. Only what was seen since `since`, in seconds of the run, counts as current.
+pub fn judge(check: &Check, topology: &Topology, history: &History, since: f64) -> Judgement {
+    let spec = check.spec();
+    if let Err(doubt) = spec
+        .watches
+        .iter()
+        .try_for_each(|of| evidence::watched(of, history, since))
+    {
+        return doubt.into();
+    }
+    if check.awaits_choice(topology, history) {
+        return Judgement::unknown(Obstacle::Quorate, "no machine has been chosen");
+    }
+    let judged = check
+        .definition
+        .judge(topology, history, since)
+        .unwrap_or_else(Judgement::Unknown);
+    if check.is_negated {
+        judged.negated(|| spec.words)
+    } else {
+        judged
+    }
+}
+
+/// Details for the message of a failed check. They change with every request, so they are not a
+/// part of the [`Judgement`].
+pub fn details(
+    check: &Check,
+    topology: &Topology,
+    history: &History,
+    since: f64,
+) -> Option<String> {
+    check.definition.details(topology, history, since)
+}

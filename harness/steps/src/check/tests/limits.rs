@@ -1,0 +1,264 @@
+//! When a limit has enough evidence, and what is to blame if it has not.
+
+use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
+use quorate_model::event::StreamState::{Cut, Delivers};
+use quorate_model::slowness::slowness;
+use quorate_model::{App, Doubt};
+use quorate_syntax::share::Share;
+
+use super::story::with_limit;
+use super::*;
+
+const SHARE: Invariant = Invariant::ErrorShareBelow(Traffic::Api, Share(5.0));
+const LATENCY: Invariant = Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2));
+
+fn outage_below(seconds: u64, on: Traffic) -> Invariant {
+    Invariant::OutageBelow(on, Duration::from_secs(seconds))
+}
+
+fn obstacle(result: Result<(), Doubt>) -> Option<Obstacle> {
+    result.err().map(|doubt| doubt.obstacle)
+}
+
+impl Invariant {
+    fn has_worked(&self, story: &Story) -> bool {
+        with_limit(self, &story.0, 0.0, 0.0, |it| it.has_worked()) == Judgement::True
+    }
+
+    fn has_last_evidence(&self, story: &Story, ended: f64) -> Result<(), Doubt> {
+        with_limit(self, &story.0, 0.0, ended, |it| it.has_last_evidence())
+    }
+
+    pub(super) fn was_observed(&self, story: &Story, from: f64) -> Result<(), Doubt> {
+        with_limit(self, &story.0, from, story.0.now, |it| it.was_observed())
+    }
+}
+
+impl Story {
+    /// An acknowledged write.
+    fn written(self, at: f64) -> Self {
+        let write = What::Write {
+            seq: 1,
+            object: String::new(),
+            acknowledged: true,
+            revision: None,
+            latency_ms: 0.0,
+            error: None,
+        };
+        self.add(at, write)
+    }
+
+    /// One request to the API at each of these seconds.
+    pub(super) fn samples(self, seconds: std::ops::Range<u32>, ok: bool) -> Self {
+        seconds
+            .map(f64::from)
+            .fold(self, |story, at| story.sample(at, at, ok))
+    }
+
+    /// Time passes without an event.
+    pub(super) fn until(mut self, now: f64) -> Self {
+        self.0.now = now;
+        self
+    }
+}
+
+#[test]
+fn a_limit_begins_with_the_first_answer_to_its_own_client() {
+    let watching = Story::default().stream(1.0, Delivers, 0.0, 0, 0);
+    let answered = Story::default().samples(1..2, true);
+    assert!(SHARE.has_worked(&answered) && !SHARE.has_worked(&watching));
+    assert!(Invariant::WatchNoneMissed.has_worked(&watching.written(2.0)));
+    assert!(!Invariant::WatchNoneMissed.has_worked(&answered.written(2.0)));
+}
+
+#[test]
+fn only_a_limit_on_outages_waits_for_the_end_of_an_outage() {
+    let up = Story::default()
+        .stream(0.0, Delivers, 0.0, 0, 0)
+        .samples(0..42, true)
+        .written(42.0);
+    let down = up
+        .clone()
+        .samples(42..44, false)
+        .stream(44.0, Cut, 2.0, 0, 0);
+    for (limit, expected) in [
+        (outage_below(9, Traffic::Api), Some(TooEarly)),
+        (outage_below(9, Traffic::Watch), Some(TooEarly)),
+        (SHARE, None),
+        (Invariant::WatchNoneMissed, None),
+    ] {
+        assert_eq!(
+            obstacle(limit.has_last_evidence(&up, 41.0)),
+            None,
+            "{limit}"
+        );
+        assert_eq!(
+            obstacle(limit.has_last_evidence(&down, 42.0)),
+            expected,
+            "{limit}"
+        );
+    }
+}
+
+#[test]
+fn the_cluster_is_to_blame_for_too_few_latencies_only_if_requests_failed() {
+    let few = Story::default().samples(0..10, true);
+    assert_eq!(
+        obstacle(LATENCY.has_last_evidence(&few, 0.0)),
+        Some(TooEarly)
+    );
+    assert_eq!(
+        obstacle(LATENCY.has_last_evidence(&few.samples(10..11, false), 0.0)),
+        Some(Cluster)
+    );
+}
+
+#[test]
+fn a_slow_host_gets_more_time_until_an_answer_is_old() {
+    let time = 10.0 * f64::from(slowness());
+    let story = Story::default()
+        .samples(99..100, true)
+        .samples(100..105, false)
+        .samples(105..106, true);
+    story
+        .clone()
+        .until(105.0 + time)
+        .holds(&Check::new(ApiIs::Reachable), 0.0);
+    story.until(105.5 + time).unknown(
+        &Check::new(ApiIs::Reachable),
+        0.0,
+        "has finished since 105.0 s",
+    );
+}
+
+#[test]
+fn an_outage_names_its_own_last_error() {
+    let story = Story::default()
+        .samples(10..15, false)
+        .samples(15..16, true)
+        .served(16.0, 4.0, "master1", false);
+    let message = final_violation(&outage_below(5, Traffic::Api), &story.0, 0.0).unwrap();
+    assert!(
+        message.contains("(limit 5s); last error: connection refused; failed requests: 5 reached"),
+        "{message}"
+    );
+}
+
+#[test]
+fn the_watch_must_report_after_the_writer_has_stopped() {
+    for (reported, expected) in [(9.0, Some(Quorate)), (10.0, None), (11.0, None)] {
+        let story = Story::default()
+            .stream(reported, Delivers, 0.0, 0, 0)
+            .until(10.0);
+        assert_eq!(
+            obstacle(Invariant::WatchNoneMissed.was_observed(&story, 0.0)),
+            expected,
+            "{reported}"
+        );
+    }
+}
+
+#[test]
+fn an_audit_without_any_write_proves_nothing() {
+    let story = Story::default().audit(1.0, 0, [0; 3]);
+    assert_eq!(
+        obstacle(Invariant::WritesNoneLost(Traffic::Writes).was_observed(&story, 0.0)),
+        Some(Quorate)
+    );
+}
+
+#[test]
+fn a_client_may_pause_for_less_than_the_tolerance() {
+    for (resumed, expected) in [(39.5, None), (40.0, Some(Quorate))] {
+        let story = Story::default()
+            .sample(10.0, 10.0, true)
+            .sample(resumed, resumed, true)
+            .samples(41..80, true);
+        assert_eq!(
+            obstacle(SHARE.was_observed(&story, 10.0)),
+            expected,
+            "{resumed}"
+        );
+    }
+}
+
+#[test]
+fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a_stall() {
+    let app = App::ApiFromPod(name("master1"));
+    let answer = || What::AppSample {
+        app: app.to_string(),
+        ok: true,
+        latency_ms: 0.0,
+        error: None,
+    };
+    let paused = Story::default().add(10.0, answer()).add(20.0, answer());
+    let limit = outage_below(5, Traffic::App(app));
+    let reason = |story: Story| {
+        limit
+            .was_observed(&story, 10.0)
+            .err()
+            .map(|doubt| doubt.reason)
+    };
+    for verb in [Verb::Kill, Verb::Reboot, Verb::Crash] {
+        assert_eq!(
+            reason(paused.clone().fault(11.0, 19.0, verb, "master1")),
+            None
+        );
+    }
+    let stalled = paused.clone().add(
+        20.0,
+        What::Stall {
+            from: 11.0,
+            to: 19.0,
+        },
+    );
+    assert_eq!(
+        reason(stalled).unwrap(),
+        "from 10.0 s to 20.0 s, the host did not let Quorate run"
+    );
+    assert_eq!(
+        reason(paused).unwrap(),
+        "from 10.0 s to 20.0 s, no request from master1 was seen"
+    );
+}
+
+#[test]
+fn failed_attempts_name_only_the_faults_and_the_workloads_that_they_can_be_about() {
+    let app = App::Tcp("master1:80".to_owned());
+    let attempt = |ok| What::AppSample {
+        app: app.to_string(),
+        ok,
+        latency_ms: 0.0,
+        error: None,
+    };
+    let story = Story::default()
+        .owned_pod("deployment/web", 1.0, "web-a", Some("master1"), 0.0)
+        .owned_pod("statefulset/db", 1.0, "db-0", Some("master2"), 0.0)
+        .add(2.0, attempt(true));
+    let story = (0..40)
+        .fold(story, |story, _| story.add(2.0, attempt(true)))
+        .fault(3.0, 4.0, Verb::Reboot, "master1")
+        .fault(5.0, 5.0, Verb::Kill, "master2")
+        .add(6.0, attempt(false));
+    let message = final_violation(
+        &Invariant::ErrorShareBelow(Traffic::App(app), Share(1.0)),
+        &story.0,
+        0.0,
+    )
+    .unwrap();
+    let end = "no reason given; during `kill master2`, 1 of 1 (1 of 1 pods of statefulset/db are on master2)";
+    assert!(message.ends_with(end), "{message}");
+}
+
+#[test]
+fn a_watch_without_errors_violates_nothing() {
+    let story = Story::default().stream(1.0, Delivers, 0.0, 0, 0);
+    assert_eq!(
+        final_violation(&Invariant::WatchNoneMissed, &story.0, 0.0),
+        None
+    );
+    assert_eq!(
+        final_violation(&Invariant::WatchNoneRepeated, &story.0, 0.0),
+        None
+    );
+}

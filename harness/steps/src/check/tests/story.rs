@@ -1,0 +1,442 @@
+//! Builds histories by hand, and asserts the results of checks.
+
+use std::path::Path;
+
+use jiff::{SignedDuration, Timestamp};
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::load_topology;
+use quorate_model::event::{Etcd, EtcdHash, Event, Pod, Ready, Silence, What, Window, names};
+use quorate_model::history::History;
+use quorate_model::{Doubt, Judgement, MachineName, Placement, State, Topology, Verb};
+
+use crate::check::{Always, Check, DaemonSet, Invariant, Limit, judge};
+use crate::fault::reverts;
+
+pub(in crate::check) const MASTERS: [&str; 3] = ["master1", "master2", "master3"];
+
+pub(in crate::check) fn wall(at: f64) -> Timestamp {
+    let start: Timestamp = "2026-11-23T06:00:00Z".parse().unwrap();
+    start + SignedDuration::from_millis((at * 1e3).round() as i64)
+}
+
+pub(in crate::check) fn topology() -> Topology {
+    let file =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios/topologies/stacked-3.yaml");
+    load_topology(Some(&file), &LoadOptions::default()).unwrap()
+}
+
+pub(in crate::check) fn name(name: &str) -> MachineName {
+    MachineName(name.to_owned())
+}
+
+/// The message of a violation while the run goes on.
+pub(super) fn violation(
+    invariant: &Invariant,
+    topology: &Topology,
+    history: &History,
+    since: f64,
+) -> Option<String> {
+    match invariant
+        .check()
+        .map(|check| judge(check, topology, history, since))
+    {
+        Some(Judgement::False(reason)) => Some(reason),
+        _ => with_limit(invariant, history, since, history.now, |it| {
+            it.violation_since(since)
+        })
+        .map(|violation| violation.message),
+    }
+}
+
+/// The same at the end of the run.
+pub(super) fn final_violation(
+    invariant: &Invariant,
+    history: &History,
+    since: f64,
+) -> Option<String> {
+    with_limit(invariant, history, since, history.now, |it| {
+        it.measure()?.violation
+    })
+    .map(|violation| violation.message)
+}
+
+/// When a violation began.
+pub(super) fn began(invariant: &Invariant, history: &History, since: f64) -> Option<f64> {
+    with_limit(invariant, history, since, history.now, |it| {
+        it.measure()?.violation?.began
+    })
+}
+
+/// Asks a limit that has no exceptions. It applies from `from` until now.
+pub(super) fn with_limit<T>(
+    invariant: &Invariant,
+    history: &History,
+    from: f64,
+    steps_ended: f64,
+    ask: impl FnOnce(Limit<'_>) -> T,
+) -> T {
+    let always = Always {
+        invariant: invariant.clone(),
+        line: 1,
+        known_failure: None,
+        except: Vec::new(),
+    };
+    ask(Limit {
+        always: &always,
+        topology: &topology(),
+        history,
+        window: Window {
+            from,
+            steps_ended,
+            to: history.now,
+        },
+    })
+}
+
+/// Builds a history.
+#[derive(Default, Clone)]
+pub(in crate::check) struct Story(pub(in crate::check) History);
+
+impl Story {
+    /// A healthy cluster at 10 s: all nodes Ready, leases renewed, one pod on every master, etcd
+    /// agreed.
+    pub(in crate::check) fn healthy() -> Self {
+        let mut story = Self::default();
+        for master in MASTERS {
+            story = story
+                .node(10.0, master, Ready::True)
+                .lease(10.0, master, 9.0)
+                .pod(10.0, &format!("sh-cgi-{master}"), Some(master), 8.0)
+                .etcd(10.0, master, Ok(("1", 3)));
+        }
+        story
+            .daemon_set(10.0, true)
+            .listed(10.0)
+            .hashes(10.0, &[("master1", 7), ("master2", 7), ("master3", 7)])
+    }
+
+    pub(in crate::check) fn add(mut self, at: f64, what: What) -> Self {
+        self.0.apply(&Event {
+            at,
+            wall: wall(at),
+            what,
+        });
+        self
+    }
+
+    pub(in crate::check) fn node(self, at: f64, node: &str, ready: Ready) -> Self {
+        let reason = if ready == Ready::True {
+            "KubeletReady"
+        } else {
+            "NodeStatusUnknown"
+        };
+        self.add(
+            at,
+            What::Node {
+                node: node.into(),
+                ready,
+                reason: reason.into(),
+                roles: vec!["master".into()],
+            },
+        )
+    }
+
+    pub(in crate::check) fn lease(self, at: f64, node: &str, renewed: f64) -> Self {
+        self.add(
+            at,
+            What::NodeLease {
+                node: node.into(),
+                renewed: wall(renewed),
+            },
+        )
+    }
+
+    /// The kubelets of all masters renew their leases.
+    pub(in crate::check) fn leases(self, at: f64) -> Self {
+        MASTERS
+            .iter()
+            .fold(self, |story, master| story.lease(at, master, at))
+    }
+
+    pub(in crate::check) fn daemon_set(self, at: f64, exists: bool) -> Self {
+        self.add(
+            at,
+            What::DaemonSet {
+                name: "sh-cgi".into(),
+                exists,
+                desired: 3,
+                ready: 3,
+            },
+        )
+    }
+
+    pub(in crate::check) fn pod(
+        self,
+        at: f64,
+        pod: &str,
+        node: Option<&str>,
+        started: f64,
+    ) -> Self {
+        self.pod_as(at, pod, node, started, "Running", true, false)
+    }
+
+    #[allow(clippy::too_many_arguments)]
+    pub(in crate::check) fn pod_as(
+        self,
+        at: f64,
+        pod: &str,
+        node: Option<&str>,
+        started: f64,
+        phase: &str,
+        ready: bool,
+        terminating: bool,
+    ) -> Self {
+        let what = What::Pod(Pod {
+            owner: "sh-cgi".into(),
+            pod: pod.into(),
+            node: node.map(str::to_owned),
+            phase: phase.into(),
+            ready,
+            terminating,
+            address: None,
+            started: Some(wall(started)),
+        });
+        self.add(at, what)
+    }
+
+    pub(in crate::check) fn owned_pod(
+        self,
+        owner: &str,
+        at: f64,
+        pod: &str,
+        node: Option<&str>,
+        started: f64,
+    ) -> Self {
+        self.pod_of(owner, at, pod, node, started, false)
+    }
+
+    pub(in crate::check) fn deleted_pod(self, owner: &str, at: f64, pod: &str, node: &str) -> Self {
+        self.pod_of(owner, at, pod, Some(node), 8.0, true)
+    }
+
+    pub(in crate::check) fn pod_of(
+        self,
+        owner: &str,
+        at: f64,
+        pod: &str,
+        node: Option<&str>,
+        started: f64,
+        terminating: bool,
+    ) -> Self {
+        let owner = owner.to_owned();
+        let pod = pod.to_owned();
+        let node = node.map(str::to_owned);
+        let phase = "Running".to_owned();
+        let ready = !terminating;
+        let started = Some(wall(started));
+        self.add(
+            at,
+            What::Pod(Pod {
+                owner,
+                pod,
+                node,
+                phase,
+                ready,
+                terminating,
+                address: None,
+                started,
+            }),
+        )
+    }
+
+    /// An etcd member: its leader and the number of members that it knows, or its error.
+    pub(in crate::check) fn etcd(
+        self,
+        at: f64,
+        machine: &str,
+        is: Result<(&str, usize), &str>,
+    ) -> Self {
+        let (leader, members) = is.map_or((None, None), |(leader, members)| {
+            (Some(leader.to_owned()), Some(members))
+        });
+        let machine = machine.to_owned();
+        let error = is.err().map(str::to_owned);
+        self.add(
+            at,
+            What::Etcd(Etcd {
+                machine,
+                healthy: is.is_ok(),
+                leader,
+                members,
+                error,
+                silence: is.err().map(|_| Silence::Down),
+                ..Etcd::default()
+            }),
+        )
+    }
+
+    /// An etcd member does not answer.
+    pub(super) fn silent(self, at: f64, machine: &str, silence: Silence) -> Self {
+        let error = Some("no answer".to_owned());
+        self.add(
+            at,
+            What::Etcd(Etcd {
+                machine: machine.to_owned(),
+                error,
+                silence: Some(silence),
+                ..Etcd::default()
+            }),
+        )
+    }
+
+    pub(in crate::check) fn machine(self, at: f64, machine: &str, state: State) -> Self {
+        self.add(
+            at,
+            What::Machine {
+                machine: machine.to_owned(),
+                state,
+                proof: String::new(),
+                since: None,
+            },
+        )
+    }
+
+    /// Each member's hash at revision 100. If master3 has none, it lags behind.
+    pub(in crate::check) fn hashes(self, at: f64, hashes: &[(&str, u32)]) -> Self {
+        let hashes = hashes
+            .iter()
+            .map(|(machine, hash)| ((*machine).to_owned(), *hash))
+            .collect();
+        self.add(
+            at,
+            What::EtcdHash(EtcdHash {
+                revision: 100,
+                hashes,
+                behind: ["master3".to_owned()].into(),
+            }),
+        )
+    }
+
+    /// All watches have listed all objects.
+    pub(in crate::check) fn listed(self, at: f64) -> Self {
+        let all = [
+            names::NODES,
+            names::LEASES,
+            names::DAEMON_SETS,
+            names::PODS,
+            names::COMPONENT_LEASES,
+        ];
+        all.into_iter().fold(self, |story, of| {
+            story.add(
+                at,
+                What::Watch {
+                    of: of.into(),
+                    connected: true,
+                    error: None,
+                },
+            )
+        })
+    }
+
+    pub(in crate::check) fn cut(self, at: f64, of: &str, error: &str) -> Self {
+        self.add(
+            at,
+            What::Watch {
+                of: of.into(),
+                connected: false,
+                error: Some(error.into()),
+            },
+        )
+    }
+
+    /// A step that acted on a machine from `begun` until `at`.
+    pub(in crate::check) fn fault(self, begun: f64, at: f64, verb: Verb, machine: &str) -> Self {
+        let active = self
+            .0
+            .faults
+            .iter()
+            .filter(|fault| fault.machine == machine && fault.over.is_none());
+        let reverted = active
+            .map(|fault| fault.verb.clone())
+            .filter(|active| reverts(&verb, active))
+            .collect();
+        let machine = machine.to_owned();
+        let proof = String::new();
+        let begun = wall(begun);
+        self.add(
+            at,
+            What::Fault {
+                step: None,
+                verb,
+                machine,
+                reverted,
+                begun,
+                proof,
+            },
+        )
+    }
+
+    /// A request that was sent at `sent` and ended at `done`.
+    pub(in crate::check) fn sample(self, sent: f64, done: f64, ok: bool) -> Self {
+        let error = (!ok).then(|| "connection refused".to_owned());
+        let latency_ms = (done - sent) * 1000.0;
+        self.add(
+            done,
+            What::ApiSample {
+                ok,
+                status: None,
+                latency_ms,
+                server: None,
+                error,
+            },
+        )
+    }
+
+    pub(in crate::check) fn served(self, sent: f64, took: f64, server: &str, ok: bool) -> Self {
+        let error = (!ok).then(|| "no answer within 4s".to_owned());
+        let latency_ms = took * 1000.0;
+        let server = Some(server.to_owned());
+        self.add(
+            sent + took,
+            What::ApiSample {
+                ok,
+                status: None,
+                latency_ms,
+                server,
+                error,
+            },
+        )
+    }
+
+    pub(in crate::check) fn unknown(&self, check: &Check, since: f64, words: &str) {
+        match judge(check, &topology(), &self.0, since) {
+            Judgement::Unknown(Doubt { reason, .. }) => {
+                assert!(reason.contains(words), "`{words}` is not in: {reason}");
+            }
+            other => panic!("{other:?}, but should not be known for {words}"),
+        }
+    }
+
+    pub(in crate::check) fn holds(&self, check: &Check, since: f64) {
+        assert_eq!(judge(check, &topology(), &self.0, since), Judgement::True);
+    }
+
+    /// The check does not hold, and all of these words are in the reason.
+    pub(in crate::check) fn misses(&self, check: &Check, since: f64, words: &[&str]) {
+        match judge(check, &topology(), &self.0, since) {
+            Judgement::True => panic!("it holds, but should not for {words:?}"),
+            Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) => {
+                for word in words {
+                    assert!(reason.contains(word), "`{word}` is not in: {reason}");
+                }
+            }
+        }
+    }
+}
+
+pub(in crate::check) const PODS: fn() -> Check = || {
+    Check::new(DaemonSet {
+        name: "sh-cgi".into(),
+        pods: Placement::OnePerMaster,
+    })
+};

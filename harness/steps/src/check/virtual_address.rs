@@ -1,0 +1,107 @@
+//! Whether exactly one machine has the virtual address of the API.
+
+use quorate_model::history::History;
+use quorate_model::{Doubt, Judgement, Topology};
+use quorate_syntax::table::{Field, Words};
+use serde_json::json;
+
+use super::definition::{CheckSpec, Definition};
+use super::evidence;
+use super::key::Key;
+use super::statement::Check;
+use crate::written;
+
+static HELD: Words<VirtualAddressHeld> = Words {
+    what: "`held`",
+    words: &[("held", VirtualAddressHeld)],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[Field::required(
+        "virtual-address: held",
+        "Exactly one machine has the virtual address of the API",
+        || HELD.schema(),
+    )],
+    decode: |given, problems| {
+        given
+            .word("virtual-address", &HELD, problems)
+            .map(Check::new)
+    },
+};
+
+/// Exactly one machine has the virtual address of the API.
+#[derive(Debug, Clone)]
+pub struct VirtualAddressHeld;
+
+impl Definition for VirtualAddressHeld {
+    fn spec(&self) -> CheckSpec<'_> {
+        let instead =
+            "write `api: { outage-below: 15s }`, because the address needs some time to move";
+        CheckSpec {
+            instead_of_always: Some(instead),
+            ..CheckSpec::new("the virtual address on exactly one machine")
+        }
+    }
+
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
+        let mut holders = Vec::new();
+        let mut doubts = Vec::new();
+        let names = topology
+            .address_candidates()
+            .map(|machine| machine.name.as_str());
+        for name in names.filter(|name| history.halted(name).is_none()) {
+            let what = format!("the virtual address on {name}");
+            match evidence::latest(
+                &what,
+                history.addressed.get(name),
+                evidence::ANSWER,
+                history,
+                since,
+            ) {
+                Ok(held) if **held => holders.push(name),
+                Ok(_) => {}
+                Err(doubt) => doubts.push(doubt),
+            }
+        }
+        if holders.len() > 1 {
+            return Ok(Judgement::False(format!(
+                "{} have the virtual address at the same time",
+                holders.join(" and ")
+            )));
+        }
+        match doubts.into_iter().reduce(Doubt::and) {
+            Some(doubt) => Err(doubt),
+            None => Ok(Judgement::unless(
+                holders
+                    .is_empty()
+                    .then(|| "no machine has the virtual address".to_owned()),
+            )),
+        }
+    }
+}
+
+impl written::Check {
+    /// Exactly one machine has the virtual address of the API.
+    ///
+    /// YAML: `virtual-address: held`
+    pub fn virtual_address_held() -> Self {
+        Self(json!({ "virtual-address": "held" }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::Check;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [Check::virtual_address_held()];
+        assert_documented(include_str!("virtual_address.rs"), &values);
+    }
+}

@@ -1,0 +1,298 @@
+//! What an object must have, in the words of `kubectl wait --for`.
+
+use std::fmt;
+
+use jsonpath_rust::JsonPath;
+use jsonpath_rust::parser::parse_json_path;
+use quorate_model::{Judgement, Obstacle};
+use serde_json::Value as Json;
+
+/// The parser of paths is recursive, so their depth is limited.
+const MOST_BRACKETS: usize = 12;
+
+/// What an object must have.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Wanted {
+    /// It exists.
+    Create,
+    /// It does not exist.
+    Delete,
+    Condition {
+        name: String,
+        status: String,
+    },
+    /// A path leads to this value, or to any.
+    Value {
+        /// As the user wrote it.
+        path: String,
+        /// As RFC 9535 has it.
+        query: String,
+        value: Option<String>,
+    },
+}
+
+impl Wanted {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        match text.split_once('=') {
+            None if text == "create" => Some(Self::Create),
+            None if text == "delete" => Some(Self::Delete),
+            Some(("condition", rest)) => {
+                let (name, status) = rest.split_once('=').unwrap_or((rest, "True"));
+                let is_status = |it: &&str| it.eq_ignore_ascii_case(status);
+                let status = ["True", "False", "Unknown"].into_iter().find(is_status)?;
+                (!name.is_empty() && !name.contains(' ')).then(|| Self::Condition {
+                    name: name.to_owned(),
+                    status: status.to_owned(),
+                })
+            }
+            Some(("jsonpath", rest)) => {
+                // People copy the quotes that their shell needs.
+                let (path, rest) = rest
+                    .trim_start_matches('\'')
+                    .strip_prefix('{')?
+                    .split_once('}')?;
+                let value = match rest.trim_start_matches('\'') {
+                    "" => None,
+                    rest => Some(rest.strip_prefix('=')?.trim_matches(['\'', '"'])),
+                };
+                Some(Self::Value {
+                    path: path.to_owned(),
+                    query: query(path)?,
+                    value: value.map(str::to_owned),
+                })
+            }
+            _ => None,
+        }
+    }
+
+    /// Judges an object that exists. The values of a secret one stay out of the reason.
+    pub(super) fn judge(&self, name: &str, object: &Json, is_secret: bool) -> Judgement {
+        let observed = &object["status"]["observedGeneration"];
+        let (observed, problem) = match self {
+            Self::Create => return Judgement::True,
+            Self::Delete => return Judgement::False(format!("{name} {}", remains(object))),
+            Self::Condition { name, status } => {
+                let mut all = object["status"]["conditions"]
+                    .as_array()
+                    .into_iter()
+                    .flatten();
+                let found = all.find(|it| text(&it["type"]).eq_ignore_ascii_case(name));
+                let own = found.and_then(|it| it.get("observedGeneration"));
+                (
+                    own.unwrap_or(observed),
+                    lacks_condition(found, name, status),
+                )
+            }
+            Self::Value { path, query, value } => {
+                let found = object.query(query).unwrap_or_default();
+                let problem = lacks_value(&found, path, value.as_deref(), is_secret);
+                let is_status = query.starts_with("$['status']");
+                (if is_status { observed } else { &Json::Null }, problem)
+            }
+        };
+        match (observed.as_i64(), object["metadata"]["generation"].as_i64()) {
+            (Some(observed), Some(latest)) if observed < latest => Judgement::unknown(
+                Obstacle::Cluster,
+                format!(
+                    "the status of {name} is out of date: its controller has seen generation {observed}, not {latest}"
+                ),
+            ),
+            _ => Judgement::unless(problem.map(|problem| format!("{name} {problem}"))),
+        }
+    }
+}
+
+impl fmt::Display for Wanted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Create => f.write_str("present"),
+            Self::Delete => f.write_str("gone"),
+            Self::Condition { name, status } => write!(f, "with the condition {name}={status}"),
+            Self::Value { path, value, .. } => {
+                write!(f, "with {path}")?;
+                value.iter().try_for_each(|value| write!(f, "={value}"))
+            }
+        }
+    }
+}
+
+/// Translates a path of kubectl. There, names can have hyphens, slashes and escaped dots.
+fn query(path: &str) -> Option<String> {
+    if path.matches(['[', '(']).count() > MOST_BRACKETS {
+        return None;
+    }
+    let mut query = "$".to_owned();
+    let mut rest = path.trim().trim_start_matches('$').replace("\\.", "\0");
+    while !rest.is_empty() {
+        let end = match rest.strip_prefix('.') {
+            Some(after) => {
+                let name = after.split(['.', '[']).next().filter(|it| !it.is_empty())?;
+                query += &match name {
+                    "*" => "[*]".to_owned(),
+                    name => format!("['{name}']"),
+                };
+                1 + name.len()
+            }
+            None => {
+                let end = 1 + rest.starts_with('[').then(|| rest.find(']'))??;
+                query += &rest[..end];
+                end
+            }
+        };
+        rest.drain(..end);
+    }
+    let query = query.replace('\0', ".");
+    (query != "$" && parse_json_path(&query).is_ok()).then_some(query)
+}
+
+fn remains(object: &Json) -> String {
+    let metadata = &object["metadata"];
+    match (&metadata["deletionTimestamp"], &metadata["finalizers"]) {
+        (Json::Null, _) => "still exists".to_owned(),
+        (_, Json::Null) => "is still being deleted".to_owned(),
+        (_, finalizers) => format!("is still being deleted, and has the finalizers {finalizers}"),
+    }
+}
+
+fn lacks_condition(condition: Option<&Json>, name: &str, status: &str) -> Option<String> {
+    let Some(condition) = condition else {
+        return Some(format!("has no condition {name}"));
+    };
+    let actual = text(&condition["status"]);
+    let why = ["reason", "message"].map(|key| condition[key].as_str());
+    let why: String = why.iter().flatten().map(|it| format!(": {it}")).collect();
+    (!actual.eq_ignore_ascii_case(status))
+        .then(|| format!("has the condition {name}={actual}{why}"))
+}
+
+/// If the path leads to several values, all must be the wanted one.
+fn lacks_value(
+    found: &[&Json],
+    path: &str,
+    value: Option<&str>,
+    is_secret: bool,
+) -> Option<String> {
+    if found.iter().all(|it| it.is_null()) {
+        return Some(format!("has no {path}"));
+    }
+    let value = value?;
+    let other = found.iter().map(|it| text(it)).find(|it| it != value)?;
+    Some(if is_secret {
+        format!("has another value in {path}")
+    } else {
+        format!("has {path}={other}")
+    })
+}
+
+/// A value as kubectl prints it.
+fn text(value: &Json) -> String {
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn judged(wanted: &str, generation: u32) -> Judgement {
+        let object = json!({
+            "metadata": { "generation": generation, "labels": { "cnpg.io/instance-role": "primary" } },
+            "spec": { "instances": 2 },
+            "status": {
+                "observedGeneration": 1,
+                "phase": "Cluster in healthy state",
+                "conditions": [
+                    { "type": "Ready", "status": "True" },
+                    { "type": "Archiving", "status": "False", "reason": "NoBucket", "observedGeneration": 2 },
+                ],
+            },
+        });
+        Wanted::parse(wanted).unwrap().judge("db", &object, false)
+    }
+
+    #[test]
+    fn an_object_is_judged_as_by_kubectl_wait() {
+        for (wanted, problem) in [
+            ("create", None),
+            ("delete", Some("db still exists")),
+            ("condition=ready", None),
+            ("condition=Archiving=false", None),
+            (
+                "condition=Archiving",
+                Some("db has the condition Archiving=False: NoBucket"),
+            ),
+            ("condition=Other=False", Some("db has no condition Other")),
+            ("jsonpath={.status.phase}=Cluster in healthy state", None),
+            ("jsonpath='{.spec.instances}'=2", None),
+            ("jsonpath={.spec.instances}", None),
+            (
+                "jsonpath={.spec.instances}=3",
+                Some("db has .spec.instances=2"),
+            ),
+            ("jsonpath={.spec.other}", Some("db has no .spec.other")),
+            (
+                r"jsonpath={.metadata.labels.cnpg\.io/instance-role}=primary",
+                None,
+            ),
+            (
+                r#"jsonpath={.status.conditions[?(@.type=="Ready")].status}=True"#,
+                None,
+            ),
+            (
+                "jsonpath={.status.conditions[*].status}=True",
+                Some("db has .status.conditions[*].status=False"),
+            ),
+        ] {
+            let expected = Judgement::unless(problem.map(str::to_owned));
+            assert_eq!(judged(wanted, 1), expected, "{wanted}");
+        }
+    }
+
+    #[test]
+    fn a_status_that_is_out_of_date_is_neither_true_nor_false() {
+        for (wanted, is_known) in [
+            ("condition=Ready", false),
+            ("condition=Ready=False", false),
+            ("condition=Other", false),
+            ("jsonpath={.status.phase}", false),
+            ("condition=Archiving", true),
+            ("jsonpath={.spec.instances}=2", true),
+        ] {
+            let judgement = judged(wanted, 2);
+            assert_eq!(
+                !matches!(judgement, Judgement::Unknown(_)),
+                is_known,
+                "{wanted}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_value_of_a_secret_is_not_shown() {
+        let wanted = Wanted::parse("jsonpath={.data.key}=a").unwrap();
+        assert_eq!(
+            wanted.judge("tls", &json!({ "data": { "key": "b" } }), true),
+            Judgement::False("tls has another value in .data.key".to_owned())
+        );
+    }
+
+    #[test]
+    fn other_words_are_refused() {
+        for bad in [
+            "Ready",
+            "condition=",
+            "condition=Ready=yes",
+            "jsonpath=.status.phase=Running",
+            "jsonpath={}",
+            "jsonpath={status}",
+            "jsonpath={.a[}",
+            "jsonpath={.a[?(]}",
+            "jsonpath={.a}b",
+        ] {
+            assert_eq!(Wanted::parse(bad), None, "{bad}");
+        }
+    }
+}

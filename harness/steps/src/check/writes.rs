@@ -1,0 +1,354 @@
+//! Whether writes to the API or to an application are acknowledged, and whether acknowledged writes
+//! are still there.
+
+use async_trait::async_trait;
+use quorate_model::event::WritesAudit;
+use quorate_model::history::{History, Request, between};
+use quorate_model::{App, Doubt, Judgement, Obstacle, Service, Target, Topology};
+use quorate_syntax::table::{Field, Words};
+use quorate_syntax::target;
+use serde_json::{Value as Json, json};
+
+use super::definition::{
+    CheckSpec, Definition, IN_A_STEP, TestContext, Tested, latest_test, targeted,
+};
+use super::evidence::SURVEY;
+use super::key::{Key, NODES};
+use super::statement::Check;
+use super::{clients, evidence};
+use crate::written;
+
+/// After this many seconds without an acknowledgement, writes count as stopped.
+const STOPPED: f64 = 2.0;
+
+const WRITE: &str = "write to the API";
+
+pub(super) static STATES: Words<WritesAre> = Words {
+    what: "a write state",
+    words: &[
+        ("acknowledged", WritesAre::Acknowledged),
+        ("stopped", WritesAre::Stopped),
+        ("present", WritesAre::Present),
+    ],
+};
+
+pub(super) static KEY: Key = Key {
+    fields: &[
+        Field::required(
+            "writes: acknowledged",
+            "`acknowledged`: the latest write succeeded. `stopped`: no write has succeeded \
+             since the step began. `present`: all acknowledged writes can be read back",
+            || STATES.schema(),
+        ),
+        clients::OF,
+        Field::optional(
+            "on: worker1",
+            "With `of`: only the clients on these nodes. Default: all clients whose machine runs",
+            target::schema,
+        ),
+    ],
+    decode: |given, problems| {
+        let state = given.word("writes", &STATES, problems);
+        if let Some(on) = given.get("on")
+            && (given.get("of").is_none() || state == Some(WritesAre::Present))
+        {
+            problems
+                .error(
+                    &on.place,
+                    "`on` needs `of`, and `acknowledged` or `stopped`",
+                )
+                .fix("remove `on`");
+        }
+        let Some(of) = given.get("of") else {
+            return state.map(Check::new);
+        };
+        let (of, clients) = clients::decode_of(of, given.scope, problems)?;
+        Some(Check::new(WritesTo {
+            state: state?,
+            of,
+            on: given.machines("on", NODES, problems),
+            clients: clients.to_vec(),
+        }))
+    },
+};
+
+/// The state of the writes through the balancer.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum WritesAre {
+    /// The latest one was acknowledged.
+    Acknowledged,
+    /// None has been acknowledged since the step began.
+    Stopped,
+    /// No acknowledged write is missing.
+    Present,
+}
+
+#[async_trait(?Send)]
+impl Definition for WritesAre {
+    fn spec(&self) -> CheckSpec<'_> {
+        match self {
+            Self::Acknowledged => CheckSpec {
+                needs: Some(Service::Haproxy),
+                ..CheckSpec::new("writes to the API acknowledged")
+            },
+            Self::Stopped => CheckSpec {
+                negated: Some("some write to the API acknowledged"),
+                instead_of_always: Some(IN_A_STEP),
+                ..CheckSpec::new("no write to the API acknowledged")
+            },
+            Self::Present => {
+                let instead_of_always = Some("write `writes: { none-lost: true }`");
+                CheckSpec {
+                    instead_of_always,
+                    is_tested: true,
+                    ..CheckSpec::new("all acknowledged writes to the API present")
+                }
+            }
+        }
+    }
+
+    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+        let judge: Judge = match self {
+            Self::Acknowledged => acknowledged,
+            Self::Stopped => stopped,
+            Self::Present => return latest_test(&self.spec().words, history, since),
+        };
+        let (last, _) = evidence::requests(WRITE, &history.writes, history, since)?;
+        Ok(judge(WRITE, &history.writes, last, since))
+    }
+
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        (
+            context
+                .observers
+                .audit()
+                .await
+                .map_or_else(Judgement::Unknown, |audit| present(&audit)),
+            Json::Null,
+        )
+    }
+}
+
+/// The state of the writes to an application.
+#[derive(Debug, Clone)]
+struct WritesTo {
+    state: WritesAre,
+    of: String,
+    /// The nodes whose clients count, unless all do.
+    on: Option<Target>,
+    clients: Vec<App>,
+}
+
+#[async_trait(?Send)]
+impl Definition for WritesTo {
+    fn spec(&self) -> CheckSpec<'_> {
+        let of = match &self.on {
+            Some(on) => format!("{} from {on}", self.of),
+            None => self.of.clone(),
+        };
+        let spec = match self.state {
+            WritesAre::Acknowledged => CheckSpec::new(format!("writes to {of} acknowledged")),
+            WritesAre::Stopped => CheckSpec {
+                instead_of_always: Some(IN_A_STEP),
+                ..CheckSpec::new(format!("writes to {of} stopped"))
+            },
+            WritesAre::Present => CheckSpec {
+                instead_of_always: Some("write `writes: { of: NAME, none-lost: true }`"),
+                is_tested: true,
+                ..CheckSpec::new(format!("all acknowledged writes to {of} present"))
+            },
+        };
+        CheckSpec {
+            on: self.on.as_ref(),
+            roles: NODES,
+            ..spec
+        }
+    }
+
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
+        let judge: Judge = match self.state {
+            WritesAre::Acknowledged => acknowledged,
+            WritesAre::Stopped => stopped,
+            WritesAre::Present => return latest_test(&self.spec().words, history, since),
+        };
+        let nodes = targeted(self.on.as_ref(), topology, history);
+        let clients = self.clients.iter().filter(|it| match it.machine() {
+            Some(node) => {
+                nodes.contains(&node.as_str()) && !history.off(node.as_str()).is_ongoing()
+            }
+            None => self.on.is_none(),
+        });
+        let each = clients.map(|client| {
+            let what = format!("write of {client}");
+            let all = history.app(client);
+            // A client that was off needs new evidence, and has had no time for it.
+            let back = client
+                .machine()
+                .and_then(|it| history.off(it.as_str()).iter().last());
+            evidence::last_request(
+                &what,
+                all,
+                SURVEY,
+                history,
+                back.map_or(since, |it| it.end.max(since)),
+            )
+            .map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since))
+        });
+        let each: Vec<Judgement> = each.collect();
+        if each.is_empty() {
+            let reason = format!("none of these nodes runs a client of {}", self.of);
+            return Err(Doubt::new(Obstacle::Quorate, reason));
+        }
+        Ok(Judgement::all(each))
+    }
+
+    async fn test(&self, context: &TestContext<'_>) -> Tested {
+        let history = &context.history;
+        let judgement = match context.applications.iter().find(|it| it.name == self.of) {
+            Some(application) => {
+                let audit = application.audit(|node| {
+                    history
+                        .cut_off(node.as_str(), context.topology)
+                        .is_ongoing()
+                });
+                let audit = audit.await;
+                audit.map_or_else(Judgement::Unknown, |audit| present(&audit))
+            }
+            None => Judgement::unknown(Obstacle::Quorate, "its clients have not started"),
+        };
+        (judgement, Json::Null)
+    }
+}
+
+/// Whether an audit has found all acknowledged writes.
+fn present(audit: &WritesAudit) -> Judgement {
+    if audit.acknowledged == 0 {
+        return Judgement::unknown(
+            Obstacle::TooEarly,
+            format!("no write to {} has been acknowledged yet", audit.subject()),
+        );
+    }
+    Judgement::unless(wrong(audit))
+}
+
+/// Judges the writes of one client since the step began: from what to call one of them, all that it
+/// has sent, the last of them, and the time at which the step began.
+type Judge = fn(&str, &[Request], &Request, f64) -> Judgement;
+
+/// Whether the latest write was acknowledged.
+fn acknowledged(what: &str, _: &[Request], last: &Request, _: f64) -> Judgement {
+    let failure = || format!("the last {what} was not acknowledged: {}", last.why());
+    Judgement::unless((!last.ok).then(failure))
+}
+
+/// Whether writes were tried since the step began and none was acknowledged.
+fn stopped(what: &str, all: &[Request], last: &Request, since: f64) -> Judgement {
+    let mut writes = between(all, since, f64::INFINITY);
+    if let Some(write) = writes.clone().rfind(|write| write.ok) {
+        return Judgement::False(format!(
+            "a {what} that was sent at {:.1} s was acknowledged",
+            write.sent
+        ));
+    }
+    let tried = last.done - writes.next().unwrap_or(last).sent;
+    if tried >= STOPPED {
+        return Judgement::True;
+    }
+    let reason = format!(
+        "writes have been tried for only {tried:.1} s since the step began; it takes {STOPPED} s to tell"
+    );
+    Judgement::unknown(Obstacle::TooEarly, reason)
+}
+
+/// What is wrong with the acknowledged writes, if anything.
+pub(super) fn wrong(audit: &WritesAudit) -> Option<String> {
+    let WritesAudit {
+        acknowledged,
+        lost,
+        disordered,
+        leftover,
+        examples,
+        ..
+    } = audit;
+    let what = match (lost, disordered) {
+        (0, 0) => None,
+        (lost, 0) => Some(format!("{lost} lost")),
+        (0, disordered) => Some(format!("{disordered} out of order")),
+        (lost, disordered) => Some(format!("{lost} lost, {disordered} out of order")),
+    };
+    let subject = audit.subject();
+    let what =
+        what.map(|what| format!("{what} of {acknowledged} acknowledged writes to {subject}"));
+    let writes = if *leftover == 1 {
+        "write from after the snapshot is"
+    } else {
+        "writes from after the snapshot are"
+    };
+    let leftover = (*leftover > 0).then(|| format!("{leftover} {writes} still there"));
+    let wrong: Vec<String> = what.into_iter().chain(leftover).collect();
+    (!wrong.is_empty()).then(|| format!("{} ({})", wrong.join("; "), examples.join(", ")))
+}
+
+impl written::Check {
+    /// Quorate's latest write to the API succeeded.
+    ///
+    /// YAML: `writes: acknowledged`
+    pub fn writes_acknowledged() -> Self {
+        Self(json!({ "writes": "acknowledged" }))
+    }
+
+    /// None of Quorate's writes to the API has succeeded since the step began, and they have failed
+    /// for 2 s.
+    ///
+    /// YAML: `writes: stopped`
+    pub fn writes_stopped() -> Self {
+        Self(json!({ "writes": "stopped" }))
+    }
+
+    /// All of Quorate's acknowledged writes to the API can be read back. This cannot be an
+    /// invariant.
+    ///
+    /// YAML: `writes: present`
+    pub fn writes_present() -> Self {
+        Self(json!({ "writes": "present" }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_are_present_if_some_were_acknowledged_and_none_is_lost() {
+        let judged = |acknowledged, lost| {
+            let server = "master1".to_owned();
+            present(&WritesAudit {
+                server,
+                acknowledged,
+                lost,
+                ..WritesAudit::default()
+            })
+        };
+        assert!(matches!(judged(0, 0), Judgement::Unknown(_)));
+        assert_eq!(judged(2, 0), Judgement::True);
+        assert!(matches!(judged(2, 1), Judgement::False(_)));
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::written::Check;
+        use crate::written::tests::assert_documented;
+
+        let values = [
+            Check::writes_acknowledged(),
+            Check::writes_stopped(),
+            Check::writes_present(),
+        ];
+        assert_documented(include_str!("writes.rs"), &values);
+    }
+}

@@ -1,0 +1,489 @@
+//! `clients`: who writes to the user's applications while the steps run.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use http::Uri;
+use minijinja::context;
+use quorate_cluster::topology::manifest;
+use quorate_machines::template::render;
+use quorate_model::text::{format_duration, quoted};
+use quorate_model::{
+    DEFAULT_NAMESPACE, ImageName, MachineName, Role, Target, WorkloadPart, WorkloadSource,
+};
+use quorate_observe::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
+use quorate_syntax::command::Runs;
+use quorate_syntax::table::{Choice, Fields};
+use quorate_syntax::{
+    Field, Node, Problems, Scope, Table, at_most, command, duration, name, number, number_schema,
+    target, text, text_schema,
+};
+use redis::{ConnectionAddr, IntoConnectionInfo};
+use serde_json::{Value as Json, json};
+use tokio_postgres::config::Host;
+
+use crate::written;
+
+const MOST_APPLICATIONS: usize = 10;
+/// The longest name that fits into the name of a table, with the id of the run.
+const LONGEST_NAME: usize = 30;
+const MOST_WRITES: u32 = 1000;
+const DEFAULT_WRITES: u32 = 4;
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for the pods of an `image` to start.
+const PODS: Duration = Duration::from_secs(300);
+
+/// What a `command` has besides the variables of all commands.
+const VARIABLES: [&str; 3] = ["HOST", "PORT", "PASSWORD"];
+
+const ADDRESS: Field = Field::optional(
+    "address: kv.default.svc:7000",
+    "Host and port of the application. The client finds them in `$HOST` and `$PORT`",
+    text_schema,
+);
+const COMMON: [Field; 4] = [
+    Field::optional(
+        "from: workers",
+        "Nodes that have a client each. Default: this host has one",
+        target::schema,
+    ),
+    Field::optional(
+        "password: { secret: db-app }",
+        "Secret with the password. Your own client finds it in `$PASSWORD`",
+        || PASSWORD.schema(),
+    ),
+    Field::optional(
+        "writes: 200",
+        "The most writes that each client sends in a second. Default: 4",
+        || number_schema(1, MOST_WRITES),
+    ),
+    Field::optional(
+        "timeout: 30s",
+        "Time after which a write counts as unknown, and the client starts again. Default: 10s",
+        duration::schema,
+    ),
+];
+
+static PASSWORD: Table = Table {
+    what: "`password`",
+    fields: &[
+        Field::required(
+            "secret: db-app",
+            "Name of the Secret, after its namespace and a slash unless that is `default`",
+            name::object_schema,
+        ),
+        Field::optional(
+            "key: redis-password",
+            "Its key with the password. Default: password",
+            text_schema,
+        ),
+    ],
+};
+
+static CLIENTS: LazyLock<Choice> = LazyLock::new(|| {
+    let postgres = Field::required(
+        "postgres: postgres://app@db-rw.default.svc/app",
+        "URL of a PostgreSQL database in which the user may create a table",
+        text_schema,
+    );
+    let redis = Field::required(
+        "redis: redis://cache.default.svc",
+        "URL of a Redis or Valkey",
+        text_schema,
+    );
+    let command = Field::required(
+        "command: ./client.py",
+        "Your own client, which runs on this host in the folder of the scenario",
+        text_schema,
+    );
+    let image = Field::required(
+        "image: kv-client:dev",
+        "Your own client, which runs in a pod on each node of `from`",
+        text_schema,
+    );
+    let kinds: [&[Field]; 4] = [
+        &[postgres],
+        &[redis],
+        &[command, ADDRESS],
+        &[image, ADDRESS],
+    ];
+    let table = |own: &[Field]| Table {
+        what: "a client",
+        fields: [own, &COMMON].concat().leak(),
+    };
+    Choice {
+        what: "a client",
+        example: "{ postgres: \"postgres://app@db-rw.default.svc/app\", from: workers }",
+        tables: kinds.map(table).into(),
+    }
+});
+
+/// The schema of `clients`.
+pub fn schema() -> Json {
+    json!({
+        "type": "object",
+        "propertyNames": name::label_schema(),
+        "additionalProperties": CLIENTS.schema(),
+    })
+}
+
+/// Reads the clients of all applications, and tells `scope` about them. Adds the pods that they
+/// need to `workload`.
+pub fn decode(
+    node: &Node,
+    scope: &mut Scope,
+    workload: &mut Vec<WorkloadPart>,
+    problems: &mut Problems,
+) -> Option<Vec<ClientSpec>> {
+    let Some(entries) = node.entries() else {
+        let fix = format!("for example, write `db: {}`", CLIENTS.example);
+        node.expected("a mapping", problems).fix(fix);
+        return None;
+    };
+    at_most(node, MOST_APPLICATIONS, "applications", problems)?;
+    let mut specs = Vec::new();
+    for entry in entries {
+        if entry.key.len() > LONGEST_NAME {
+            let fix = format!("use at most {LONGEST_NAME} characters");
+            problems
+                .error(&entry.place, "this name is too long")
+                .fix(fix);
+        }
+        if scope.clients.contains_key(&entry.key) {
+            let problem = format!("{} has clients already", quoted(&entry.key));
+            problems
+                .error(&entry.place, problem)
+                .fix("choose another name");
+        }
+        name::check_label(&entry.key, "an application", &entry.place, problems);
+        let spec = decode_one(&entry.key, &entry.value, scope, problems);
+        let clients = spec.as_ref().map(ClientSpec::clients);
+        scope
+            .clients
+            .insert(entry.key.clone(), clients.unwrap_or_default());
+        if let Some((spec, image)) = spec.as_ref().zip(entry.value.get("image")) {
+            workload.extend(pods(spec, image, scope, problems));
+        }
+        specs.extend(spec);
+    }
+    Some(specs)
+}
+
+fn decode_one(
+    name: &str,
+    node: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<ClientSpec> {
+    let (key, fields) = CLIENTS.open(node, problems)?;
+    let from = fields.read("from", problems, |n, p| decode_from(n, scope, p));
+    let password = fields.read("password", problems, decode_password);
+    let rate = fields.read("writes", problems, |n, p| number(n, 1, MOST_WRITES, p));
+    let timeout = fields.read("timeout", problems, duration::decode);
+    let (kind, address) = decode_kind(key, &fields, scope, problems)?;
+    let spec = ClientSpec {
+        name: name.to_owned(),
+        kind,
+        address,
+        from: from.unwrap_or_default(),
+        rate: rate.unwrap_or(DEFAULT_WRITES),
+        timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
+        password,
+    };
+    if let Some((problem, fix)) = cannot_reach(&spec, fields.get("from").is_some(), scope) {
+        let at = node.get("address").or(node.get(key))?;
+        problems.error(&at.place, problem).fix(fix);
+    }
+    Some(spec)
+}
+
+fn decode_kind(
+    key: &'static str,
+    fields: &Fields<'_>,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<(Kind, Option<Address>)> {
+    let node = fields.get(key)?;
+    let value = text(node, problems)?;
+    let (parsed, example) = match key {
+        "postgres" => (postgres(value), "postgres://USER@HOST:5432/DATABASE"),
+        "redis" => (redis(value), "redis://HOST:6379"),
+        _ => {
+            let kind = match key {
+                "image" => Kind::Image,
+                _ => Kind::Command(
+                    command::decode(node, Runs::OnHost, &VARIABLES, scope, problems)?,
+                    node.place.source.folder().to_owned(),
+                ),
+            };
+            return match fields.get("address") {
+                Some(address) => Some((kind, Some(decode_address(address, problems)?))),
+                None => Some((kind, None)),
+            };
+        }
+    };
+    if parsed.is_none() {
+        let fix = format!("write `{example}`, with one host and no other settings");
+        problems
+            .error(&node.place, "Quorate cannot use this URL")
+            .fix(fix);
+    }
+    parsed.map(|(kind, address)| (kind, Some(address)))
+}
+
+fn postgres(url: &str) -> Option<(Kind, Address)> {
+    let config: tokio_postgres::Config = url.parse().ok()?;
+    config.get_user()?;
+    let [Host::Tcp(host)] = config.get_hosts() else {
+        return None;
+    };
+    let address = Address {
+        host: host.clone(),
+        port: config.get_ports().first().copied().unwrap_or(5432),
+    };
+    Some((Kind::Postgres(Box::new(config)), address))
+}
+
+fn redis(url: &str) -> Option<(Kind, Address)> {
+    let info = url.into_connection_info().ok()?;
+    let ConnectionAddr::Tcp(host, port) = info.addr().clone() else {
+        return None;
+    };
+    Some((Kind::Redis(info), Address { host, port }))
+}
+
+fn decode_address(node: &Node, problems: &mut Problems) -> Option<Address> {
+    let fix = format!("for example, write `{}`", ADDRESS.example);
+    node.parse("a host and a port", &fix, problems, |text| {
+        let uri = text
+            .parse::<Uri>()
+            .ok()
+            .filter(|it| it.scheme().is_none())?;
+        Some(Address {
+            host: uri.host()?.to_owned(),
+            port: uri.port_u16()?,
+        })
+    })
+}
+
+fn decode_from(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<MachineName>> {
+    let is_node = |it: &MachineName| !matches!(scope.role(it), Some(Role::Balancer | Role::Etcd));
+    match target::decode(node, scope, problems)? {
+        Target::Machines(machines) if machines.iter().all(is_node) => Some(machines),
+        _ => {
+            problems
+                .error(
+                    &node.place,
+                    "clients need nodes that are known before the first step",
+                )
+                .fix("name masters or workers, or write `workers` or `nodes`");
+            None
+        }
+    }
+}
+
+fn decode_password(node: &Node, problems: &mut Problems) -> Option<SecretKey> {
+    let fields = PASSWORD.open(node, problems)?;
+    let key = fields.read("key", problems, |node, problems| {
+        let fix = "write a key of the Secret, such as `password`";
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        node.parse("a key", fix, problems, |key| {
+            key.chars().all(is_allowed).then_some(key)
+        })
+    });
+    let secret = fields.read("secret", problems, |n, p| {
+        name::decode_object(n, "Secret", p)
+    })?;
+    let (namespace, name) = secret
+        .split_once('/')
+        .unwrap_or((DEFAULT_NAMESPACE, &secret));
+    Some(SecretKey {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        key: key.unwrap_or("password").to_owned(),
+    })
+}
+
+/// Why the clients cannot reach their application, and the fix.
+fn cannot_reach(
+    spec: &ClientSpec,
+    has_from: bool,
+    scope: &Scope,
+) -> Option<(String, &'static str)> {
+    let is_image = matches!(spec.kind, Kind::Image);
+    if is_image && !has_from {
+        return Some((
+            "an image runs only on nodes".to_owned(),
+            "add `from: workers`",
+        ));
+    }
+    let Some(address) = &spec.address else {
+        let problem = "Quorate must know the address to connect from a node".to_owned();
+        let fix = "add `address: NAME.NAMESPACE.svc:PORT`, and connect to `$HOST` and `$PORT`";
+        return (has_from && !is_image).then_some((problem, fix));
+    };
+    let host = quoted(&address.host);
+    let is_inside = address.is_in_cluster() || scope.has_machine(&address.host);
+    if address.is_in_cluster() && !has_from {
+        Some((
+            format!("only nodes can reach {host}"),
+            "add `from: workers`",
+        ))
+    } else if address.is_in_cluster() && address.service().is_none() && !is_image {
+        let fix = "name a Service that selects the primary, or put your client into an `image`";
+        Some((format!("{host} is no Service"), fix))
+    } else if scope.complete && !scope.attached && !is_inside {
+        // It could be the user's real database.
+        let fix = "write `NAME.NAMESPACE.svc` for a Service, or the name of a machine";
+        Some((format!("{host} is not in the test cluster"), fix))
+    } else {
+        None
+    }
+}
+
+/// The pods for the clients that have this image.
+fn pods(
+    spec: &ClientSpec,
+    image: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<WorkloadPart> {
+    let fix = "write the image's name and tag";
+    let written = image.parse("the name of an image", fix, problems, |text| {
+        ImageName::parse(text).map(|_| text)
+    })?;
+    let password = spec.password.as_ref();
+    // The nodes of other people's clusters may have other names than their machines.
+    let nodes = spec.from.iter().filter(|_| !scope.attached);
+    let values = context! {
+        name => spec.name.as_str(),
+        namespace => password.map_or(DEFAULT_NAMESPACE, |it| it.namespace.as_str()),
+        nodes => nodes.map(ToString::to_string).collect::<Vec<_>>(),
+        image => written,
+        host => spec.address.as_ref().map_or("", |it| it.host.as_str()),
+        port => spec.address.as_ref().map_or(0, |it| it.port),
+        secret => password.map(|it| it.name.as_str()),
+        key => password.map(|it| it.key.as_str()),
+    };
+    let text = render(include_str!("client-pods.yaml"), values).map_err(|it| it.to_string());
+    let manifest = text.and_then(|text| manifest::rendered(&text, None));
+    let mut manifest = manifest
+        .map_err(|error| _ = problems.error(&image.place, error))
+        .ok()?;
+    manifest.images = vec![image.place.with(written.to_owned())];
+    Some(WorkloadPart {
+        name: format!("the clients of {}", spec.name),
+        source: WorkloadSource::Manifest(manifest),
+        namespace: None,
+        within: PODS,
+        place: image.place.clone(),
+    })
+}
+
+impl written::Clients {
+    fn of(settings: Json) -> Self {
+        Self {
+            settings,
+            factory: None,
+        }
+    }
+
+    fn with(mut self, key: &str, value: impl serde::Serialize) -> Self {
+        self.settings[key] = json!(value);
+        self
+    }
+
+    /// Clients of a PostgreSQL database in which the user may create a table.
+    ///
+    /// YAML: `postgres: postgres://app@master1:30432/app`
+    pub fn postgres(url: &str) -> Self {
+        Self::of(json!({ "postgres": url }))
+    }
+
+    /// Clients of a Redis or Valkey.
+    ///
+    /// YAML: `redis: redis://master1:30379`
+    pub fn redis(url: &str) -> Self {
+        Self::of(json!({ "redis": url }))
+    }
+
+    /// Your own program, which runs on this host and finds the application at `HOST:PORT`.
+    ///
+    /// YAML: `{ command: cat, address: "master1:30700" }`
+    pub fn command(command: &str, address: &str) -> Self {
+        Self::of(json!({ "command": command, "address": address }))
+    }
+
+    /// Your own program in an image, which runs in a pod on each of these nodes.
+    ///
+    /// YAML: `{ image: "kv-client:dev", address: "kv.default.svc:7000", from: workers }`
+    pub fn image(image: &str, address: &str, nodes: impl Into<written::Target>) -> Self {
+        Self::of(json!({ "image": image, "address": address })).on(nodes)
+    }
+
+    /// Your own [`Client`], for the application at `HOST:PORT`. It must connect to the endpoint that
+    /// it gets.
+    pub fn new<C: Client>(
+        address: &str,
+        create: impl Fn(Endpoint) -> C + Send + Sync + 'static,
+    ) -> Self {
+        // The factory takes the place of this command when the settings have been read.
+        Self {
+            factory: Some(Factory::new(create)),
+            ..Self::command("true", address)
+        }
+    }
+
+    /// Gives each of these nodes a client. By default, this host has one.
+    ///
+    /// YAML: `{ redis: "redis://cache.default.svc", from: workers }`
+    pub fn on(self, nodes: impl Into<written::Target>) -> Self {
+        self.with("from", nodes.into())
+    }
+
+    /// Takes the password from a key of a Secret. Write `NAMESPACE/NAME` for one outside the
+    /// `default` namespace.
+    ///
+    /// YAML: `{ redis: "redis://master1", password: { secret: cache, key: password } }`
+    pub fn password_from(self, secret: &str, key: &str) -> Self {
+        self.with("password", json!({ "secret": secret, "key": key }))
+    }
+
+    /// Lets each client send up to this many writes a second, from 1 to 1000. The default is 4.
+    ///
+    /// YAML: `{ redis: "redis://master1", writes: 200 }`
+    pub fn writes_per_second(self, writes: u32) -> Self {
+        self.with("writes", writes)
+    }
+
+    /// After this time, a write counts as unknown. The default is 10 s.
+    ///
+    /// YAML: `{ redis: "redis://master1", timeout: 30s }`
+    pub fn timeout(self, timeout: Duration) -> Self {
+        self.with("timeout", format_duration(timeout))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::written::tests::assert_documented;
+    use crate::written::{Clients, Target};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let redis = || Clients::redis("redis://master1");
+        let values = [
+            Clients::postgres("postgres://app@master1:30432/app"),
+            Clients::redis("redis://master1:30379"),
+            Clients::command("cat", "master1:30700"),
+            Clients::image("kv-client:dev", "kv.default.svc:7000", Target::Workers),
+            Clients::redis("redis://cache.default.svc").on(Target::Workers),
+            redis().password_from("cache", "password"),
+            redis().writes_per_second(200),
+            redis().timeout(Duration::from_secs(30)),
+        ];
+        assert_documented(include_str!("clients.rs"), &values);
+    }
+}

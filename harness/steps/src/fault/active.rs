@@ -1,0 +1,413 @@
+//! Tracks active faults, to revert them at the end of a run and to recognize changes that no step
+//! caused.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use quorate_model::{MachineName, Verb};
+
+use super::error::FaultError;
+use super::registry::VerbExt;
+use super::rules::{conflict, inverse, reverts};
+use super::tools::OtherFaults;
+
+/// Active faults, in the order in which they were injected. Plans, which may not know the machines
+/// yet, have other names for them.
+#[derive(Debug, Clone)]
+pub struct ActiveFaults<Name>(pub Vec<(Name, Verb)>);
+
+impl<Name> Default for ActiveFaults<Name> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<Name: PartialEq> ActiveFaults<Name> {
+    /// Adds the fault that a step injects. Returns whether it lasts.
+    pub fn add(&mut self, machine: Name, verb: &Verb) -> bool {
+        let lasts = inverse(verb).is_some();
+        if lasts {
+            self.0.push((machine, verb.clone()));
+        }
+        lasts
+    }
+
+    /// Removes the faults that a step reverts, and returns them.
+    pub fn revert(&mut self, machine: &Name, verb: &Verb) -> Vec<Verb> {
+        let reverted = self
+            .0
+            .extract_if(.., |(on, fault)| on == machine && reverts(verb, fault));
+        reverted.map(|(_, fault)| fault).collect()
+    }
+
+    /// The faults of a machine.
+    pub fn on(&self, machine: &Name) -> impl DoubleEndedIterator<Item = &Verb> {
+        self.0
+            .iter()
+            .filter(move |(on, _)| on == machine)
+            .map(|(_, fault)| fault)
+    }
+
+    /// The fault that prevents a step from acting on a machine, if there is one.
+    pub(crate) fn conflict(&self, machine: &Name, next: &Verb) -> Option<&Verb> {
+        self.on(machine).find(|fault| conflict(fault, next))
+    }
+
+    /// The faults of a machine that a step is meant to revert.
+    pub(crate) fn awaiting(
+        &self,
+        machine: &Name,
+        verb: &Verb,
+    ) -> impl DoubleEndedIterator<Item = &Verb> {
+        self.on(machine)
+            .filter(move |fault| inverse(fault).as_ref() == Some(verb))
+    }
+}
+
+/// Saves the active faults outside of Quorate, so that they can be reverted even if it is killed.
+type Save = Box<dyn Fn(&[(MachineName, Verb)]) -> Result<(), String> + Send + Sync>;
+
+/// The active faults of a run.
+#[derive(Default)]
+pub struct Active {
+    known: Mutex<Known>,
+    save: Option<Save>,
+}
+
+#[derive(Default)]
+struct Known {
+    faults: ActiveFaults<MachineName>,
+    /// When a step last acted on a machine, and whether it still does.
+    touched: BTreeMap<MachineName, (Instant, bool)>,
+}
+
+impl Active {
+    /// Saves the active faults whenever they change. `faults` are active already.
+    pub fn saved(
+        faults: Vec<(MachineName, Verb)>,
+        save: impl Fn(&[(MachineName, Verb)]) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Self {
+        let known = Known {
+            faults: ActiveFaults(faults),
+            ..Known::default()
+        };
+        Self {
+            known: Mutex::new(known),
+            save: Some(Box::new(save)),
+        }
+    }
+
+    /// Something other than a fault starts or stops changing these machines.
+    pub fn touch<'a>(&self, machines: impl Iterator<Item = &'a MachineName>, acts: bool) {
+        self.known()
+            .touched
+            .extend(machines.map(|machine| (machine.clone(), (Instant::now(), acts))));
+    }
+
+    /// A step has given up before it changed a machine.
+    pub(super) fn give_up(&self, machine: &MachineName, verb: &Verb) {
+        self.touch([machine].into_iter(), false);
+        self.forget(machine, verb);
+    }
+
+    fn save(&self, known: &Known) -> Result<(), String> {
+        self.save
+            .as_ref()
+            .map_or(Ok(()), |save| save(&known.faults.0))
+    }
+
+    /// Saves that faults were reverted. If that fails, they are only reverted once more.
+    fn save_reverted(&self, known: &Known) {
+        if let Err(error) = self.save(known) {
+            tracing::warn!(%error, "cannot record that a fault was reverted");
+        }
+    }
+
+    /// A step has acted on a machine. Returns the faults that it reverted.
+    pub(super) fn end(&self, machine: &MachineName, verb: &Verb) -> Vec<Verb> {
+        let mut known = self.known();
+        known
+            .touched
+            .insert(machine.clone(), (Instant::now(), false));
+        let reverted = known.faults.revert(machine, verb);
+        self.save_reverted(&known);
+        reverted
+    }
+
+    /// The active faults in words, in the order in which they were injected.
+    #[cfg(test)]
+    pub(super) fn described(&self) -> Vec<String> {
+        self.known()
+            .faults
+            .0
+            .iter()
+            .map(|(machine, verb)| format!("`{}`", super::rules::describe(verb, machine)))
+            .collect()
+    }
+
+    /// Whether a step is acting on a machine, or has done so in the last `within`.
+    pub fn touched(&self, machine: &MachineName, within: Duration) -> bool {
+        self.known()
+            .touched
+            .get(machine)
+            .is_some_and(|(at, acts)| *acts || at.elapsed() < within)
+    }
+
+    /// Whether there is no active fault, and no step has acted on any machine in the last `within`.
+    pub fn quiet(&self, within: Duration) -> bool {
+        let known = self.known();
+        known.faults.0.is_empty()
+            && known
+                .touched
+                .values()
+                .all(|(at, acts)| !acts && at.elapsed() >= within)
+    }
+
+    /// Whether a step switched a machine off, or may be doing so.
+    pub fn switched_off(&self, machine: &MachineName) -> bool {
+        self.touched(machine, Duration::ZERO)
+            || self.any(machine, |verb| matches!(verb, Verb::Kill | Verb::Stop))
+    }
+
+    /// Whether a step paused a machine, or may be doing so.
+    pub fn paused(&self, machine: &MachineName) -> bool {
+        self.touched(machine, Duration::ZERO)
+            || self.any(machine, |verb| matches!(verb, Verb::Pause))
+    }
+
+    /// Whether a machine has an active fault.
+    pub fn has_fault(&self, machine: &MachineName) -> bool {
+        self.any(machine, |_| true)
+    }
+
+    /// The machines with an active fault that have power.
+    pub(super) fn leased(&self) -> BTreeSet<MachineName> {
+        let known = self.known();
+        let machines = known.faults.0.iter().map(|(machine, _)| machine);
+        machines
+            .filter(|machine| !known.faults.on(machine).any(Verb::halts))
+            .cloned()
+            .collect()
+    }
+
+    /// The active fault that prevents a step from acting on a machine, if there is one.
+    pub(super) fn conflict(&self, machine: &MachineName, next: &Verb) -> Option<Verb> {
+        self.known().faults.conflict(machine, next).cloned()
+    }
+
+    /// The active faults of a machine that this step reverts, the latest first.
+    pub(super) fn awaiting(&self, machine: &MachineName, verb: &Verb) -> Vec<Verb> {
+        self.known()
+            .faults
+            .awaiting(machine, verb)
+            .rev()
+            .cloned()
+            .collect()
+    }
+
+    /// The steps that revert all active faults, latest fault first, without duplicates. Machines
+    /// with a wiped member come last, because etcd accepts a new member only if all others are
+    /// running.
+    pub(super) fn inverses(&self) -> Vec<(MachineName, Verb)> {
+        let mut inverses: Vec<(MachineName, Verb)> = Vec::new();
+        for (machine, verb) in self.known().faults.0.iter().rev() {
+            if let Some(inverse) = inverse(verb).map(|inverse| (machine.clone(), inverse))
+                && !inverses.contains(&inverse)
+            {
+                inverses.push(inverse);
+            }
+        }
+        inverses.sort_by_key(|(machine, _)| self.wiped(machine));
+        inverses
+    }
+
+    fn any(&self, machine: &MachineName, is_meant: impl Fn(&Verb) -> bool) -> bool {
+        self.known().faults.on(machine).any(is_meant)
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl OtherFaults for Active {
+    fn lacks_etcd(&self, machine: &MachineName) -> bool {
+        self.any(machine, |fault| fault.spec().takes_etcd())
+    }
+
+    fn wiped(&self, machine: &MachineName) -> bool {
+        self.any(machine, |fault| *fault == Verb::Wipe)
+    }
+
+    fn begin(&self, machine: &MachineName, verb: &Verb) -> Result<(), FaultError> {
+        let mut known = self.known();
+        // Nobody could revert it if Quorate were killed now.
+        if known.faults.add(machine.clone(), verb)
+            && let Err(error) = self.save(&known)
+        {
+            known.faults.0.pop();
+            return Err(FaultError::Refused(format!(
+                "cannot record the fault before it is injected: {error}"
+            )));
+        }
+        known
+            .touched
+            .insert(machine.clone(), (Instant::now(), true));
+        Ok(())
+    }
+
+    fn forget(&self, machine: &MachineName, verb: &Verb) {
+        let mut known = self.known();
+        known
+            .faults
+            .0
+            .retain(|(on, fault)| on != machine || fault != verb);
+        self.save_reverted(&known);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::Service;
+
+    use super::*;
+
+    #[test]
+    fn active_faults_are_reverted_once_and_the_latest_first() {
+        let active = Active::default();
+        let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
+        let stop = Verb::StopService {
+            service: Service::Etcd,
+        };
+        for (machine, verb) in [
+            (&one, &stop),
+            (&one, &Verb::Kill),
+            (&two, &Verb::Pause),
+            (&two, &Verb::Reboot),
+        ] {
+            active.begin(machine, verb).unwrap();
+            active.end(machine, verb);
+        }
+        let expected = [
+            (two.clone(), Verb::Resume),
+            (one.clone(), Verb::Start),
+            (
+                one.clone(),
+                Verb::StartService {
+                    service: Service::Etcd,
+                },
+            ),
+        ];
+        assert_eq!(active.inverses(), expected);
+
+        assert_eq!(active.conflict(&one, &Verb::Isolate), None);
+        active.begin(&two, &Verb::Isolate).unwrap();
+        active.begin(&two, &Verb::Wipe).unwrap();
+        assert_eq!(
+            active.awaiting(&two, &Verb::Restore),
+            [Verb::Wipe, Verb::Isolate]
+        );
+        assert_eq!(active.conflict(&two, &Verb::Kill), Some(Verb::Isolate));
+        assert!(active.inverses().contains(&(two.clone(), Verb::Restore)));
+        active.forget(&two, &Verb::Wipe);
+        active.forget(&two, &Verb::Isolate);
+
+        active.end(&two, &Verb::Resume);
+        assert!(active.has_fault(&one) && !active.has_fault(&two));
+        active.begin(&one, &Verb::Kill).unwrap();
+        assert_eq!(active.inverses(), expected[1..]);
+    }
+
+    #[test]
+    fn a_wiped_member_is_replaced_after_the_other_members_are_back() {
+        let active = Active::default();
+        let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
+        active.begin(&one, &Verb::Kill).unwrap();
+        active.begin(&two, &Verb::Wipe).unwrap();
+        assert_eq!(
+            active.inverses(),
+            [(one, Verb::Start), (two, Verb::Restore)]
+        );
+    }
+
+    #[test]
+    fn a_fault_that_cannot_be_recorded_is_not_active() {
+        let active = Active::saved(Vec::new(), |_| Err("the disk is full".to_owned()));
+        active
+            .begin(&MachineName("master1".to_owned()), &Verb::Kill)
+            .unwrap_err();
+        assert_eq!(active.inverses(), []);
+    }
+
+    #[test]
+    fn a_fault_that_is_reverted_alone_leaves_all_others_active() {
+        let active = Active::default();
+        let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
+        for (machine, verb) in [
+            (&one, &Verb::Isolate),
+            (&one, &Verb::FillEtcd),
+            (&two, &Verb::Isolate),
+        ] {
+            active.begin(machine, verb).unwrap();
+        }
+        active.forget(&one, &Verb::Isolate);
+        assert_eq!(
+            active.described(),
+            ["`fill-etcd master1`", "`isolate master2`"]
+        );
+    }
+
+    #[test]
+    fn a_machine_that_boots_starts_its_units_but_not_its_stopped_static_pods() {
+        for starts in [Verb::Start, Verb::Reboot] {
+            let active = Active::default();
+            let one = MachineName("master1".to_owned());
+            let [kubelet, etcd] =
+                [Service::Kubelet, Service::Etcd].map(|service| Verb::StopService { service });
+            for verb in [&etcd, &kubelet, &starts] {
+                active.begin(&one, verb).unwrap();
+                active.end(&one, verb);
+            }
+            assert_eq!(
+                active.awaiting(
+                    &one,
+                    &Verb::StartService {
+                        service: Service::Kubelet
+                    }
+                ),
+                []
+            );
+            assert_eq!(
+                active.inverses(),
+                [(
+                    one,
+                    Verb::StartService {
+                        service: Service::Etcd
+                    }
+                )]
+            );
+        }
+    }
+
+    #[test]
+    fn a_machine_is_expected_to_be_off_only_if_a_step_did_it() {
+        let active = Active::default();
+        let one = MachineName("master1".to_owned());
+        assert!(
+            !active.switched_off(&one)
+                && !active.paused(&one)
+                && !active.touched(&one, Duration::MAX)
+        );
+        active.begin(&one, &Verb::Reboot).unwrap();
+        assert!(
+            active.switched_off(&one) && active.paused(&one),
+            "a reboot is under way"
+        );
+        active.end(&one, &Verb::Reboot);
+        assert!(!active.switched_off(&one) && active.touched(&one, Duration::MAX));
+        active.begin(&one, &Verb::Pause).unwrap();
+        active.end(&one, &Verb::Pause);
+        assert!(!active.switched_off(&one) && active.paused(&one));
+    }
+}

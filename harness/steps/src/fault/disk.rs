@@ -1,0 +1,266 @@
+//! `fill-disk` and `slow-disk`: a disk is full, or takes writes no faster than a limit. The disk is
+//! that of etcd, or the volumes of some pods.
+
+use quorate_machines::machine::capability::Capability;
+use quorate_model::text::format_size;
+use quorate_model::{ETCD_DISK, Of, Selector, Service, Target, Verb};
+use quorate_syntax::table::Field;
+use quorate_syntax::{Problems, size, target, text_schema};
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::etcd;
+use super::key::{Given, Key, Shape};
+use crate::written;
+
+/// etcd takes two logs of 64 MB as soon as it starts, so this much is never free.
+const NEVER_FREE: u64 = ETCD_DISK / 4 * 3;
+/// The highest limit, in bytes per second. A busy member writes a few MiB.
+const FASTEST: u64 = 128 << 20;
+
+const ON: Field = Field::optional(
+    "on: master2",
+    "Machines to act on. Default with `pods`: all nodes with such a pod",
+    target::schema,
+);
+const PODS: Field = Field::optional(
+    "pods: app=db",
+    "Act on the volumes of the pods with these labels instead of etcd's disk",
+    text_schema,
+);
+
+pub(super) static FILL: Key = Key {
+    field: Field::required(
+        "fill-disk: { on: master2 }",
+        "Fill etcd's disk, or the volumes of pods",
+        || FILL.schema(),
+    ),
+    what: "`fill-disk`",
+    fields: &[
+        ON,
+        PODS,
+        Field::optional(
+            "leave: 1MiB",
+            "Space to leave free, for etcd less than 384MiB. Default: none",
+            size::schema,
+        ),
+    ],
+    value: Shape::Mapping(decode_fill),
+    spec: |verb| match verb {
+        Verb::FillDisk { leave, pods } => Some(on_disk_of(pods.as_ref(), fill(*leave))),
+        _ => None,
+    },
+};
+pub(super) static SLOW: Key = Key {
+    field: Field::required(
+        "slow-disk: { on: master2, rate: 1MiB }",
+        "Limit how fast etcd can write to its disk, or pods to their volumes",
+        || SLOW.schema(),
+    ),
+    what: "`slow-disk`",
+    fields: &[
+        ON,
+        PODS,
+        Field::required(
+            "rate: 1MiB",
+            "Bytes that can be written per second, at most 128MiB",
+            size::schema,
+        ),
+    ],
+    value: Shape::Mapping(decode_slow),
+    spec: |verb| match verb {
+        Verb::SlowDisk { rate, pods } => Some(on_disk_of(pods.as_ref(), slow(*rate))),
+        _ => None,
+    },
+};
+
+/// Reads whose volumes are meant. Without pods, the step must clearly mean etcd.
+fn decode_pods(given: &Given<'_>, problems: &mut Problems) -> Option<Selector> {
+    if given.fields.get("pods").is_some() {
+        return given.pods(problems);
+    }
+    match (given.fields.get("on"), &given.on) {
+        (None, _) => {
+            problems
+                .error(&given.node.place, "this step does not say which disk it means")
+                .fix("add `on: MACHINE` for etcd's disk, or `pods: LABEL=VALUE` for the volumes of pods");
+        }
+        (
+            Some(on),
+            Some(Target::Part {
+                of: Some(Of::Pods(pods)),
+                ..
+            }),
+        ) => {
+            problems
+                .error(
+                    &on.place,
+                    "this would act on etcd's disk, not on the volumes of these pods",
+                )
+                .fix(format!("add `pods: \"{pods}\"`"));
+        }
+        _ => {}
+    }
+    None
+}
+
+/// Turns a fault of etcd's disk into one of volumes if the step names pods.
+fn on_disk_of(pods: Option<&Selector>, of_etcd: FaultSpec) -> FaultSpec {
+    let Some(pods) = pods else {
+        return of_etcd;
+    };
+    FaultSpec {
+        subject: Some(pods.to_string()),
+        pods: Some(pods.clone()),
+        acts_on: Some(Service::Kubelet),
+        requires: Some(Capability::Volumes),
+        risks_etcd: false,
+        needs: &[],
+        needs_to_restore: &[],
+        ..of_etcd
+    }
+}
+
+fn decode_fill(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let pods = decode_pods(given, problems);
+    let leave = given
+        .fields
+        .read("leave", problems, size::decode)
+        .unwrap_or(0);
+    let problem = format!(
+        "etcd's disk never has {} free, so this would do nothing",
+        format_size(leave)
+    );
+    given.check(
+        "leave",
+        leave < NEVER_FREE || pods.is_some(),
+        problem,
+        "write less than `leave: 384MiB`",
+        problems,
+    )?;
+    Some(Verb::FillDisk { leave, pods })
+}
+
+fn decode_slow(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let pods = decode_pods(given, problems);
+    let rate = given.fields.read("rate", problems, size::decode)?;
+    let problem = format!("{}/s is too fast to slow anything down", format_size(rate));
+    given.check(
+        "rate",
+        rate <= FASTEST,
+        problem,
+        "write at most `rate: 128MiB`",
+        problems,
+    )?;
+    Some(Verb::SlowDisk { rate, pods })
+}
+
+fn fill(leave: u64) -> FaultSpec {
+    FaultSpec {
+        details: if leave > 0 {
+            format!(" leaving {}", format_size(leave))
+        } else {
+            String::new()
+        },
+        risks_etcd: true,
+        acts_on: Some(Service::Etcd),
+        // kubelet is restarted if etcd has ended.
+        needs_to_restore: &[Service::Kubelet, Service::Containerd],
+        requires: Some(Capability::SeparateDisk),
+        programs: &["ps", "fallocate"],
+        without_kubeadm: Some(etcd::CUT_OFF),
+        script: Some(Box::new(move |tools, _| Script {
+            text: include_str!("fill-disk.sh"),
+            inject: args(&[&tools.layout.manifests, &"fill", &leave]),
+            undo: args(&[&tools.layout.manifests, &"free"]),
+        })),
+        // A machine remembers one such fault, and `slow-disk` measures the disk with a file.
+        excludes: Some(|next| matches!(next, Verb::FillDisk { .. } | Verb::SlowDisk { .. })),
+        ..FaultSpec::on_machine(
+            FILL.name(),
+            "creates the file `quorate-fill` beside etcd's data",
+        )
+    }
+}
+
+fn slow(rate: u64) -> FaultSpec {
+    FaultSpec {
+        details: format!(" to {}/s", format_size(rate)),
+        acts_on: Some(Service::Etcd),
+        needs: &[Service::Etcd],
+        requires: Some(Capability::DiskRate),
+        programs: &["findmnt"],
+        without_kubeadm: Some(etcd::CUT_OFF),
+        script: Some(Box::new(move |tools, _| Script {
+            text: include_str!("slow-disk.sh"),
+            inject: args(&[&tools.layout.manifests, &"add", &rate]),
+            undo: args(&[&tools.layout.manifests, &"remove"]),
+        })),
+        excludes: Some(|next| matches!(next, Verb::SlowDisk { .. })),
+        ..FaultSpec::on_machine(SLOW.name(), "limits the control group of etcd's container")
+    }
+}
+
+impl written::Fault {
+    /// Fills the file system that holds etcd's data. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `fill-disk: { on: master2 }`
+    pub fn fill_disk(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "fill-disk": { "on": on.into() } }))
+    }
+
+    /// Like [`fill_disk`](Self::fill_disk), but leaves some space free, from 1 KiB to less than 384
+    /// MiB. It is rounded down to whole KiB.
+    ///
+    /// YAML: `fill-disk: { on: master2, leave: 1MiB }`
+    pub fn fill_disk_leaving(on: impl Into<written::Target>, bytes: u64) -> Self {
+        Self(json!({ "fill-disk": { "on": on.into(), "leave": format_size(bytes) } }))
+    }
+
+    /// Limits how fast etcd can write to its disk. The rate is from 1 KiB/s to 128 MiB/s, and is
+    /// rounded down to whole KiB. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `slow-disk: { on: master2, rate: 1MiB }`
+    pub fn slow_disk(on: impl Into<written::Target>, bytes_per_second: u64) -> Self {
+        Self(json!({ "slow-disk": { "on": on.into(), "rate": format_size(bytes_per_second) } }))
+    }
+
+    /// Fills the volumes of the pods that a label selector matches on these nodes.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `fill-disk: { pods: app=db, on: worker1 }`
+    pub fn fill_volumes(selector: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "fill-disk": { "pods": selector.into(), "on": on.into() } }))
+    }
+
+    /// Like [`slow_disk`](Self::slow_disk), but for the volumes of the pods that a label selector
+    /// matches on these nodes.
+    ///
+    /// YAML: `slow-disk: { pods: app=db, on: worker1, rate: 1MiB }`
+    pub fn slow_volumes(
+        selector: impl Into<String>,
+        on: impl Into<written::Target>,
+        bytes_per_second: u64,
+    ) -> Self {
+        let rate = format_size(bytes_per_second);
+        Self(json!({ "slow-disk": { "pods": selector.into(), "on": on.into(), "rate": rate } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::fill_disk("master2"),
+            Fault::fill_disk_leaving("master2", 1 << 20),
+            Fault::slow_disk("master2", 1 << 20),
+            Fault::fill_volumes("app=db", "worker1"),
+            Fault::slow_volumes("app=db", "worker1", 1 << 20),
+        ];
+        assert_documented(include_str!("disk.rs"), &values);
+    }
+}

@@ -1,0 +1,275 @@
+//! `drain`: cordons a node and evicts its pods, as `kubectl drain` does.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, Client, ResourceExt};
+use quorate_model::text::format_duration;
+use quorate_model::{MachineName, Service, Verb};
+use quorate_observe::probe;
+use quorate_syntax::{Field, Problems, duration, target};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
+use tokio::time::Instant;
+
+use super::api::{LEAVE, PAUSE, beside, is_static, names, only};
+use super::definition::{Done, FaultSpec};
+use super::error::{FaultError, Result};
+use super::key::{Given, Key, Shape};
+use super::tools::FaultTools;
+use crate::written;
+
+/// The annotation of a node that Quorate has cordoned. It outlives a run that is killed.
+const CORDONED: &str = "quorate/cordoned";
+
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "drain: master2",
+        "Cordon a node and evict its pods. Fails if they do not leave",
+        || json!({ "anyOf": [target::schema(), KEY.schema()] }),
+    ),
+    what: "`drain`",
+    fields: &[
+        Field::required("on: worker1", "Nodes to drain", target::schema),
+        Field::optional(
+            "within: 2m",
+            "Time until the pods must be gone. Default and maximum: 5m",
+            duration::schema,
+        ),
+    ],
+    value: Shape::Short("on", decode),
+    spec: |verb| verb.parameters::<Drain>(KEY.name()).map(|_| spec()),
+};
+
+#[derive(Serialize, Deserialize)]
+struct Drain {
+    within: Duration,
+}
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let within = given.fields.read("within", problems, duration::decode);
+    let within = within.unwrap_or(LEAVE);
+    let problem = "a drain may take at most 5m";
+    let fix = "write `within: 5m` or less";
+    given.check("within", within <= LEAVE, problem, fix, problems)?;
+    Some(Verb::other(KEY.name(), json!(Drain { within })))
+}
+
+fn spec() -> FaultSpec {
+    FaultSpec {
+        acts_on: Some(Service::Kubelet),
+        outlasts_boot: true,
+        inject: Some(|tools, machine, verb| drain(tools, machine, verb).boxed_local()),
+        restore: Some(|tools, machine, _| uncordon(tools, machine).boxed_local()),
+        ..FaultSpec::from_outside(KEY.name(), "cordons the node, and evicts its pods")
+    }
+}
+
+async fn drain(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+    let drain = verb.parameters(KEY.name());
+    let within = tools
+        .fleet
+        .timeout(drain.map_or(LEAVE, |it: Drain| it.within));
+    let node = drainable(tools, machine).await;
+    let node = node.map_err(FaultError::refused)?;
+    let begun = Timestamp::now();
+    let deadline = Instant::now() + within;
+    if !is_cordoned(&node) {
+        patch(tools, &node, json!("true"), json!(true)).await?;
+    }
+    let pods = pods_to_evict(tools, &node).await?;
+    let mut remaining = pods.clone();
+    loop {
+        remaining = tools.remaining(&remaining).await?;
+        let mut obstacles = Vec::new();
+        for pod in &remaining {
+            obstacles.push(format!("{} {}", names([pod]), evict(tools, pod).await?));
+        }
+        if obstacles.is_empty() {
+            let proof = match pods.as_slice() {
+                [] => "cordoned; there was no pod to evict".to_owned(),
+                pods => format!("cordoned; evicted {}", names(pods)),
+            };
+            return Ok(Done { begun, proof });
+        }
+        if Instant::now() >= deadline {
+            let within = format_duration(within);
+            let obstacles = obstacles.join("; ");
+            let reason = format!("{machine} was not drained within {within}: {obstacles}");
+            return Err(FaultError::Blocked { begun, reason });
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// The node of a machine, unless a drain would destroy a pod for good.
+async fn drainable(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Node> {
+    let node = find(tools, machine).await?;
+    let node = node.ok_or_else(|| FaultError::Other(format!("{machine} is not a node")))?;
+    let mut pods = pods_to_evict(tools, &node).await?;
+    pods.retain(|pod| controller(pod).is_none());
+    if pods.is_empty() {
+        return Ok(node);
+    }
+    Err(FaultError::Other(format!(
+        "nothing would replace {} on {machine}, so `kubectl drain` refuses too: give it a controller, or use `delete-pod` first",
+        names(&pods)
+    )))
+}
+
+async fn find(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Option<Node>> {
+    let list = async |client| Api::<Node>::all(client).list(&ListParams::default()).await;
+    let mut nodes = tools.ask("list the nodes", list).await?.into_iter();
+    Ok(nodes.find(|node| probe::machine(&node.name_any()) == machine.as_str()))
+}
+
+fn is_cordoned(node: &Node) -> bool {
+    let spec = node.spec.as_ref();
+    spec.and_then(|spec| spec.unschedulable) == Some(true)
+}
+
+/// Sets the annotation and `unschedulable` in one request.
+async fn patch(tools: &FaultTools<'_>, node: &Node, mark: Json, cordoned: Json) -> Result<Node> {
+    let patch = Patch::Merge(json!({
+        "metadata": { "annotations": { CORDONED: mark } },
+        "spec": { "unschedulable": cordoned },
+    }));
+    let name = node.name_any();
+    let request = async |client| {
+        let nodes: Api<Node> = Api::all(client);
+        nodes.patch(&name, &PatchParams::default(), &patch).await
+    };
+    tools.ask("change the node", request).await
+}
+
+async fn pods_to_evict(tools: &FaultTools<'_>, node: &Node) -> Result<Vec<Pod>> {
+    let on_node = ListParams::default().fields(&format!("spec.nodeName={}", node.name_any()));
+    let list = async |client| Api::<Pod>::all(client).list(&on_node).await;
+    let pods = tools.ask("list the pods", list).await?;
+    Ok(pods.into_iter().filter(must_leave).collect())
+}
+
+/// Whether a drain evicts a pod. Quorate's own pods stay, because they observe the node.
+fn must_leave(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
+    !matches!(phase, Some("Succeeded" | "Failed"))
+        && !is_static(pod)
+        && controller(pod) != Some("DaemonSet")
+        && pod.namespace().as_deref() != Some(probe::NAMESPACE)
+}
+
+/// The kind of the object that would replace a pod.
+fn controller(pod: &Pod) -> Option<&str> {
+    let mut owners = pod.owner_references().iter();
+    let owner = owners.find(|owner| owner.controller == Some(true))?;
+    Some(&owner.kind)
+}
+
+/// Evicts a pod unless it is on its way out. Returns why it may still be there.
+async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<String> {
+    const LEAVING: &str = "is still terminating";
+    if pod.metadata.deletion_timestamp.is_some() {
+        return Ok(LEAVING.to_owned());
+    }
+    let name = pod.name_any();
+    let eviction = json!({
+        // Unlike `v1`, all supported releases accept this version for evictions.
+        "apiVersion": "policy/v1beta1",
+        "kind": "Eviction",
+        "metadata": { "name": name },
+        "deleteOptions": { "preconditions": only(pod) },
+    });
+    let request = async |client: Client| {
+        let pods = beside(pod, &client);
+        let params = PostParams::default();
+        let answer = pods.create_subresource::<_, Json>("eviction", &name, &params, &eviction);
+        match answer.await {
+            Ok(_) => Ok(LEAVING.to_owned()),
+            // A budget or a webhook says no. Missing rights are not the cluster's fault.
+            Err(kube::Error::Api(status))
+                if status.code != 401 && !status.message.contains("forbidden: User") =>
+            {
+                let causes = status.details.iter().flat_map(|details| &details.causes);
+                let causes: String = causes.map(|cause| format!(" {}", cause.message)).collect();
+                Ok(format!("cannot be evicted: {}{causes}", status.message))
+            }
+            Err(error) => Err(error),
+        }
+    };
+    tools.ask("evict a pod", request).await
+}
+
+async fn uncordon(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+    let begun = Timestamp::now();
+    let gone = |reason| FaultError::Gone(format!("the fault did not last: {reason}"));
+    let node = find(tools, machine).await?;
+    let node = node.ok_or_else(|| gone("the node was deleted"))?;
+    let is_ours = node.annotations().contains_key(CORDONED);
+    if is_ours && is_cordoned(&patch(tools, &node, Json::Null, Json::Null).await?) {
+        return Err(FaultError::Other(format!("{machine} is still cordoned")));
+    }
+    let proof = match (is_cordoned(&node), is_ours) {
+        (false, _) => return Err(gone("the node was not cordoned")),
+        (true, true) => "uncordoned",
+        (true, false) => "it stays cordoned, as it was before",
+    };
+    let proof = proof.to_owned();
+    Ok(Done { begun, proof })
+}
+
+impl written::Fault {
+    /// Cordons nodes and evicts their pods. It fails if the pods are not gone after five minutes,
+    /// for example because of a PodDisruptionBudget. [`restore`](Self::restore) uncordons them.
+    ///
+    /// YAML: `drain: worker1`
+    pub fn drain(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "drain": on.into() }))
+    }
+
+    /// Like [`drain`](Self::drain), with a shorter time limit.
+    ///
+    /// YAML: `drain: { on: worker1, within: 2m }`
+    pub fn drain_within(on: impl Into<written::Target>, limit: Duration) -> Self {
+        Self(json!({ "drain": { "on": on.into(), "within": format_duration(limit) } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn a_drain_leaves_the_pods_that_belong_to_the_node() {
+        let owned_by = |kind| {
+            let owner = json!({ "apiVersion": "", "kind": kind, "name": "", "uid": "", "controller": true });
+            json!({ "ownerReferences": [owner] })
+        };
+        let mirror = json!({ "annotations": { "kubernetes.io/config.mirror": "1" } });
+        for (metadata, phase, leaves) in [
+            (owned_by("ReplicaSet"), "Running", true),
+            (owned_by("StatefulSet"), "Pending", true),
+            (owned_by("Job"), "Succeeded", false),
+            (owned_by("DaemonSet"), "Running", false),
+            (mirror, "Running", false),
+            (json!({ "namespace": probe::NAMESPACE }), "Running", false),
+        ] {
+            let pod = json!({ "metadata": metadata, "status": { "phase": phase } });
+            let read: Pod = serde_json::from_value(pod.clone()).unwrap();
+            assert_eq!(must_leave(&read), leaves, "{pod}");
+        }
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::drain("worker1"),
+            Fault::drain_within("worker1", Duration::from_secs(120)),
+        ];
+        assert_documented(include_str!("drain.rs"), &values);
+    }
+}

@@ -1,0 +1,238 @@
+//! `eat-memory`: the machine has hardly any memory left.
+
+use quorate_model::Verb;
+use quorate_model::text::format_size;
+use quorate_syntax::table::Field;
+use quorate_syntax::{Problems, size};
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Given, Key, ON, Shape};
+use crate::written;
+
+/// With less, Quorate may be unable to log in and revert the fault.
+const LEAST: u64 = 64 << 20;
+
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "eat-memory: { on: master2, leave: 100MiB }",
+        "Use up the memory of machines",
+        || KEY.schema(),
+    ),
+    what: "`eat-memory`",
+    fields: &[
+        ON,
+        Field::required(
+            "leave: 100MiB",
+            "Memory to leave available, at least 64MiB",
+            size::schema,
+        ),
+    ],
+    value: Shape::Mapping(decode),
+    spec: |verb| match verb {
+        Verb::EatMemory { leave } => Some(spec(*leave)),
+        _ => None,
+    },
+};
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let leave = given.fields.read("leave", problems, size::decode)?;
+    let problem = format!(
+        "Quorate may be unable to revert this with only {} of memory",
+        format_size(leave)
+    );
+    given.check(
+        "leave",
+        leave >= LEAST,
+        problem,
+        "write at least `leave: 64MiB`",
+        problems,
+    )?;
+    Some(Verb::EatMemory { leave })
+}
+
+fn spec(leave: u64) -> FaultSpec {
+    FaultSpec {
+        details: format!(" leaving {}", format_size(leave)),
+        risks_etcd: true,
+        programs: &["memory-limit"],
+        script: Some(Box::new(move |_, _| Script {
+            text: include_str!("eat-memory.sh"),
+            inject: args(&[&"eat", &leave]),
+            undo: args(&[&"free"]),
+        })),
+        ..FaultSpec::on_machine(
+            KEY.name(),
+            "fills the memory with a file in `/run/quorate/memory`",
+        )
+    }
+}
+
+impl written::Fault {
+    /// Uses up the memory of machines until only `leave_bytes` are available. That must be at least
+    /// 64 MiB, and is rounded down to whole KiB. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `eat-memory: { on: master2, leave: 100MiB }`
+    pub fn eat_memory(on: impl Into<written::Target>, leave_bytes: u64) -> Self {
+        Self(json!({ "eat-memory": { "on": on.into(), "leave": format_size(leave_bytes) } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use quorate_machines::process::{Command, ProcessError};
+    use tempfile::TempDir;
+    use tokio_util::sync::CancellationToken;
+
+    type Files = [(&'static str, &'static str)];
+
+    // Each machine has 1000 MiB. 600 MiB are available: 400 are free, and 200 are page cache.
+    const VIRTUAL: &Files = &[
+        ("namespace", "pid:[4026531836]"),
+        (
+            "proc/meminfo",
+            "MemTotal: 1024000 kB\nMemAvailable: 614400 kB\n",
+        ),
+    ];
+    const CGROUP_V1: &Files = &[
+        ("namespace", "pid:[4026532561]"),
+        (
+            "proc/meminfo",
+            "MemTotal: 8192000 kB\nMemAvailable: 4096000 kB\n",
+        ),
+        ("sys/fs/cgroup/memory/memory.limit_in_bytes", "1048576000\n"),
+        ("sys/fs/cgroup/memory/memory.usage_in_bytes", "629145600\n"),
+        (
+            "sys/fs/cgroup/memory/memory.stat",
+            "active_file 5\ntotal_inactive_file 104857600\ntotal_active_file 104857600\n",
+        ),
+    ];
+    const CGROUP_V2: &Files = &[
+        ("namespace", "pid:[4026532561]"),
+        (
+            "proc/meminfo",
+            "MemTotal: 8192000 kB\nMemAvailable: 4096000 kB\n",
+        ),
+        ("sys/fs/cgroup/cgroup.controllers", "cpu memory\n"),
+        ("sys/fs/cgroup/memory.max", "1048576000\n"),
+        ("sys/fs/cgroup/memory.current", "629145600\n"),
+        (
+            "sys/fs/cgroup/memory.stat",
+            "inactive_file 62914560\nactive_file 104857600\nslab_reclaimable 41943040\n",
+        ),
+    ];
+
+    fn machine(files: &Files) -> TempDir {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, text) in files {
+            let path = folder.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        folder
+    }
+
+    /// Returns the exit code of the script and its last line.
+    fn run(machine: &TempDir, args: &[&str]) -> (Option<i32>, String) {
+        let script = [
+            include_str!("common.sh"),
+            include_str!("fake-memory.sh"),
+            include_str!("eat-memory.sh"),
+        ]
+        .concat();
+        let command = Command::new("bash")
+            .args(["-c", &script, "bash"])
+            .args(args)
+            .env("FAKE_ROOT", machine.path());
+        match command.run(&CancellationToken::new()) {
+            Ok(output) => (Some(0), output.stdout.trim().to_owned()),
+            Err(ProcessError::Status { status, tail, .. }) => {
+                (status.code(), tail.last().unwrap().clone())
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    fn assert_nothing_is_left(machine: &TempDir) {
+        assert!(
+            !machine.path().join("mounted").exists()
+                && !machine.path().join("run/quorate/memory").exists()
+        );
+    }
+
+    #[test]
+    fn memory_is_used_up_and_freed_once_on_every_kind_of_machine() {
+        for files in [VIRTUAL, CGROUP_V1, CGROUP_V2] {
+            let machine = machine(files);
+            let eaten = "available memory went from 600 MiB to 100 MiB of 1000 MiB".to_owned();
+            assert_eq!(run(&machine, &["eat", "104857600"]), (Some(0), eaten));
+            let (code, again) = run(&machine, &["eat", "104857600"]);
+            assert!(
+                code == Some(4) && again.ends_with("already exists"),
+                "{again}"
+            );
+            let (code, freed) = run(&machine, &["free"]);
+            assert!(code == Some(0) && freed.starts_with("freed "), "{freed}");
+            assert_nothing_is_left(&machine);
+            let (code, gone) = run(&machine, &["free"]);
+            assert!(
+                code == Some(3) && gone.starts_with("the fault did not last"),
+                "{gone}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_memory_of_the_host_is_never_used_up() {
+        let no_limit = "refusing to use up the host's memory: this container has no memory limit";
+        for (files, name, text, expected) in [
+            (CGROUP_V2, "sys/fs/cgroup/memory.max", "max\n", no_limit),
+            (
+                CGROUP_V1,
+                "sys/fs/cgroup/memory/memory.limit_in_bytes",
+                "9223372036854771712\n",
+                no_limit,
+            ),
+            // A container whose control group cannot be read.
+            (VIRTUAL, "namespace", "pid:[4026532561]", no_limit),
+            (
+                CGROUP_V2,
+                "proc/meminfo",
+                "MemTotal: 8192000 kB\nMemAvailable: 1536000 kB\n",
+                "refusing to use up the host's memory: it has only 1500 MiB left, and this needs 500 MiB",
+            ),
+            (
+                CGROUP_V1,
+                "uncounted",
+                "",
+                "600 MiB are still available after 768 MiB were used up",
+            ),
+            (
+                VIRTUAL,
+                "proc/meminfo",
+                "MemTotal: 1024000 kB\nMemAvailable: 102400 kB\n",
+                "only 100 MiB are available",
+            ),
+        ] {
+            let machine = machine(files);
+            fs::write(machine.path().join(name), text).unwrap();
+            let (code, refused) = run(&machine, &["eat", "104857600"]);
+            assert!(
+                code == Some(4) && refused.starts_with(expected),
+                "{code:?}: {refused}"
+            );
+            assert_nothing_is_left(&machine);
+        }
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::written::Fault;
+        use crate::written::tests::assert_documented;
+
+        let values = [Fault::eat_memory("master2", 100 << 20)];
+        assert_documented(include_str!("eat_memory.rs"), &values);
+    }
+}

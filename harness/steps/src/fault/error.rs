@@ -1,0 +1,49 @@
+//! Why work on a fault failed.
+
+use jiff::Timestamp;
+use quorate_machines::machine::MachineError;
+
+/// Why a fault could not be injected or reverted. All but [`Self::Blocked`] break a run: nothing is
+/// known about the cluster.
+#[derive(Debug, thiserror::Error)]
+pub enum FaultError {
+    /// The machine or its provider refused.
+    #[error(transparent)]
+    Machine(#[from] MachineError),
+    /// The fault was refused before it changed anything.
+    #[error("{0}")]
+    Refused(String),
+    /// The fault was no longer there when it was reverted: something else has ended it. The machine
+    /// is as it was.
+    #[error("{0}")]
+    Gone(String),
+    /// The fault has begun, but the cluster does not let it finish: pods do not leave. The run has
+    /// failed.
+    #[error("{reason}")]
+    Blocked {
+        /// The wall clock just before it began.
+        begun: Timestamp,
+        /// What is in the way.
+        reason: String,
+    },
+    /// Any other reason.
+    #[error("{0}")]
+    Other(String),
+}
+
+impl FaultError {
+    /// Marks an error that happened before the fault changed anything, so that the fault is not
+    /// reverted.
+    pub(super) fn refused(self) -> Self {
+        Self::Refused(self.to_string())
+    }
+
+    /// Marks an error that happened after the fault changed something, so that the fault is
+    /// reverted.
+    pub(super) fn halfway(self) -> Self {
+        Self::Other(self.to_string())
+    }
+}
+
+/// The result of work on a fault.
+pub(super) type Result<T, E = FaultError> = std::result::Result<T, E>;

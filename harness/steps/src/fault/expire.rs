@@ -1,0 +1,136 @@
+//! `expire`: a certificate of the control plane has expired.
+
+use quorate_model::{Certificate, MachineName, Role, Service, Verb};
+use quorate_syntax::Problems;
+use quorate_syntax::table::{Field, Words};
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::error::Result;
+use super::etcd;
+use super::key::{Given, Key, ON, Shape};
+use super::tools::FaultTools;
+use crate::written;
+
+static CERTIFICATE: Words<Certificate> = Words {
+    what: "a certificate",
+    words: Certificate::WORDS,
+};
+
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "expire: { on: master2, certificate: apiserver }",
+        "Replace a certificate of the control plane with one that has expired",
+        || KEY.schema(),
+    ),
+    what: "`expire`",
+    fields: &[
+        ON,
+        Field::required(
+            "certificate: apiserver",
+            "`apiserver` and `etcd-server`: for clients. `etcd-peer`: between etcd members. `apiserver-etcd-client`: of the API server \
+             for etcd. `apiserver-kubelet-client`: of the API server for kubelets",
+            || CERTIFICATE.schema(),
+        ),
+    ],
+    value: Shape::Mapping(decode),
+    spec: |verb| match verb {
+        Verb::Expire { certificate } => Some(spec(*certificate)),
+        _ => None,
+    },
+};
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let certificate = given
+        .fields
+        .read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;
+    let is_possible =
+        given.scope.roles().etcd == Role::Master || certificate.user() != Service::Etcd;
+    let problem = "the etcd machines do not have the key of their authority";
+    given.check(
+        "certificate",
+        is_possible,
+        problem,
+        "let a certificate of the API servers expire",
+        problems,
+    )?;
+    Some(Verb::Expire { certificate })
+}
+
+/// Checks that the API servers can start again, which they do only if their etcd works.
+async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
+    let is_stacked = tools
+        .fleet
+        .members()
+        .any(|member| on.contains(&member.name));
+    let needed = if is_stacked {
+        on.iter().collect()
+    } else {
+        etcd::undisturbed(tools)
+    };
+    etcd::expect_serving(tools, &needed, KEY.name()).await
+}
+
+fn spec(certificate: Certificate) -> FaultSpec {
+    let user = certificate.user();
+    FaultSpec {
+        subject: Some(certificate.to_string()),
+        risks_etcd: user == Service::Etcd,
+        acts_on: Some(user),
+        // kubelet restarts the program that uses the certificate.
+        needs: match user {
+            Service::Etcd => &[Service::Kubelet, Service::Containerd, Service::Etcd],
+            _ => &[
+                Service::Kubelet,
+                Service::Containerd,
+                Service::KubeApiserver,
+            ],
+        },
+        needs_to_restore: &[Service::Kubelet, Service::Containerd],
+        programs: &["openssl"],
+        // Only an API server needs etcd to start again.
+        look: match user {
+            Service::Etcd => None,
+            _ => Some(|tools, on| Box::pin(look(tools, on))),
+        },
+        without_kubeadm: Some("replace the certificate in a `run` step"),
+        script: Some(Box::new(move |tools, machine| {
+            let own = tools.address(machine);
+            Script {
+                text: include_str!("expire.sh"),
+                inject: args(&[&"expire", &certificate, &own]),
+                undo: args(&[&"renew", &certificate, &own]),
+            }
+        })),
+        // The program could not start with two certificates that have expired.
+        excludes: Some(|next| matches!(next, Verb::Expire { .. })),
+        ..FaultSpec::on_machine(
+            KEY.name(),
+            "replaces the certificate, and restarts the program that uses it",
+        )
+    }
+}
+
+impl written::Fault {
+    /// Replaces a certificate of the control plane with one that has expired, and restarts the
+    /// program that uses it. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `expire: { certificate: apiserver, on: master2 }`
+    pub fn expire(certificate: Certificate, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "expire": { "certificate": certificate, "on": on.into() } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::Certificate;
+
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [Fault::expire(Certificate::Apiserver, "master2")];
+        assert_documented(include_str!("expire.rs"), &values);
+    }
+}

@@ -1,0 +1,171 @@
+//! `fill-etcd`: the quota of etcd's database is used up. It is reverted as an operator would.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use jiff::Timestamp;
+use quorate_model::{MachineName, Service, Verb};
+use serde_json::{Value as Json, json};
+
+use super::definition::{Done, FaultSpec};
+use super::error::{FaultError, Result};
+use super::etcd;
+use super::key::Key;
+use super::tools::FaultTools;
+use crate::written;
+
+pub(super) static KEY: Key = Key::machines(
+    "fill-etcd: master2",
+    "Fill etcd's database to its quota, which raises the alarm `NOSPACE`",
+    Verb::FillEtcd,
+    |verb| (*verb == Verb::FillEtcd).then(spec),
+);
+
+/// The keys that use up the quota.
+const KEYS: &str = "/quorate/fill/";
+/// The end of the range of these keys.
+const KEYS_END: &str = "/quorate/fill0";
+/// How much space is left above the size of the database.
+const ROOM: u64 = 4 << 20;
+
+fn spec() -> FaultSpec {
+    let needs = &[Service::Kubelet, Service::Containerd, Service::Etcd];
+    FaultSpec {
+        acts_on: Some(Service::Etcd),
+        needs,
+        needs_to_restore: needs,
+        without_kubeadm: Some(etcd::CUT_OFF),
+        look: Some(|tools, on| Box::pin(look(tools, on))),
+        inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
+        restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
+        ..FaultSpec::from_outside(
+            KEY.name(),
+            "gives the member a lower quota, and writes keys below `/quorate/fill/`",
+        )
+    }
+}
+
+/// Checks that the cluster is healthy enough for the revert, and has no alarm that the revert would
+/// disarm.
+async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
+    let mut needed = etcd::undisturbed(tools);
+    needed.extend(on.iter().filter(|machine| tools.active.lacks_etcd(machine)));
+    etcd::expect_serving(tools, &needed, KEY.name()).await?;
+    for machine in on {
+        let raised = etcd::alarms(tools, machine).await?;
+        if !raised.is_empty() {
+            return Err(FaultError::Refused(format!(
+                "etcd already has an alarm: {}",
+                Json::from(raised)
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Restarts the member with a quota slightly above the size of its database, and writes keys until
+/// the quota is reached. This raises an alarm for the whole cluster: no member accepts writes until
+/// the alarm is disarmed.
+async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+    let begun = Timestamp::now();
+    let quota = etcd::size(tools, machine)
+        .await
+        .map_err(FaultError::refused)?
+        + ROOM;
+    let add = format!(r"s|^\( *- \)--data-dir=.*|&\n\1--quota-backend-bytes={quota}|");
+    etcd::control(
+        tools,
+        machine,
+        "change",
+        &[&"-e", &"/--quota-backend-bytes=/d", &"-e", &add],
+    )
+    .await?;
+    etcd::serves(tools, machine).await?;
+    let count = AtomicU64::new(0);
+    let value = etcd::base64(vec![0; etcd::VALUE]);
+    let full = etcd::insist(tools, || async {
+        let key = etcd::base64(format!("{KEYS}{}", count.fetch_add(1, Ordering::Relaxed)));
+        match etcd::ask(
+            tools,
+            machine,
+            "kv/put",
+            json!({ "key": key, "value": value }),
+        )
+        .await
+        {
+            Ok(_) => Ok(None),
+            Err(error) if error.to_string().contains("database space exceeded") => {
+                Ok(Some(error.to_string()))
+            }
+            Err(error) => Err(error),
+        }
+    });
+    let full = full.await?;
+    let raised = etcd::insist(tools, || async {
+        Ok(etcd::alarms(tools, machine).await?.into_iter().next())
+    });
+    Ok(Done {
+        begun,
+        proof: format!(
+            "etcd raised an alarm: {}; its quota is {quota} bytes; {full}",
+            raised.await?
+        ),
+    })
+}
+
+/// Puts the member's own quota back, and frees space as an operator would.
+async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+    let begun = Timestamp::now();
+    let started = etcd::start_again(tools, machine).await?;
+    let keys = json!({ "key": etcd::base64(KEYS), "range_end": etcd::base64(KEYS_END) });
+    let deleted = etcd::ask(tools, machine, "kv/deleterange", keys).await?;
+    let mut raised = etcd::alarms(tools, machine).await?;
+    raised.retain(|alarm| alarm["alarm"] == "NOSPACE");
+    if raised.is_empty() {
+        return Err(FaultError::Gone(
+            "the fault did not last: etcd no longer had an alarm".into(),
+        ));
+    }
+    let revision = &deleted["header"]["revision"];
+    let compact = json!({ "revision": revision, "physical": true });
+    match etcd::ask(tools, machine, "kv/compaction", compact).await {
+        // By an earlier attempt.
+        Err(error) if !error.to_string().contains("has been compacted") => return Err(error),
+        _ => {}
+    }
+    etcd::ask(tools, machine, "maintenance/defragment", json!({})).await?;
+    for alarm in raised {
+        // Like etcdctl, disarm the alarm of each member by its id.
+        let disarm = json!({ "action": "DEACTIVATE", "memberID": alarm["memberID"], "alarm": alarm["alarm"] });
+        etcd::ask(tools, machine, "maintenance/alarm", disarm).await?;
+    }
+    etcd::insist(tools, || async {
+        Ok(etcd::alarms(tools, machine).await?.is_empty().then_some(()))
+    })
+    .await?;
+    let proof = format!(
+        "{started}; deleted the keys, compacted and defragmented the database, and disarmed the alarm"
+    );
+    Ok(Done { begun, proof })
+}
+
+impl written::Fault {
+    /// Fills etcd's database to its quota. This raises the alarm `NOSPACE`, which stops writes in
+    /// the whole cluster. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `fill-etcd: master2`
+    pub fn fill_etcd(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "fill-etcd": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [Fault::fill_etcd("master2")];
+        assert_documented(include_str!("fill_etcd.rs"), &values);
+    }
+}

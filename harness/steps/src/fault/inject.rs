@@ -1,0 +1,290 @@
+//! Injects and reverts faults.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use futures::FutureExt;
+use jiff::Timestamp;
+use kube::ResourceExt;
+use quorate_machines::access::Access;
+use quorate_machines::machine::Fleet;
+use quorate_machines::machine::power::Together;
+use quorate_model::event::What;
+use quorate_model::record::Recorder;
+use quorate_model::text::format_duration;
+use quorate_model::{Layout, MachineName, Verb};
+use tokio_util::sync::CancellationToken;
+
+use super::active::Active;
+use super::definition::Done;
+use super::error::{FaultError, Result};
+use super::registry::VerbExt;
+use super::rules::describe;
+use super::tools::{FaultTools, LIMIT, OtherFaults};
+use super::{network, pod};
+
+/// Separates what was done from a problem that does not change that: something else had ended the
+/// fault before, or the cluster did not let it finish.
+fn or_problem(result: Result<Done>) -> Result<(Done, Result<()>)> {
+    let (begun, error) = match result {
+        Err(error @ FaultError::Gone(_)) => (Timestamp::now(), error),
+        Err(error @ FaultError::Blocked { begun, .. }) => (begun, error),
+        result => return Ok((result?, Ok(()))),
+    };
+    let proof = error.to_string();
+    Ok((Done { begun, proof }, Err(error)))
+}
+
+/// What it takes to inject and revert faults.
+pub struct FaultContext<'a> {
+    /// The machines.
+    pub fleet: &'a Fleet,
+    /// The credentials of etcd.
+    pub access: &'a Access,
+    /// The run's log.
+    pub recorder: &'a Recorder,
+    /// Cancels the work in progress.
+    pub cancel: &'a CancellationToken,
+    /// The step of the scenario; none at the end of a run.
+    pub step: Option<usize>,
+    /// The faults that are active now.
+    pub active: &'a Active,
+    /// Where Kubernetes keeps its services.
+    pub layout: &'static Layout,
+    /// For each machine, Bash that sets the variables of the user's commands. Reverts need none.
+    pub exports: BTreeMap<MachineName, String>,
+}
+
+/// What happened to each active fault at the end, in sentences.
+#[derive(Debug, Default)]
+pub struct Ended {
+    /// Quorate reverted these.
+    pub reverted: Vec<String>,
+    /// Something else had ended these.
+    pub gone: Vec<String>,
+    /// These may still be active.
+    pub failed: Vec<String>,
+}
+
+impl FaultContext<'_> {
+    /// Does what a step says to all of its machines at once.
+    pub async fn inject(&self, verb: &Verb, on: &[MachineName]) -> Result<()> {
+        if *verb == Verb::Restore {
+            return self.restore(on).await;
+        }
+        let verb = &network::resolved(verb, self.fleet, on);
+        for machine in on {
+            if let Some(other) = self.active.conflict(machine, verb) {
+                let verb = verb.as_str();
+                let active = other.as_str();
+                return Err(FaultError::Other(format!(
+                    "cannot `{verb}` {machine} while `{active}` is active there"
+                )));
+            }
+        }
+        if let Some(look) = verb.spec().look {
+            look(&self.tools(), on).await.map_err(FaultError::refused)?;
+        }
+        // Every machine finishes, even if another one refuses. Otherwise nobody would know whether
+        // it was changed.
+        let each = on
+            .iter()
+            .zip(vec![Together::default(); on.len()])
+            .map(|(machine, together)| self.inject_into(machine, verb, together));
+        let results = futures::future::join_all(each).await;
+        results.into_iter().collect()
+    }
+
+    async fn inject_into(
+        &self,
+        machine: &MachineName,
+        verb: &Verb,
+        together: Together,
+    ) -> Result<()> {
+        // Before anything changes on the machine: what fails or is killed halfway may have
+        // happened.
+        self.active.begin(machine, verb)?;
+        let tools = FaultTools {
+            together: Cell::new(together),
+            ..self.tools()
+        };
+        let result = self.act(tools, machine, verb, false).boxed_local().await;
+        if let Err(FaultError::Refused(_)) = result {
+            // Otherwise the revert would change a machine that was not changed.
+            self.active.give_up(machine, verb);
+            self.end_lease(machine, verb).await;
+        }
+        let (done, problem) = or_problem(result)?;
+        let reverted = self.active.end(machine, verb);
+        for fault in &reverted {
+            self.end_lease(machine, fault).await;
+        }
+        self.record(machine, verb, reverted, done);
+        problem
+    }
+
+    /// Reverts the faults of one machine after another, because etcd accepts only one new member at
+    /// a time.
+    async fn restore(&self, on: &[MachineName]) -> Result<()> {
+        if on
+            .iter()
+            .all(|machine| self.active.awaiting(machine, &Verb::Restore).is_empty())
+        {
+            let on = MachineName::list(on);
+            let problem = format!(
+                "`restore` would do nothing to {on}: it has no active fault that `restore` reverts"
+            );
+            return Err(FaultError::Refused(problem));
+        }
+        let mut failed = Ok(());
+        let mut gone = Ok(());
+        for machine in on {
+            for fault in self.active.awaiting(machine, &Verb::Restore) {
+                // Continue with the other faults of this machine and with the other machines.
+                match self.restore_one(machine, &fault).await {
+                    ended @ Err(FaultError::Gone(_)) => gone = gone.and(ended),
+                    ended => failed = failed.and(ended),
+                }
+            }
+        }
+        failed.and(gone)
+    }
+
+    /// Reverts one fault that needs `restore`. If that fails, it is tried again at the end of the
+    /// run.
+    async fn restore_one(&self, machine: &MachineName, fault: &Verb) -> Result<()> {
+        self.active.begin(machine, &Verb::Restore)?;
+        let (done, gone) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
+        self.active.forget(machine, fault);
+        self.end_lease(machine, fault).await;
+        self.record(machine, &Verb::Restore, vec![fault.clone()], done);
+        if self.active.awaiting(machine, &Verb::Restore).is_empty() {
+            self.active.end(machine, &Verb::Restore);
+        }
+        gone
+    }
+
+    /// Injects a fault into a machine, or reverts it as a part of `restore`.
+    async fn act(
+        &self,
+        tools: FaultTools<'_>,
+        machine: &MachineName,
+        verb: &Verb,
+        restores: bool,
+    ) -> Result<Done> {
+        let spec = verb.spec();
+        let name = verb.as_str();
+        let Some(prepare) = spec.script else {
+            let function = if restores { spec.restore } else { spec.inject };
+            let function = function.ok_or_else(|| {
+                FaultError::Refused(format!("`{name}` has no script, and no function here"))
+            })?;
+            return function(&tools, machine, verb).await;
+        };
+        let mut script = prepare(&tools, machine);
+        if !restores && spec.pods.is_some() {
+            let pods = pod::find(&tools, machine, spec.pods)
+                .boxed_local()
+                .await
+                .map_err(FaultError::refused)?;
+            script
+                .inject
+                .extend(pods.iter().filter_map(ResourceExt::uid));
+        }
+        if !restores && spec.changes.is_some_and(|changes| changes.ends_itself) {
+            self.take_lease(machine, verb, &script)
+                .await
+                .map_err(FaultError::refused)?;
+        }
+        let begun = Timestamp::now();
+        let (input, args) = if restores {
+            (String::new(), &script.undo)
+        } else {
+            let input = spec.input.zip(self.exports.get(machine));
+            let input = input.map(|(input, exports)| input(exports));
+            (input.unwrap_or_default(), &script.inject)
+        };
+        let text = input + script.text;
+        Ok(Done {
+            begun,
+            proof: tools.script(machine, name, &text, args).await?,
+        })
+    }
+
+    /// What the modules of the faults can use.
+    pub fn tools(&self) -> FaultTools<'_> {
+        FaultTools {
+            fleet: self.fleet,
+            access: self.access,
+            cancel: self.cancel,
+            step: self.step,
+            active: self.active,
+            layout: self.layout,
+            answering: Cell::default(),
+            together: Cell::default(),
+        }
+    }
+
+    /// Brings machines back to what they were, whatever has happened to their faults, the latest
+    /// fault first. Each may take as long as a step. `chosen` gets each machine with the step that
+    /// would revert a fault of it.
+    pub async fn end_all(&self, chosen: impl Fn(&MachineName, &Verb) -> bool) -> Ended {
+        let mut ended = Ended::default();
+        for (machine, verb) in self
+            .active
+            .inverses()
+            .into_iter()
+            .filter(|(machine, verb)| chosen(machine, verb))
+        {
+            // An earlier one may have reverted it as well.
+            for fault in self.active.awaiting(&machine, &verb) {
+                let revert = async {
+                    match verb {
+                        Verb::Restore => self.restore_one(&machine, &fault).await,
+                        _ => self.inject(&verb, std::slice::from_ref(&machine)).await,
+                    }
+                };
+                let limit = self.fleet.timeout(LIMIT);
+                let reverted = tokio::time::timeout(limit, revert).await;
+                let fault = format!("`{}`", describe(&fault, &machine));
+                match reverted {
+                    Ok(Ok(())) => ended.reverted.push(fault),
+                    Ok(Err(FaultError::Gone(why))) => ended.gone.push(format!("{fault}: {why}")),
+                    Ok(Err(error)) => ended.failed.push(format!("{fault}: {error}")),
+                    Err(_) => ended.failed.push(format!(
+                        "{fault}: not reverted within {}",
+                        format_duration(limit)
+                    )),
+                }
+                // Every other step reverts all of its faults at once.
+                if verb != Verb::Restore {
+                    break;
+                }
+            }
+        }
+        ended
+    }
+
+    pub(super) fn record(
+        &self,
+        machine: &MachineName,
+        verb: &Verb,
+        reverted: Vec<Verb>,
+        done: Done,
+    ) {
+        let Done { begun, proof } = done;
+        let machine = machine.to_string();
+        let verb = verb.clone();
+        self.recorder.record(What::Fault {
+            step: self.step,
+            machine,
+            verb,
+            reverted,
+            begun,
+            proof,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,89 @@
+//! `isolate`: the provider unplugs the machine's cable to the private network.
+
+use jiff::Timestamp;
+use quorate_machines::machine::capability::Capability;
+use quorate_model::{MachineName, Service, Verb};
+use serde_json::json;
+
+use super::definition::{Done, FaultSpec, args};
+use super::error::{FaultError, Result};
+use super::key::Key;
+use super::tools::FaultTools;
+use crate::written;
+
+pub(super) static KEY: Key = Key::machines(
+    "isolate: master2",
+    "Unplug machines from the private network",
+    Verb::Isolate,
+    |verb| (*verb == Verb::Isolate).then(spec),
+);
+
+fn spec() -> FaultSpec {
+    FaultSpec {
+        disables: Service::all(),
+        requires: Some(Capability::Cable),
+        inject: Some(|tools, machine, _| Box::pin(plug(tools, machine, false))),
+        restore: Some(|tools, machine, _| Box::pin(plug(tools, machine, true))),
+        ..FaultSpec::from_outside(
+            KEY.name(),
+            "unplugs the private network through the machine's provider",
+        )
+    }
+}
+
+/// Unplugs the cable, or plugs it in again.
+async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result<Done> {
+    let begun = Timestamp::now();
+    let before = tools
+        .fleet
+        .link(machine, tools.cancel)
+        .await
+        .map_err(|error| FaultError::from(error).refused())?;
+    if before.up == up {
+        return Err(match up {
+            true => FaultError::Gone(format!("the fault did not last: {}", before.proof)),
+            false => FaultError::Refused(format!(
+                "`isolate` would do nothing to {machine}: {}",
+                before.proof
+            )),
+        });
+    }
+    tools.fleet.set_link(machine, up).await?;
+    let link = tools.fleet.link(machine, tools.cancel).await?;
+    if link.up != up {
+        return Err(FaultError::Other(format!(
+            "`isolate` had no effect on {machine}: {}",
+            link.proof
+        )));
+    }
+    let wanted = args(&[&tools.address(machine), &u8::from(up)]);
+    let carrier = tools
+        .script(machine, "carrier", include_str!("carrier.sh"), &wanted)
+        .await
+        .map_err(FaultError::halfway)?;
+    Ok(Done {
+        begun,
+        proof: format!("{}; in the machine {carrier}", link.proof),
+    })
+}
+
+impl written::Fault {
+    /// Unplugs machines from the private network. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `isolate: master2`
+    pub fn isolate(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "isolate": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [Fault::isolate("master2")];
+        assert_documented(include_str!("isolate.rs"), &values);
+    }
+}

@@ -1,0 +1,244 @@
+//! How faults are written in a scenario: what their modules have in common.
+
+use quorate_model::source::Place;
+use quorate_model::{Except, MachineName, Of, Part, Selector, Service, Target, Verb};
+use quorate_syntax::diagnostic::listed;
+use quorate_syntax::table::{Field, Fields, Table};
+use quorate_syntax::target::Scope;
+use quorate_syntax::yaml::{MapEntry, Node, Value};
+use quorate_syntax::{Problems, selector, target, text};
+use serde_json::Value as Json;
+
+use super::definition::FaultSpec;
+
+/// The step of a fault: its key, and how the value of that key is read.
+pub struct Key {
+    pub field: Field,
+    /// What a mapping of parameters is, in messages.
+    pub(super) what: &'static str,
+    pub(super) fields: &'static [Field],
+    pub(super) value: Shape,
+    pub(super) spec: Specify,
+}
+
+/// The value of a step's key.
+pub(super) enum Shape {
+    /// Machines: `kill: master2`.
+    Machines(Verb),
+    /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`. The fault's
+    /// own module reads these.
+    Mapping(Decode),
+    /// Such a mapping, or only the value of this key: `drain: worker1`.
+    Short(&'static str, Decode),
+}
+
+/// What Quorate knows about a verb, if it is the verb of this step.
+pub(super) type Specify = fn(&Verb) -> Option<FaultSpec>;
+
+/// Reads the parameters of a fault.
+pub(super) type Decode = fn(&Given<'_>, &mut Problems) -> Option<Verb>;
+
+/// A mapping whose machines were read.
+pub(super) struct Given<'a> {
+    pub(super) node: &'a Node,
+    pub(super) fields: Fields<'a>,
+    pub(super) on: Option<Target>,
+    pub(super) scope: &'a Scope,
+}
+
+impl Key {
+    /// A step without parameters.
+    pub(super) const fn machines(
+        example: &'static str,
+        doc: &'static str,
+        verb: Verb,
+        spec: Specify,
+    ) -> Self {
+        Self {
+            field: Field::required(example, doc, target::schema),
+            what: "",
+            fields: &[],
+            value: Shape::Machines(verb),
+            spec,
+        }
+    }
+
+    /// The name of the step.
+    pub(crate) fn name(&self) -> &'static str {
+        self.field.name
+    }
+
+    /// The table of the step, with this key alone.
+    pub fn table(&'static self) -> Table {
+        Table {
+            what: "a step",
+            fields: std::slice::from_ref(&self.field),
+        }
+    }
+
+    /// The JSON Schema of its parameters.
+    pub(super) fn schema(&self) -> Json {
+        self.parameters().schema()
+    }
+
+    fn parameters(&self) -> Table {
+        Table {
+            what: self.what,
+            fields: self.fields,
+        }
+    }
+
+    /// The mapping that a short value stands for.
+    fn in_full(&self, node: &Node) -> Option<Node> {
+        let (Shape::Short(key, _), None) = (&self.value, node.entries()) else {
+            return None;
+        };
+        let entry = MapEntry {
+            key: (*key).to_owned(),
+            place: node.place.clone(),
+            value: node.clone(),
+        };
+        Some(Node {
+            place: node.place.clone(),
+            value: Value::Map(vec![entry]),
+        })
+    }
+
+    /// Reads the value of the key.
+    pub(super) fn decode(
+        &self,
+        node: &Node,
+        scope: &Scope,
+        problems: &mut Problems,
+    ) -> Option<(Verb, Target)> {
+        let written = self.in_full(node);
+        let node = written.as_ref().unwrap_or(node);
+        let (verb, on, place) = match &self.value {
+            Shape::Machines(verb) => (
+                Some(verb.clone()),
+                target::decode(node, scope, problems),
+                &node.place,
+            ),
+            Shape::Mapping(decode) | Shape::Short(_, decode) => {
+                let fields = self.parameters().open(node, problems)?;
+                let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
+                let given = Given {
+                    node,
+                    fields,
+                    on,
+                    scope,
+                };
+                (
+                    decode(&given, problems),
+                    given.on.clone(),
+                    given.place("on"),
+                )
+            }
+        };
+        let mut verb = verb?;
+        let spec = (self.spec)(&verb).expect("a key knows the verbs that it reads");
+        let on = on.or_else(|| spec.pods.map(nodes_of))?;
+        if let Verb::Other(other) = &mut verb {
+            other.subject = spec.subject;
+            other.details = spec.details;
+            other.lasts = spec.inverse.is_some();
+        }
+        let service = spec.acts_on;
+        service
+            .is_none_or(|service| runs(service, &on, scope, place, problems))
+            .then_some((verb, on))
+    }
+}
+
+impl<'a> Given<'a> {
+    /// The place of a parameter, or else of all parameters.
+    fn place(&self, name: &'static str) -> &'a Place {
+        &self.fields.get(name).unwrap_or(self.node).place
+    }
+
+    /// Reads the parameter `pods`.
+    pub(super) fn pods(&self, problems: &mut Problems) -> Option<Selector> {
+        self.fields.read("pods", problems, |node, problems| {
+            selector::parse(text(node, problems)?, &node.place, problems)
+        })
+    }
+
+    /// Reports a problem with a parameter unless its value is good.
+    pub(super) fn check(
+        &self,
+        name: &'static str,
+        is_good: bool,
+        problem: impl Into<String>,
+        fix: &str,
+        problems: &mut Problems,
+    ) -> Option<()> {
+        if !is_good {
+            problems.error(self.place(name), problem).fix(fix);
+        }
+        is_good.then_some(())
+    }
+}
+
+/// The target `node-of`.
+pub(super) fn nodes_of(pods: Selector) -> Target {
+    Target::Part {
+        part: Part::NodeOf,
+        of: Some(Of::Pods(pods)),
+        name: None,
+    }
+}
+
+/// The key that names the machines.
+pub(super) const ON: Field = Field::required("on: master2", "Machines to act on", target::schema);
+
+/// Whether all of the machines run a service.
+fn runs(
+    service: Service,
+    on: &Target,
+    scope: &Scope,
+    place: &Place,
+    problems: &mut Problems,
+) -> bool {
+    let roles = service.roles(scope.roles());
+    let (wrong, fix) = match on {
+        Target::Machines(machines)
+        | Target::Except(Except { machines, .. })
+        | Target::Part {
+            of: Some(Of::Rest(Except { machines, .. })),
+            ..
+        } => {
+            let runs = |machine: &&MachineName| {
+                scope.role(machine).is_none_or(|role| roles.contains(&role))
+            };
+            let able = scope.machines.keys().filter(runs).map(MachineName::as_str);
+            let wrong = machines
+                .iter()
+                .filter(|machine| !runs(machine))
+                .map(MachineName::as_str);
+            (listed(wrong), format!("it runs on {}", listed(able)))
+        }
+        Target::Part { part, .. } => {
+            let among = part.roles(scope.roles());
+            let wrong = if among.iter().any(|role| roles.contains(role)) {
+                String::new()
+            } else {
+                part.among(scope.roles())
+            };
+            (
+                wrong,
+                format!(
+                    "choose among the {}",
+                    listed(roles.iter().map(|role| role.plural()))
+                ),
+            )
+        }
+        // The plan knows which machines an earlier step chose from.
+        Target::Chosen(_) => return true,
+    };
+    if !wrong.is_empty() {
+        problems
+            .error(place, format!("{service} does not run on {wrong}"))
+            .fix(fix);
+    }
+    wrong.is_empty()
+}

@@ -1,0 +1,51 @@
+//! Faults: each is injected, verified and reverted.
+//!
+//! Every fault has a module with all that Quorate knows about it: how it is written in a scenario
+//! and in Rust, and how it is injected, proven and reverted. Similar faults share one. A new fault
+//! is such a module, its `mod` line here, and a line in `registry::KEYS`. Its verb is
+//! [`Verb::other`], unless plans or reports must treat it specially.
+//!
+//! `inject` injects and reverts faults, `active` remembers them, and `rules` says which of them
+//! exclude each other.
+
+pub mod active;
+mod api;
+mod change_address;
+mod definition;
+mod disk;
+mod drain;
+mod eat_memory;
+mod error;
+pub mod etcd;
+mod expire;
+mod fill_etcd;
+mod inject;
+mod isolate;
+mod key;
+mod lease;
+mod network;
+mod own;
+mod pod;
+mod power;
+mod registry;
+mod restore;
+mod rules;
+mod service;
+mod skew_clock;
+mod slow;
+mod step;
+mod tools;
+mod wipe;
+
+pub use definition::Changes;
+pub use error::FaultError;
+pub use inject::{Ended, FaultContext};
+pub use lease::LEASE;
+pub use own::OwnFault;
+pub use registry::{KEYS, VerbExt};
+pub use rules::{conflict, describe, impossible, inverse, reverts};
+pub use step::{Fault, decode};
+pub use tools::LIMIT;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,283 @@
+//! `partition` and `block`: the kernel drops packets between machines, all of them or those to some
+//! ports.
+
+use quorate_machines::machine::Fleet;
+use quorate_model::{Direction, MachineName, Peers, Role, Target, Verb};
+use quorate_syntax::table::{Field, Words, list, number, number_schema};
+use quorate_syntax::{Problems, target};
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Given, Key, ON, Shape};
+use crate::written;
+
+/// Drops packets in the machine.
+const SCRIPT: &str = include_str!("network.sh");
+/// What it changes.
+const DROPS: &str = "drops packets with rules in the table `mangle`, in chains named `quorate-…`";
+
+/// How many ports one rule of the packet filter can have.
+const PORTS: usize = 15;
+/// The port on which etcd members talk to each other.
+const ETCD_PEERS: u16 = 2380;
+
+static DIRECTION: Words<Direction> = Words {
+    what: "a direction",
+    words: Direction::WORDS,
+};
+
+pub(super) static PARTITION: Key = Key {
+    field: Field::required(
+        "partition: { on: master2, from: others }",
+        "Drop all packets between machines",
+        || PARTITION.schema(),
+    ),
+    what: "`partition`",
+    fields: &[
+        ON,
+        Field::optional(
+            "from: others",
+            "The machines to cut them off from. Default: `others`",
+            target::peers_schema,
+        ),
+        Field::optional(
+            "direction: both",
+            "`in` drops packets from the others, `out` packets to them. Default: `both`",
+            || DIRECTION.schema(),
+        ),
+    ],
+    value: Shape::Mapping(decode_partition),
+    spec: |verb| match verb {
+        Verb::Partition { from, direction } => Some(partition(from, *direction)),
+        _ => None,
+    },
+};
+
+pub(super) static BLOCK: Key = Key {
+    field: Field::required(
+        "block: { on: master2, ports: [2379, 2380] }",
+        "Drop packets to some TCP and UDP ports",
+        || BLOCK.schema(),
+    ),
+    what: "`block`",
+    fields: &[
+        ON,
+        Field::required(
+            "ports: [2379, 2380]",
+            "TCP and UDP ports, at most 15",
+            || json!({ "type": "array", "items": number_schema(1, u16::MAX.into()), "minItems": 1, "maxItems": PORTS }),
+        ),
+        Field::optional(
+            "direction: both",
+            "`in`: packets to these ports of the machine. `out`: packets from it to these ports on other machines. Default: `both`",
+            || DIRECTION.schema(),
+        ),
+    ],
+    value: Shape::Mapping(decode_block),
+    spec: |verb| match verb {
+        Verb::Block { ports, direction } => Some(block(ports, *direction)),
+        _ => None,
+    },
+};
+
+fn decode_partition(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let Given { fields, scope, .. } = given;
+    let from = fields
+        .read("from", problems, |n, p| target::decode_peers(n, scope, p))
+        .unwrap_or(Peers::Others);
+    let direction = fields
+        .read("direction", problems, |n, p| DIRECTION.decode(n, p))
+        .unwrap_or(Direction::Both);
+    let fix = "name fewer machines in `on`, or other machines in `from`";
+    given.check(
+        "from",
+        has_peers(given, &from),
+        "no machine is left to be cut off from",
+        fix,
+        problems,
+    )?;
+    Some(Verb::Partition { from, direction })
+}
+
+fn decode_block(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let direction = given
+        .fields
+        .read("direction", problems, |n, p| DIRECTION.decode(n, p))
+        .unwrap_or(Direction::Both);
+    let items = given.fields.read("ports", problems, list)?;
+    let problem = format!("`ports` takes 1 to {PORTS} ports, not {}", items.len());
+    let is_good = (1..=PORTS).contains(&items.len());
+    given.check(
+        "ports",
+        is_good,
+        problem,
+        "for example, write `ports: [2379, 2380]`",
+        problems,
+    )?;
+    let ports: Vec<Option<u16>> = items
+        .iter()
+        .map(|item| number(item, 1, u16::MAX.into(), problems))
+        .collect();
+    Some(Verb::Block {
+        ports: ports.into_iter().collect::<Option<_>>()?,
+        direction,
+    })
+}
+
+/// Whether there is another machine to be cut off from, as far as this is known.
+fn has_peers(given: &Given<'_>, from: &Peers) -> bool {
+    let Some(Target::Machines(on)) = &given.on else {
+        return true;
+    };
+    let mut others = given
+        .scope
+        .machines
+        .iter()
+        .filter(|(machine, _)| !on.contains(machine));
+    !given.scope.complete
+        || others.any(|(machine, role)| from.include(machine, role.unwrap_or(Role::Master)))
+}
+
+/// A partition with its peers by name, as it is injected into the machines `on`. Returns other
+/// verbs unchanged.
+pub(super) fn resolved(verb: &Verb, fleet: &Fleet, on: &[MachineName]) -> Verb {
+    let Verb::Partition { from, direction } = verb else {
+        return verb.clone();
+    };
+    let peers = fleet
+        .machines()
+        .filter(|machine| !on.contains(&machine.name) && from.include(&machine.name, machine.role));
+    let from = Peers::Machines(peers.map(|machine| machine.name.clone()).collect());
+    Verb::Partition {
+        from,
+        direction: *direction,
+    }
+}
+
+fn partition(from: &Peers, direction: Direction) -> FaultSpec {
+    let (peers, named) = match from {
+        Peers::Others => ("all others".to_owned(), Vec::new()),
+        Peers::OtherMasters => ("the other masters".to_owned(), Vec::new()),
+        Peers::Machines(machines) => (MachineName::list(machines), machines.clone()),
+        Peers::Choice(choice) => (choice.to_string(), Vec::new()),
+    };
+    FaultSpec {
+        details: format!(" from {peers}{}", direction.details()),
+        risks_etcd: true,
+        programs: &["iptables", "ping"],
+        script: Some(Box::new(move |tools, machine| {
+            let addresses = named.iter().map(|peer| tools.address(peer));
+            let peers = addresses.chain(tools.fleet.virtual_address_of(&named));
+            let peers: Vec<String> = peers.map(|address| address.to_string()).collect();
+            let own = tools.address(machine);
+            Script {
+                text: SCRIPT,
+                inject: [args(&[&"partition", &own, &direction]), peers.clone()].concat(),
+                undo: [args(&[&"restore", &own, &"partition"]), peers].concat(),
+            }
+        })),
+        ..FaultSpec::on_machine(PARTITION.name(), DROPS)
+    }
+}
+
+fn block(ports: &[u16], direction: Direction) -> FaultSpec {
+    let words: Vec<String> = ports.iter().map(ToString::to_string).collect();
+    let noun = if ports.len() == 1 { "port" } else { "ports" };
+    FaultSpec {
+        details: format!(" on {noun} {}{}", words.join(", "), direction.details()),
+        risks_etcd: ports.contains(&ETCD_PEERS),
+        programs: &["iptables"],
+        script: Some(Box::new(move |tools, machine| {
+            let own = tools.address(machine);
+            Script {
+                text: SCRIPT,
+                inject: [args(&[&"block", &own, &direction]), words.clone()].concat(),
+                undo: args(&[&"restore", &own, &"block"]),
+            }
+        })),
+        ..FaultSpec::on_machine(BLOCK.name(), DROPS)
+    }
+}
+
+impl written::Fault {
+    /// Drops all packets between the machines `on` and the machines `from`.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `partition: { on: master1, from: others }`
+    pub fn partition(on: impl Into<written::Target>, from: impl Into<written::Peers>) -> Self {
+        Self(json!({ "partition": { "on": on.into(), "from": from.into() } }))
+    }
+
+    /// Like [`partition`](Self::partition), but drops only packets to the machines `on`.
+    ///
+    /// YAML: `partition: { on: master1, from: others, direction: in }`
+    pub fn partition_incoming(
+        on: impl Into<written::Target>,
+        from: impl Into<written::Peers>,
+    ) -> Self {
+        Self::partition(on, from).only(Direction::In)
+    }
+
+    /// Like [`partition`](Self::partition), but drops only packets that the machines `on` send.
+    ///
+    /// YAML: `partition: { on: master1, from: others, direction: out }`
+    pub fn partition_outgoing(
+        on: impl Into<written::Target>,
+        from: impl Into<written::Peers>,
+    ) -> Self {
+        Self::partition(on, from).only(Direction::Out)
+    }
+
+    /// Drops packets to 1 to 15 TCP and UDP ports, both to the machines and from them.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `block: { on: master2, ports: [2379, 2380] }`
+    pub fn block(on: impl Into<written::Target>, ports: impl IntoIterator<Item = u16>) -> Self {
+        let ports: Vec<u16> = ports.into_iter().collect();
+        Self(json!({ "block": { "on": on.into(), "ports": ports } }))
+    }
+
+    /// Like [`block`](Self::block), but drops only packets to these ports of the machines.
+    ///
+    /// YAML: `block: { on: master2, ports: [2379, 2380], direction: in }`
+    pub fn block_incoming(
+        on: impl Into<written::Target>,
+        ports: impl IntoIterator<Item = u16>,
+    ) -> Self {
+        Self::block(on, ports).only(Direction::In)
+    }
+
+    /// Like [`block`](Self::block), but drops only packets from the machines to these ports on
+    /// other machines.
+    ///
+    /// YAML: `block: { on: master2, ports: [2379, 2380], direction: out }`
+    pub fn block_outgoing(
+        on: impl Into<written::Target>,
+        ports: impl IntoIterator<Item = u16>,
+    ) -> Self {
+        Self::block(on, ports).only(Direction::Out)
+    }
+
+    fn only(self, direction: Direction) -> Self {
+        Self(written::with_parameter(self.0, "direction", direction))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::tests::assert_documented;
+    use crate::written::{Fault, Peers};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::partition("master1", Peers::Others),
+            Fault::partition_incoming("master1", Peers::Others),
+            Fault::partition_outgoing("master1", Peers::Others),
+            Fault::block("master2", [2379, 2380]),
+            Fault::block_incoming("master2", [2379, 2380]),
+            Fault::block_outgoing("master2", [2379, 2380]),
+        ];
+        assert_documented(include_str!("network.rs"), &values);
+    }
+}

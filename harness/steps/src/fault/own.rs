@@ -1,0 +1,358 @@
+//! `fault`: three commands of the user's that inject, verify and revert a fault.
+//!
+//! They are copied to the machine with the files that they name. So the timer and `quorate clean`
+//! revert the fault as it was injected, whatever happens to the scenario.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
+
+use quorate_model::Verb;
+use quorate_model::source::Source;
+use quorate_model::text::quoted;
+use quorate_syntax::command::Runs;
+use quorate_syntax::{Field, Node, Problems, command, name, target, text_schema};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Given, Key, Shape};
+use crate::written;
+
+/// The time limit of `inject` and of `revert`.
+const LIMIT: Duration = Duration::from_secs(120);
+/// How long after them `verify` may still give the old answer.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// The most text in the files of a fault, in bytes. The ledger and the events repeat it.
+const MOST_TEXT: usize = 64 << 10;
+
+const SCRIPT: &str = include_str!("own.sh");
+
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "fault: { name: flag, on: master2, inject: touch /x, verify: test -e /x, revert: rm /x }",
+        "Inject a fault of your own, with commands that inject, verify and revert it",
+        || KEY.schema(),
+    ),
+    what: "`fault`",
+    fields: &[
+        Field::required(
+            "name: black-hole",
+            "Name of the fault in reports",
+            name::label_schema,
+        ),
+        Field::required(
+            "on: master2",
+            "Machines on which the commands run as root. For `kubectl`, name a master",
+            target::schema,
+        ),
+        Field::required(
+            "inject: touch /x",
+            "Bash commands that inject it. They stop at the first error",
+            text_schema,
+        ),
+        Field::required(
+            "verify: test -e /x",
+            "Bash commands that exit with 0 if it is active, and with 1 if it is not",
+            text_schema,
+        ),
+        Field::required(
+            "revert: rm /x",
+            "Bash commands that revert it. They go on after an error",
+            text_schema,
+        ),
+    ],
+    value: Shape::Mapping(decode),
+    spec: |verb| OwnFault::of(verb).map(spec),
+};
+
+/// A fault of the user's.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OwnFault {
+    name: String,
+    inject: String,
+    verify: String,
+    revert: String,
+    /// The files beside the scenario that the commands name, by their relative paths.
+    files: BTreeMap<PathBuf, String>,
+}
+
+impl OwnFault {
+    /// The fault of a verb, if it is one of the user's. From a ledger, it has only its name: its
+    /// machine knows how to revert it.
+    pub fn of(verb: &Verb) -> Option<Self> {
+        let named = verb.parameters(KEY.name())?;
+        let Verb::Other(other) = verb else {
+            return None;
+        };
+        Some(Self::deserialize(&other.unrecorded).unwrap_or(named))
+    }
+
+    /// Its commands and the texts of its files.
+    pub fn texts(&self) -> impl Iterator<Item = &String> {
+        let commands = [&self.inject, &self.verify, &self.revert];
+        commands.into_iter().chain(self.files.values())
+    }
+
+    /// Bash that sets what `own.sh` needs to inject the fault.
+    fn input(&self, exports: &str) -> String {
+        let commands = [
+            ("inject", command::strict(&self.inject, true)),
+            // With `pipefail`, `grep -q` can make a pipeline fail although it has found its text.
+            ("verify", command::strict(&self.verify, false)),
+            ("revert", self.revert.clone()),
+        ];
+        let commands = commands.map(|(name, text)| [name.to_owned(), text]);
+        let files = self.files.iter();
+        let files = files.map(|(path, text)| [format!("work/{}", path.display()), text.clone()]);
+        let words = commands.into_iter().chain(files).flatten();
+        let words: Vec<String> = words.map(|word| command::quote(&word)).collect();
+        let exports = command::quote(exports);
+        format!("exports={exports}\nfiles=({})\n", words.join(" "))
+    }
+}
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let name = given.fields.read("name", problems, |node, problems| {
+        name::decode_label(node, "a fault", problems)
+    });
+    let mut files = BTreeMap::new();
+    let [inject, verify, revert] = ["inject", "verify", "revert"].map(|key| {
+        let node = given.fields.get(key)?;
+        let text = command::decode(node, Runs::OnMachines, &[], given.scope, problems)?;
+        for word in command::words(&text).filter(|word| word.starts_with("./")) {
+            add_file(word, node, &mut files, problems);
+        }
+        Some(text)
+    });
+    let fault = OwnFault {
+        name: name?,
+        inject: inject?,
+        verify: verify?,
+        revert: revert?,
+        files,
+    };
+    let mut verb = Verb::other(KEY.name(), json!({ "name": fault.name }));
+    if let Verb::Other(other) = &mut verb {
+        other.unrecorded = json!(fault);
+    }
+    Some(verb)
+}
+
+/// Reads the file that a word of a command names. If there is none, the command may create it.
+fn add_file(word: &str, by: &Node, files: &mut BTreeMap<PathBuf, String>, problems: &mut Problems) {
+    let folder = by.place.source.folder();
+    let path: PathBuf = Path::new(word).components().skip(1).collect();
+    if files.contains_key(&path) || !folder.join(&path).is_file() || problems.is_incomplete() {
+        return;
+    }
+    let room = MOST_TEXT - files.values().map(String::len).sum::<usize>();
+    let reason = match Source::open_up_to(&folder.join(&path), folder, room as u64) {
+        _ if path.components().any(|part| part == Component::ParentDir) => {
+            "it is outside the folder of this file".to_owned()
+        }
+        Ok(file) if file.text.contains('\0') => "it is not text".to_owned(),
+        Ok(file) => return drop(files.insert(path, file.text.clone())),
+        Err(error) => error.to_string(),
+    };
+    let problem = format!("cannot copy {} to the machines: {reason}", quoted(word));
+    problems
+        .error(&by.place, problem)
+        .fix("use text files in this folder or below, with at most 64KiB together");
+}
+
+fn spec(fault: OwnFault) -> FaultSpec {
+    let name = fault.name.clone();
+    FaultSpec {
+        subject: Some(name.clone()),
+        programs: &["timeout"],
+        // `verify` finds out whether it did.
+        outlasts_boot: true,
+        script: Some(Box::new(move |tools, _| {
+            let [limit, patience] = [LIMIT, PATIENCE].map(|it| tools.fleet.timeout(it).as_secs());
+            Script {
+                text: SCRIPT,
+                inject: args(&[&"inject", &name, &limit, &patience]),
+                undo: args(&[&"revert", &name, &limit, &patience]),
+            }
+        })),
+        input: Some(Box::new(move |exports| fault.input(exports))),
+        ..FaultSpec::on_machine(
+            KEY.name(),
+            "runs your commands, and keeps them in `/var/lib/quorate-fault-NAME`",
+        )
+    }
+}
+
+impl written::Fault {
+    /// A fault of your own. The Bash commands run as root on the machines. `verify` exits with 0 if
+    /// the fault is active, and with 1 if it is not. [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `fault: { name: x, on: master2, inject: touch x, verify: test -e x, revert: rm x }`
+    pub fn own(
+        name: &str,
+        on: impl Into<written::Target>,
+        inject: &str,
+        verify: &str,
+        revert: &str,
+    ) -> Self {
+        Self(json!({ "fault": {
+            "name": name, "on": on.into(), "inject": inject, "verify": verify, "revert": revert,
+        } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_machines::machine::ssh::with_functions;
+    use quorate_machines::process::{Command, ProcessError};
+    use tempfile::TempDir;
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+    use crate::fault::tools::{COMMON, EXPLAINED, GONE, REFUSED};
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    const INJECT: &str = "touch $FLAG";
+    const VERIFY: &str = "test -e $FLAG";
+    const REVERT: &str = "rm $FLAG";
+
+    /// A folder that stands in for a machine.
+    struct Machine(TempDir);
+
+    impl Machine {
+        fn new() -> Self {
+            let root = tempfile::tempdir().unwrap();
+            for folder in ["run", "var/lib"] {
+                std::fs::create_dir_all(root.path().join(folder)).unwrap();
+            }
+            Self(root)
+        }
+
+        fn flag(&self) -> PathBuf {
+            self.0.path().join("flag")
+        }
+
+        /// Whether the machine has the commands of a fault, or their output.
+        fn has_traces(&self) -> bool {
+            let entries = |folder| self.0.path().join(folder).read_dir().unwrap().count();
+            entries("run") + entries("var/lib") > 0
+        }
+
+        fn inject(&self, [inject, verify, revert]: [&str; 3]) -> (i32, String) {
+            let script = "#!/bin/sh\ntouch \"$FLAG\"\n".to_owned();
+            let fault = OwnFault {
+                name: "x".to_owned(),
+                inject: inject.to_owned(),
+                verify: verify.to_owned(),
+                revert: revert.to_owned(),
+                files: [("in/script.sh".into(), script)].into(),
+            };
+            let exports = format!("export FLAG={}\n", self.flag().display());
+            self.run(&fault.input(&exports), "inject")
+        }
+
+        fn revert(&self) -> (i32, String) {
+            self.run("", "revert")
+        }
+
+        /// The exit code of the script, and its last line.
+        fn run(&self, input: &str, verb: &str) -> (i32, String) {
+            let script = with_functions(&format!("{COMMON}{input}{SCRIPT}"));
+            let bash = Command::new("bash")
+                .args(["-c", &script, "bash", verb, "x", "60", "5"])
+                .env("FAKE_ROOT", self.0.path());
+            match bash.run(&CancellationToken::new()) {
+                Ok(output) => (0, output.stdout),
+                Err(ProcessError::Status {
+                    status, mut tail, ..
+                }) => (status.code().unwrap(), tail.pop().unwrap()),
+                Err(error) => panic!("{error}"),
+            }
+        }
+    }
+
+    #[track_caller]
+    fn assert_ends((code, said): (i32, String), expected: i32, words: &str) {
+        assert!(code == expected && said.contains(words), "{code}: {said}");
+    }
+
+    #[test]
+    fn a_fault_is_injected_and_reverted_without_traces() {
+        for commands in [
+            [INJECT, VERIFY, REVERT],
+            ["./in/script.sh", VERIFY, "false; rm $FLAG"],
+            ["(sleep 0.7; touch $FLAG) &", VERIFY, REVERT],
+            ["echo $FLAG > saved; touch $FLAG", VERIFY, "rm $(cat saved)"],
+            [INJECT, "test -e $FLAG\nyes | grep -q y", REVERT],
+        ] {
+            let machine = Machine::new();
+            assert_ends(machine.inject(commands), 0, "it is active");
+            assert!(machine.flag().exists());
+            assert_ends(machine.revert(), 0, "it is not active");
+            assert!(!machine.flag().exists() && !machine.has_traces());
+        }
+    }
+
+    #[test]
+    fn an_injection_that_is_not_proven_is_refused_and_leaves_nothing() {
+        let no_api = "echo Unable to connect to the server; false";
+        for (inject, verify, words) in [
+            (INJECT, "true", "before `inject`, `verify` says that it is"),
+            (INJECT, "exit 2", "could not look"),
+            (INJECT, "! no-such-program", "command not found"),
+            (INJECT, no_api, "could not look"),
+            ("true", VERIFY, "after `inject`, `verify` says that it is"),
+            ("touch $FLAG; echo no; false; true", VERIFY, "with 1: no"),
+        ] {
+            let machine = Machine::new();
+            assert_ends(machine.inject([inject, verify, REVERT]), REFUSED, words);
+            assert!(!machine.flag().exists() && !machine.has_traces(), "{words}");
+        }
+    }
+
+    #[test]
+    fn a_fault_that_was_there_before_is_not_reverted() {
+        let machine = Machine::new();
+        std::fs::write(machine.flag(), "").unwrap();
+        assert_ends(machine.inject([INJECT, VERIFY, REVERT]), REFUSED, "before");
+        assert_ends(machine.revert(), GONE, "reverted before");
+        assert!(machine.flag().exists());
+    }
+
+    #[test]
+    fn a_fault_that_has_ended_by_itself_is_noticed() {
+        let machine = Machine::new();
+        machine.inject([INJECT, VERIFY, REVERT]);
+        std::fs::remove_file(machine.flag()).unwrap();
+        assert_ends(machine.revert(), GONE, "before `revert`");
+        assert!(!machine.has_traces());
+    }
+
+    #[test]
+    fn a_revert_without_effect_is_an_error_and_can_be_repeated() {
+        let machine = Machine::new();
+        let commands = [INJECT, VERIFY, "! test -e tried || rm $FLAG; touch tried"];
+        machine.inject(commands);
+        assert_ends(machine.revert(), EXPLAINED, "after `revert`");
+        assert_ends(machine.inject(commands), REFUSED, "an earlier run");
+        assert_ends(machine.revert(), 0, "it is not active");
+    }
+
+    #[test]
+    fn an_error_of_a_revert_that_worked_is_reported_and_it_does_not_run_again() {
+        let machine = Machine::new();
+        machine.inject([INJECT, VERIFY, "rm $FLAG || touch $FLAG; false"]);
+        assert_ends(machine.revert(), EXPLAINED, "`revert` exited with 1");
+        assert_ends(machine.revert(), 0, "reverted before");
+        assert!(!machine.flag().exists() && !machine.has_traces());
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [Fault::own("x", "master2", "touch x", "test -e x", "rm x")];
+        assert_documented(include_str!("own.rs"), &values);
+    }
+}

@@ -1,0 +1,247 @@
+//! `delete-pod` and `kill-pod`: pods end, with or without time to shut down.
+
+use futures::FutureExt;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::DeleteParams;
+use kube::{Api, Client, ResourceExt};
+use quorate_model::text::format_duration;
+use quorate_model::{MachineName, Selector, Service, Verb};
+use quorate_observe::probe::locate;
+use quorate_syntax::{Field, Problems, target, text_schema};
+use serde_json::{Value as Json, json};
+use tokio::time::Instant;
+
+use super::api::{LEAVE, PAUSE, beside, is_static, names, only};
+use super::definition::{Done, FaultSpec};
+use super::error::{FaultError, Result};
+use super::key::{Given, Key, Shape};
+use super::tools::FaultTools;
+use crate::written;
+
+const FIELDS: &[Field] = &[
+    Field::required(
+        "pods: app=db",
+        "Labels of the pods, as in `node-of`: `app=db`, or `app=db in shop`",
+        text_schema,
+    ),
+    Field::optional(
+        "on: worker1",
+        "Only the pods on these nodes. Each must run one. Default: all nodes with such a pod",
+        target::schema,
+    ),
+];
+
+pub(super) static DELETE: Key = Key {
+    field: Field::required(
+        "delete-pod: app=db",
+        "Delete the pods with these labels, and wait until they are gone",
+        || schema(&DELETE),
+    ),
+    what: "`delete-pod`",
+    fields: FIELDS,
+    value: Shape::Short("pods", |given, problems| decode(&DELETE, given, problems)),
+    spec: |verb| {
+        Some(FaultSpec {
+            inject: Some(|tools, machine, verb| delete(tools, machine, verb).boxed_local()),
+            ..spec(&DELETE, verb)?
+        })
+    },
+};
+
+pub(super) static KILL: Key = Key {
+    field: Field::required(
+        "kill-pod: app=db",
+        "Kill the processes of the pods with these labels",
+        || schema(&KILL),
+    ),
+    what: "`kill-pod`",
+    fields: FIELDS,
+    value: Shape::Short("pods", |given, problems| decode(&KILL, given, problems)),
+    spec: |verb| {
+        Some(FaultSpec {
+            programs: &["ps"],
+            inject: Some(|tools, machine, verb| kill(tools, machine, verb).boxed_local()),
+            ..spec(&KILL, verb)?
+        })
+    },
+};
+
+fn schema(key: &Key) -> Json {
+    json!({ "anyOf": [text_schema(), key.schema()] })
+}
+
+fn decode(key: &Key, given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    Some(Verb::other(key.name(), json!(given.pods(problems)?)))
+}
+
+fn spec(key: &Key, verb: &Verb) -> Option<FaultSpec> {
+    let pods: Selector = verb.parameters(key.name())?;
+    Some(FaultSpec {
+        subject: Some(pods.to_string()),
+        acts_on: Some(Service::Kubelet),
+        pods: Some(pods),
+        ..FaultSpec::brief(key.name())
+    })
+}
+
+/// The running pods of a step on one machine. There is at least one.
+pub(super) async fn find(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    selector: Option<Selector>,
+) -> Result<Vec<Pod>> {
+    let selector = selector.ok_or_else(|| FaultError::Refused("no pods are named".to_owned()))?;
+    let look = async |client: Client| {
+        let located = match locate::pods(&client, &selector).await {
+            Ok(located) => located,
+            Err(doubt) => return Ok(Err(doubt.reason)),
+        };
+        let mut pods = Vec::new();
+        for pod in located.iter().filter(|it| it.machine == machine.as_str()) {
+            let api: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace);
+            pods.extend(api.get_opt(&pod.name).await?);
+        }
+        Ok(Ok(pods))
+    };
+    match tools.ask("list the pods", look).await? {
+        Ok(pods) if pods.is_empty() => Err(format!("{machine} runs no pod with `{selector}`")),
+        found => found,
+    }
+    .map_err(FaultError::Refused)
+}
+
+async fn delete(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+    let pods = find(tools, machine, verb.parameters(DELETE.name())).await?;
+    if let Some(pod) = pods.iter().find(|pod| is_static(pod)) {
+        return Err(FaultError::Refused(format!(
+            "{} is a static pod, which keeps running if it is deleted: use `kill-pod` or `restart-service`",
+            names([pod])
+        )));
+    }
+    let begun = Timestamp::now();
+    for pod in &pods {
+        let params = DeleteParams::default().preconditions(only(pod));
+        let request = async |client| {
+            match beside(pod, &client).delete(&pod.name_any(), &params).await {
+                // It is gone already, or another pod has its name.
+                Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(()),
+                answer => answer.map(drop),
+            }
+        };
+        tools.ask("delete a pod", request).await?;
+    }
+    let limit = tools.fleet.timeout(LEAVE);
+    let deadline = Instant::now() + limit;
+    loop {
+        let remaining = tools.remaining(&pods).await?;
+        if remaining.is_empty() {
+            let proof = format!("deleted {}", names(&pods));
+            return Ok(Done { begun, proof });
+        }
+        if Instant::now() >= deadline {
+            let limit = format_duration(limit);
+            let reason = format!("still terminating after {limit}: {}", names(&remaining));
+            let is_overdue = |pod: &Pod| {
+                let due = pod.metadata.deletion_timestamp.as_ref();
+                due.is_some_and(|due| due.0 <= Timestamp::now())
+            };
+            // The cluster is not to blame for a long grace period.
+            return Err(match remaining.iter().any(is_overdue) {
+                true => FaultError::Blocked { begun, reason },
+                false => FaultError::Other(reason),
+            });
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+async fn kill(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+    let pods = find(tools, machine, verb.parameters(KILL.name())).await?;
+    let containers: Vec<String> = pods.iter().flat_map(running_containers).collect();
+    if containers.is_empty() {
+        let problem = format!("no container of {} is running", names(&pods));
+        return Err(FaultError::Refused(problem));
+    }
+    let begun = Timestamp::now();
+    let script = include_str!("kill-pod.sh");
+    let killed = tools.script(machine, KILL.name(), script, &containers);
+    let proof = format!("killed {} ({})", names(&pods), killed.await?);
+    Ok(Done { begun, proof })
+}
+
+/// The ids of a pod's running containers, with its sidecars.
+fn running_containers(pod: &Pod) -> Vec<String> {
+    let lists = pod.status.iter();
+    let lists = lists.flat_map(|it| [&it.container_statuses, &it.init_container_statuses]);
+    let running = lists
+        .flatten()
+        .flatten()
+        .filter(|it| it.state.as_ref().is_some_and(|it| it.running.is_some()));
+    // The script searches for the id, so a short one would match other processes.
+    let is_id = |id: &&str| id.len() >= 32 && id.bytes().all(|it| it.is_ascii_hexdigit());
+    let ids = running.filter_map(|it| it.container_id.as_ref()?.rsplit('/').next());
+    ids.filter(is_id).map(str::to_owned).collect()
+}
+
+impl written::Fault {
+    /// Deletes the running pods that a label selector matches, and waits until they are gone. Add
+    /// ` in NAMESPACE` if pods in several namespaces have these labels.
+    ///
+    /// YAML: `delete-pod: app=db`
+    pub fn delete_pod(selector: impl Into<String>) -> Self {
+        Self(json!({ "delete-pod": selector.into() }))
+    }
+
+    /// Like [`delete_pod`](Self::delete_pod), but only on these nodes.
+    ///
+    /// YAML: `delete-pod: { pods: app=db, on: worker1 }`
+    pub fn delete_pod_on(selector: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "delete-pod": { "pods": selector.into(), "on": on.into() } }))
+    }
+
+    /// Sends SIGKILL to all processes in the containers of the pods that a label selector matches.
+    /// The pods stay, and kubelet starts their containers again.
+    ///
+    /// YAML: `kill-pod: app=db in shop`
+    pub fn kill_pod(selector: impl Into<String>) -> Self {
+        Self(json!({ "kill-pod": selector.into() }))
+    }
+
+    /// Like [`kill_pod`](Self::kill_pod), but only on these nodes.
+    ///
+    /// YAML: `kill-pod: { pods: app=db, on: worker1 }`
+    pub fn kill_pod_on(selector: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "kill-pod": { "pods": selector.into(), "on": on.into() } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn only_running_containers_with_a_real_id_are_killed() {
+        let [main, sidecar, ended] = ["a", "b", "c"].map(|digit| digit.repeat(64));
+        let container = |id: &str, state: &str| json!({ "containerID": format!("containerd://{id}"), "state": { state: {} } });
+        let pod = json!({ "status": {
+            "containerStatuses": [container(&main, "running"), container("", "running")],
+            "initContainerStatuses": [container(&ended, "waiting"), container(&sidecar, "running")],
+        } });
+        let pod: Pod = serde_json::from_value(pod).unwrap();
+        assert_eq!(running_containers(&pod), [main, sidecar]);
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::delete_pod("app=db"),
+            Fault::delete_pod_on("app=db", "worker1"),
+            Fault::kill_pod("app=db in shop"),
+            Fault::kill_pod_on("app=db", "worker1"),
+        ];
+        assert_documented(include_str!("pod.rs"), &values);
+    }
+}

@@ -1,0 +1,364 @@
+//! `kill`, `stop`, `start`, `reboot`, `crash`, `pause` and `resume`: the power of machines,
+//! switched by their provider. Machines that nobody can switch from outside can still restart
+//! themselves.
+
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use quorate_machines::machine::MachineError;
+use quorate_machines::machine::capability::Capability;
+use quorate_machines::machine::power::MachineState;
+use quorate_machines::process::ProcessError;
+use quorate_model::{MachineName, Service, State, Verb};
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+
+use super::definition::{Done, FaultSpec};
+use super::error::{FaultError, Result};
+use super::key::Key;
+use super::tools::FaultTools;
+use crate::written;
+
+pub(super) static KILL: Key = Key::machines(
+    "kill: master2",
+    "Cut the power to machines",
+    Verb::Kill,
+    spec,
+);
+pub(super) static STOP: Key = Key::machines(
+    "stop: master2",
+    "Shut machines down cleanly",
+    Verb::Stop,
+    spec,
+);
+pub(super) static START: Key = Key::machines(
+    "start: master2",
+    "Power machines on after `kill` or `stop`",
+    Verb::Start,
+    spec,
+);
+pub(super) static REBOOT: Key = Key::machines(
+    "reboot: master2",
+    "Shut machines down cleanly and power them on again",
+    Verb::Reboot,
+    spec,
+);
+pub(super) static CRASH: Key = Key::machines(
+    "crash: master2",
+    "Restart machines at once, as after a crash: nothing is shut down, and files may be incomplete",
+    Verb::Crash,
+    spec,
+);
+pub(super) static PAUSE: Key = Key::machines(
+    "pause: master2",
+    "Freeze machines: nothing in them runs",
+    Verb::Pause,
+    spec,
+);
+pub(super) static RESUME: Key = Key::machines(
+    "resume: master2",
+    "Let paused machines continue",
+    Verb::Resume,
+    spec,
+);
+
+/// How long a machine may take to change its state after it was switched.
+const SETTLE: Duration = Duration::from_secs(30);
+/// How long to wait for an answer from a machine that restarts itself.
+const GONE_AFTER: Duration = Duration::from_secs(5);
+const POLL: Duration = Duration::from_millis(250);
+
+fn spec(verb: &Verb) -> Option<FaultSpec> {
+    let off = |key: &Key| {
+        let how = "switches the machine off through its provider or your own commands";
+        FaultSpec {
+            inverse: Some(Verb::Start),
+            disables: Service::all(),
+            ..FaultSpec::from_outside(key.name(), how)
+        }
+    };
+    let (requires, spec) = match verb {
+        Verb::Kill => (Capability::Power, off(&KILL)),
+        Verb::Stop => (Capability::Power, off(&STOP)),
+        Verb::Pause => {
+            let lasting = FaultSpec::from_outside(
+                PAUSE.name(),
+                "freezes the machine through its provider; `resume` corrects its clock",
+            );
+            (
+                Capability::Pause,
+                FaultSpec {
+                    inverse: Some(Verb::Resume),
+                    disables: Service::all(),
+                    ..lasting
+                },
+            )
+        }
+        Verb::Resume => (Capability::Pause, FaultSpec::brief(RESUME.name())),
+        Verb::Reboot => (Capability::Restart, FaultSpec::brief(REBOOT.name())),
+        Verb::Crash => (Capability::Restart, FaultSpec::brief(CRASH.name())),
+        Verb::Start => (Capability::Power, FaultSpec::brief(START.name())),
+        _ => return None,
+    };
+    Some(FaultSpec {
+        requires: Some(requires),
+        inject: Some(|tools, machine, verb| Box::pin(switch(tools, machine, verb))),
+        ..spec
+    })
+}
+
+/// Switches a machine as the verb says, and waits until it is in the new state.
+async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+    let name = spec(verb).expect("only verbs of this module get here").name;
+    let restarts = matches!(verb, Verb::Reboot | Verb::Crash);
+    if restarts && !tools.fleet.can([machine], Capability::Power).await {
+        return restart_from_inside(tools, machine, verb).await;
+    }
+    let (from, to) = match verb {
+        Verb::Start => (State::Stopped, State::Running),
+        Verb::Resume => (State::Paused, State::Running),
+        Verb::Pause => (State::Running, State::Paused),
+        Verb::Reboot | Verb::Crash => (State::Running, State::Running),
+        _ => (State::Running, State::Stopped),
+    };
+    let before = match (verb, tools.step) {
+        (Verb::Start, None) => state_after_shutdown(tools, machine).await?,
+        _ => tools
+            .fleet
+            .state(machine, tools.cancel)
+            .await
+            .map_err(|error| FaultError::from(error).refused())?,
+    };
+    if before.state == to && tools.step.is_none() {
+        return Err(FaultError::Gone(format!("{machine} was already {to}")));
+    }
+    if before.state != from {
+        let proof = before.proof;
+        return Err(FaultError::Refused(format!(
+            "`{name}` would do nothing to {machine}: {proof}"
+        )));
+    }
+    let begun = Timestamp::now();
+    if restarts {
+        // If this ends halfway, the machine is off.
+        tools.active.begin(machine, &Verb::Kill)?;
+    }
+    let switched = tell_provider(tools, machine, verb).await;
+    if restarts && switched.is_ok() {
+        tools.active.forget(machine, &Verb::Kill);
+    }
+    // What failed or was interrupted may have happened halfway.
+    let uncancelled = CancellationToken::new();
+    let cancel = if switched.is_ok() {
+        tools.cancel
+    } else {
+        &uncancelled
+    };
+    let observed = settled(tools, machine, to, cancel).await;
+    if let Some(observed) = observed
+        .as_ref()
+        .ok()
+        .filter(|observed| observed.proof != before.proof)
+    {
+        tools.fleet.record_state(machine, observed.clone());
+    }
+    let cut = switched?;
+    let MachineState { state, proof, .. } = observed?;
+    // Every boot has its own time in the proof, so a reboot that changed nothing did not happen.
+    if state != to || proof == before.proof {
+        return Err(FaultError::Other(format!(
+            "`{name}` had no effect on {machine}: {proof}"
+        )));
+    }
+    let proof = cut
+        .into_iter()
+        .chain([proof])
+        .collect::<Vec<_>>()
+        .join("; ");
+    Ok(Done { begun, proof })
+}
+
+/// Returns the proof of a power cut, if there is more than the new state of the machine.
+async fn tell_provider(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Option<String>, MachineError> {
+    let fleet = tools.fleet;
+    let cancel = tools.cancel;
+    let mut proof = None;
+    match verb {
+        Verb::Kill | Verb::Crash => {
+            proof = fleet.kill(machine, tools.together.take(), cancel).await?;
+        }
+        Verb::Stop | Verb::Reboot => fleet.halt(machine, cancel).await?,
+        Verb::Pause => fleet.pause(machine, cancel).await?,
+        Verb::Resume => fleet.resume(machine, cancel).await?,
+        _ => {}
+    }
+    if matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash) {
+        fleet.start(machine, cancel).await?;
+    }
+    Ok(proof)
+}
+
+/// The state of a machine that a killed run may have told to shut down. It may still be doing so.
+async fn state_after_shutdown(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+) -> Result<MachineState> {
+    loop {
+        let observed = tools.fleet.state(machine, tools.cancel).await?;
+        let stays = async {
+            // On a running machine, this only connects.
+            tools.fleet.start(machine, tools.cancel).await.is_ok()
+                && tools
+                    .script(
+                        machine,
+                        "is it shutting down",
+                        "systemctl is-system-running || true",
+                        &[],
+                    )
+                    .await
+                    .is_ok_and(|doing| doing != "stopping")
+        };
+        if observed.state != State::Running || stays.await {
+            return Ok(observed);
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// The state of a machine, once it is the wanted one. The user's own commands may return before.
+async fn settled(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    wanted: State,
+    cancel: &CancellationToken,
+) -> Result<MachineState, MachineError> {
+    let end = Instant::now() + SETTLE;
+    loop {
+        let observed = tools.fleet.state(machine, cancel).await?;
+        if observed.state == wanted || Instant::now() > end {
+            return Ok(observed);
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+async fn restart_from_inside(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Done> {
+    // In a container, only the first process is new.
+    let read = r#"echo "boot $(cat /proc/sys/kernel/random/boot_id), first process $(cut -d ' ' -f 22 /proc/1/stat)""#;
+    let before = tools.script(machine, "look at the boot", read, &[]).await?;
+    let restart: &[&str] = match verb {
+        Verb::Crash => &["reboot", "--force", "--force", "--no-sync"],
+        _ => &["systemctl", "reboot"],
+    };
+    tools.together.take().ready().await;
+    let begun = Timestamp::now();
+    let restart = tools
+        .fleet
+        .ssh(machine)?
+        .command(restart)
+        .deadline(GONE_AFTER);
+    match restart.run_async(tools.cancel).await {
+        // ssh returns 255 if the connection ends, which may happen before the command does.
+        Err(error @ ProcessError::Status { status, .. })
+            if status.code().is_some_and(|code| code != 255) =>
+        {
+            return Err(FaultError::Other(format!("{machine}: {error}")));
+        }
+        _ => {}
+    }
+    // The step has a time limit.
+    while !tools.cancel.is_cancelled() {
+        // This only connects again. The machine may still be shutting down, or need minutes to
+        // boot.
+        if tools.fleet.start(machine, tools.cancel).await.is_ok()
+            && let Ok(proof) = tools.script(machine, "look at the boot", read, &[]).await
+            && proof != before
+        {
+            return Ok(Done { begun, proof });
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Err(FaultError::Other(format!(
+        "interrupted before {machine} was back"
+    )))
+}
+
+impl written::Fault {
+    /// Cuts the power to machines. [`start`](Self::start) reverts it.
+    ///
+    /// YAML: `kill: master2`
+    pub fn kill(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "kill": on.into() }))
+    }
+
+    /// Shuts machines down cleanly. [`start`](Self::start) reverts it.
+    ///
+    /// YAML: `stop: master2`
+    pub fn stop(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "stop": on.into() }))
+    }
+
+    /// Powers machines on after [`kill`](Self::kill) or [`stop`](Self::stop).
+    ///
+    /// YAML: `start: master2`
+    pub fn start(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "start": on.into() }))
+    }
+
+    /// Shuts machines down cleanly and powers them on again.
+    ///
+    /// YAML: `reboot: master2`
+    pub fn reboot(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "reboot": on.into() }))
+    }
+
+    /// Restarts machines at once, as after a crash. Nothing is shut down, and files may be
+    /// incomplete.
+    ///
+    /// YAML: `crash: master2`
+    pub fn crash(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "crash": on.into() }))
+    }
+
+    /// Freezes machines: nothing in them runs. [`resume`](Self::resume) reverts it.
+    ///
+    /// YAML: `pause: master2`
+    pub fn pause(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "pause": on.into() }))
+    }
+
+    /// Lets machines continue after [`pause`](Self::pause).
+    ///
+    /// YAML: `resume: master2`
+    pub fn resume(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "resume": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::kill("master2"),
+            Fault::stop("master2"),
+            Fault::start("master2"),
+            Fault::reboot("master2"),
+            Fault::crash("master2"),
+            Fault::pause("master2"),
+            Fault::resume("master2"),
+        ];
+        assert_documented(include_str!("power.rs"), &values);
+    }
+}

@@ -1,0 +1,73 @@
+//! The list of all faults, and how to find one in it.
+
+use quorate_model::Verb;
+
+use super::definition::FaultSpec;
+use super::key::Key;
+
+/// The steps that inject and revert faults, in the order of the reference.
+pub static KEYS: &[&Key] = &[
+    &super::power::KILL,
+    &super::power::STOP,
+    &super::power::START,
+    &super::power::REBOOT,
+    &super::power::CRASH,
+    &super::power::PAUSE,
+    &super::power::RESUME,
+    &super::service::STOP,
+    &super::service::KILL,
+    &super::service::START,
+    &super::service::RESTART,
+    &super::service::STOP_UNIT,
+    &super::service::START_UNIT,
+    &super::service::KILL_PROCESS,
+    &super::pod::DELETE,
+    &super::pod::KILL,
+    &super::drain::KEY,
+    &super::isolate::KEY,
+    &super::change_address::KEY,
+    &super::network::PARTITION,
+    &super::network::BLOCK,
+    &super::slow::KEY,
+    &super::disk::FILL,
+    &super::disk::SLOW,
+    &super::eat_memory::KEY,
+    &super::fill_etcd::KEY,
+    &super::wipe::KEY,
+    &super::expire::KEY,
+    &super::skew_clock::KEY,
+    &super::own::KEY,
+    &super::restore::KEY,
+];
+
+/// What the modules of the faults say about a [`Verb`].
+pub trait VerbExt {
+    /// What Quorate knows about it.
+    fn spec(&self) -> FaultSpec;
+
+    /// Its name in scenario files.
+    fn as_str(&self) -> &str;
+}
+
+impl VerbExt for Verb {
+    fn spec(&self) -> FaultSpec {
+        match (KEYS.iter().find_map(|key| (key.spec)(self)), self) {
+            (Some(spec), _) => spec,
+            // A newer Quorate has recorded this fault. This one can describe it, but not revert it.
+            (None, Self::Other(other)) => FaultSpec {
+                subject: other.subject.clone(),
+                details: other.details.clone(),
+                inverse: other.lasts.then_some(Self::Restore),
+                ..FaultSpec::default()
+            },
+            (None, _) => unreachable!("`KEYS` has no step for {self:?}"),
+        }
+    }
+
+    fn as_str(&self) -> &str {
+        match self {
+            Self::Other(other) => &other.name,
+            _ => self.spec().name,
+        }
+    }
+}

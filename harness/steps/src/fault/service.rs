@@ -1,0 +1,329 @@
+//! `stop-service`, `kill-service`, `start-service` and `restart-service`: static pods by their
+//! manifests, units by systemd. `stop-unit`, `start-unit` and `kill-process` are for units and
+//! programs that Quorate does not know as a service.
+
+use quorate_model::text::quoted;
+use quorate_model::{Keeper, Service, Verb};
+use quorate_syntax::Problems;
+use quorate_syntax::table::{Field, Words, text};
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Decode, Given, Key, ON, Shape};
+use crate::written;
+
+/// Controls systemd units.
+const UNIT: &str = include_str!("unit.sh");
+/// Controls static pods.
+pub(super) const STATIC_POD: &str = include_str!("static-pod.sh");
+
+static SERVICE: Words<Service> = Words {
+    what: "a service",
+    words: Service::WORDS,
+};
+
+pub(super) static STOP: Key = on_service(
+    "stop-service: { service: etcd, on: master2 }",
+    "Stop a service and keep it down",
+    |given, problems| {
+        Some(Verb::StopService {
+            service: service(given, problems)?,
+        })
+    },
+);
+pub(super) static KILL: Key = on_service(
+    "kill-service: { service: etcd, on: master2 }",
+    "Kill the processes of a service; kubelet or systemd restarts them",
+    |given, problems| {
+        Some(Verb::KillService {
+            service: service(given, problems)?,
+        })
+    },
+);
+pub(super) static START: Key = on_service(
+    "start-service: { service: etcd, on: master2 }",
+    "Start a service after `stop-service`",
+    |given, problems| {
+        Some(Verb::StartService {
+            service: service(given, problems)?,
+        })
+    },
+);
+pub(super) static RESTART: Key = on_service(
+    "restart-service: { service: kubelet, on: master2 }",
+    "Stop a service and start it again",
+    |given, problems| {
+        Some(Verb::RestartService {
+            service: service(given, problems)?,
+        })
+    },
+);
+pub(super) static STOP_UNIT: Key = on_unit(
+    "stop-unit: { on: balancer, unit: keepalived }",
+    "Stop any systemd unit, and keep it down",
+    |given, problems| {
+        Some(Verb::StopUnit {
+            unit: unit(given, problems)?,
+        })
+    },
+);
+pub(super) static START_UNIT: Key = on_unit(
+    "start-unit: { on: balancer, unit: keepalived }",
+    "Start a unit after `stop-unit`",
+    |given, problems| {
+        Some(Verb::StartUnit {
+            unit: unit(given, problems)?,
+        })
+    },
+);
+
+pub(super) static KILL_PROCESS: Key = Key {
+    field: Field::required(
+        "kill-process: { on: master2, name: calico-node }",
+        "Kill all processes of a program, for example one of your own",
+        || KILL_PROCESS.schema(),
+    ),
+    what: "`kill-process`",
+    fields: &[
+        ON,
+        Field::required(
+            "name: calico-node",
+            "File name of the program, without its folder",
+            || json!({ "type": "string", "pattern": "^[A-Za-z0-9._-]+$", "examples": ["calico-node"] }),
+        ),
+    ],
+    value: Shape::Mapping(decode_process),
+    spec: |verb| match verb {
+        Verb::KillProcess { name } => Some(kill_process(name)),
+        _ => None,
+    },
+};
+
+const fn on_service(example: &'static str, doc: &'static str, decode: Decode) -> Key {
+    const FIELDS: &[Field] = &[
+        Field::required(
+            "service: etcd",
+            "The service. Masters run kube-apiserver, kube-controller-manager, kube-scheduler, and etcd unless it has its own \
+                  machines; nodes and etcd machines run kubelet and containerd; the balancer runs haproxy or nginx. \
+                  If Quorate builds a cluster with nginx, `haproxy` means nginx",
+            || SERVICE.schema(),
+        ),
+        ON,
+    ];
+    let field = Field::required(example, doc, || STOP.schema());
+    Key {
+        field,
+        what: "a service fault",
+        fields: FIELDS,
+        value: Shape::Mapping(decode),
+        spec,
+    }
+}
+
+const fn on_unit(example: &'static str, doc: &'static str, decode: Decode) -> Key {
+    const FIELDS: &[Field] = &[
+        ON,
+        Field::required(
+            "unit: keepalived",
+            "Name of the unit. Without a suffix, it is a service",
+            || json!({ "type": "string", "pattern": "^[A-Za-z0-9:_.@-]+$", "examples": ["keepalived"] }),
+        ),
+    ];
+    let field = Field::required(example, doc, || STOP_UNIT.schema());
+    Key {
+        field,
+        what: "a unit fault",
+        fields: FIELDS,
+        value: Shape::Mapping(decode),
+        spec,
+    }
+}
+
+fn service(given: &Given<'_>, problems: &mut Problems) -> Option<Service> {
+    let service = given
+        .fields
+        .read("service", problems, |n, p| SERVICE.decode(n, p))?;
+    // So that scenarios for HAProxy work with nginx too.
+    let balancer = given.scope.balancer.filter(|_| service.is_balancer());
+    let problem = "this cluster has HAProxy, not nginx".to_owned();
+    let is_known = service != Service::Nginx || balancer != Some(Service::Haproxy);
+    given.check("service", is_known, problem, "write `haproxy`", problems)?;
+    balancer.or(Some(service))
+}
+
+fn unit(given: &Given<'_>, problems: &mut Problems) -> Option<String> {
+    let name = given.fields.read("unit", problems, text)?;
+    let is_good = !name.starts_with('-')
+        && name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || ":_.@-".contains(c));
+    let problem = format!("{} is not the name of a systemd unit", quoted(name));
+    let fix = "write it as `systemctl` lists it, for example `unit: keepalived`";
+    given.check("unit", is_good, problem, fix, problems)?;
+    Some(name.strip_suffix(".service").unwrap_or(name).to_owned())
+}
+
+fn decode_process(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let name = given.fields.read("name", problems, text)?.to_owned();
+    let is_good = name
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    let problem = format!("{} is not the file name of a program", quoted(&name));
+    let fix = "write it without its folder and arguments: `name: calico-node`";
+    given.check("name", is_good, problem, fix, problems)?;
+    Some(Verb::KillProcess { name })
+}
+
+fn spec(verb: &Verb) -> Option<FaultSpec> {
+    let name = match verb {
+        Verb::StopUnit { unit } | Verb::StartUnit { unit } => unit,
+        _ => verb.service()?.as_str(),
+    };
+    let (action, spec) = match verb {
+        Verb::StopService { service } => {
+            let lasting = FaultSpec::on_machine(
+                STOP.name(),
+                "stops the unit, or moves the manifest of the static pod away",
+            );
+            let inverse = Some(Verb::StartService { service: *service });
+            (
+                "stop",
+                FaultSpec {
+                    inverse,
+                    disables: vec![*service],
+                    ..lasting
+                },
+            )
+        }
+        Verb::StopUnit { unit } => {
+            let inverse = Some(Verb::StartUnit { unit: unit.clone() });
+            let is_unit =
+                |service: &Service| service.keeper() == Keeper::Unit && service.as_str() == unit;
+            let disables = Service::all().into_iter().filter(is_unit).collect();
+            (
+                "stop",
+                FaultSpec {
+                    inverse,
+                    disables,
+                    ..FaultSpec::on_machine(STOP_UNIT.name(), "stops the unit")
+                },
+            )
+        }
+        Verb::KillService { .. } => ("kill", FaultSpec::brief(KILL.name())),
+        Verb::RestartService { .. } => ("restart", FaultSpec::brief(RESTART.name())),
+        Verb::StartService { .. } => ("start", FaultSpec::brief(START.name())),
+        _ => ("start", FaultSpec::brief(START_UNIT.name())),
+    };
+    let name = name.to_owned();
+    let service = verb.service();
+    let is_static_pod = service.is_some_and(|service| service.keeper() == Keeper::StaticPod);
+    Some(FaultSpec {
+        subject: Some(name.clone()),
+        acts_on: service,
+        // Killing a process needs no kubelet.
+        needs: if is_static_pod && action != "kill" {
+            &[Service::Kubelet, Service::Containerd]
+        } else {
+            &[]
+        },
+        script: Some(Box::new(move |tools, _| {
+            let is_static_pod =
+                service.is_some_and(|service| tools.layout.keeper(service) == Keeper::StaticPod);
+            Script {
+                text: if is_static_pod { STATIC_POD } else { UNIT },
+                inject: args(&[&action, &name, &tools.layout.manifests]),
+                undo: args(&[&"start", &name, &tools.layout.manifests]),
+            }
+        })),
+        ..spec
+    })
+}
+
+fn kill_process(name: &str) -> FaultSpec {
+    let inject = args(&[&name]);
+    FaultSpec {
+        subject: Some(name.to_owned()),
+        programs: &["pgrep", "ps"],
+        script: Some(Box::new(move |_, _| Script {
+            text: include_str!("kill-process.sh"),
+            inject: inject.clone(),
+            undo: Vec::new(),
+        })),
+        ..FaultSpec::brief(KILL_PROCESS.name())
+    }
+}
+
+impl written::Fault {
+    /// Stops a service and keeps it down. [`start_service`](Self::start_service) reverts it.
+    ///
+    /// YAML: `stop-service: { service: etcd, on: master2 }`
+    pub fn stop_service(service: Service, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "stop-service": { "service": service, "on": on.into() } }))
+    }
+
+    /// Kills the processes of a service. kubelet or systemd restarts them.
+    ///
+    /// YAML: `kill-service: { service: etcd, on: master2 }`
+    pub fn kill_service(service: Service, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "kill-service": { "service": service, "on": on.into() } }))
+    }
+
+    /// Starts a service after [`stop_service`](Self::stop_service).
+    ///
+    /// YAML: `start-service: { service: etcd, on: master2 }`
+    pub fn start_service(service: Service, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "start-service": { "service": service, "on": on.into() } }))
+    }
+
+    /// Stops a service and starts it again.
+    ///
+    /// YAML: `restart-service: { service: etcd, on: master2 }`
+    pub fn restart_service(service: Service, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "restart-service": { "service": service, "on": on.into() } }))
+    }
+
+    /// Stops any systemd unit and keeps it down. A name without a suffix is a service.
+    /// [`start_unit`](Self::start_unit) reverts it.
+    ///
+    /// YAML: `stop-unit: { unit: keepalived, on: balancer }`
+    pub fn stop_unit(unit: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "stop-unit": { "unit": unit.into(), "on": on.into() } }))
+    }
+
+    /// Starts a systemd unit after [`stop_unit`](Self::stop_unit).
+    ///
+    /// YAML: `start-unit: { unit: keepalived, on: balancer }`
+    pub fn start_unit(unit: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "start-unit": { "unit": unit.into(), "on": on.into() } }))
+    }
+
+    /// Kills all processes of a program, in containers too. `name` is its file name, without the
+    /// folder.
+    ///
+    /// YAML: `kill-process: { name: calico-node, on: master2 }`
+    pub fn kill_process(name: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "kill-process": { "name": name.into(), "on": on.into() } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::Service;
+
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::stop_service(Service::Etcd, "master2"),
+            Fault::kill_service(Service::Etcd, "master2"),
+            Fault::start_service(Service::Etcd, "master2"),
+            Fault::restart_service(Service::Etcd, "master2"),
+            Fault::stop_unit("keepalived", "balancer"),
+            Fault::start_unit("keepalived", "balancer"),
+            Fault::kill_process("calico-node", "master2"),
+        ];
+        assert_documented(include_str!("service.rs"), &values);
+    }
+}

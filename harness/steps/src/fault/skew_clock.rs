@@ -1,0 +1,96 @@
+//! `skew-clock`: the machine's clock is wrong. It needs a machine with its own clock.
+
+use std::time::Duration;
+
+use jiff::SignedDuration;
+use quorate_machines::machine::capability::Capability;
+use quorate_model::Verb;
+use quorate_model::text::format_duration;
+use quorate_syntax::duration;
+use quorate_syntax::table::Field;
+use serde_json::json;
+
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Key, ON, Shape};
+use crate::written;
+
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "skew-clock: { on: master2, by: 5m }",
+        "Set the clock forward or back",
+        || KEY.schema(),
+    ),
+    what: "`skew-clock`",
+    fields: &[
+        ON,
+        Field::required(
+            "by: 5m",
+            "How far to set the clock forward; a negative duration sets it back",
+            || json!({ "type": "string", "examples": ["5m", "-5m"] }),
+        ),
+    ],
+    value: Shape::Mapping(|given, problems| {
+        Some(Verb::SkewClock {
+            by: given.fields.read("by", problems, duration::decode_signed)?,
+        })
+    }),
+    spec: |verb| match verb {
+        Verb::SkewClock { by } => Some(spec(*by)),
+        _ => None,
+    },
+};
+
+fn spec(by: SignedDuration) -> FaultSpec {
+    let sign = if by.is_negative() { "-" } else { "" };
+    FaultSpec {
+        details: format!(" by {sign}{}", format_duration(by.unsigned_abs())),
+        requires: Some(Capability::OwnClock),
+        script: Some(Box::new(move |_, _| Script {
+            text: include_str!("clock.sh"),
+            inject: args(&[&"skew", &by.as_millis()]),
+            undo: args(&[&"right"]),
+        })),
+        // `resume` would correct the clock.
+        excludes: Some(|next| *next == Verb::Pause),
+        ..FaultSpec::on_machine(
+            KEY.name(),
+            "sets the clock and stops the service that corrects it",
+        )
+    }
+}
+
+impl written::Fault {
+    /// Sets the clock of machines forward by 1 ms to 24 h. This needs virtual machines.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `skew-clock: { on: master2, by: 5m }`
+    pub fn skew_clock_forward(on: impl Into<written::Target>, by: Duration) -> Self {
+        Self(json!({ "skew-clock": { "on": on.into(), "by": format_duration(by) } }))
+    }
+
+    /// Sets the clock of machines back by 1 ms to 24 h. This needs virtual machines.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `skew-clock: { on: master2, by: -5m }`
+    pub fn skew_clock_back(on: impl Into<written::Target>, by: Duration) -> Self {
+        let by = format!("-{}", format_duration(by));
+        Self(json!({ "skew-clock": { "on": on.into(), "by": by } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::written::Fault;
+    use crate::written::tests::assert_documented;
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::skew_clock_forward("master2", Duration::from_secs(300)),
+            Fault::skew_clock_back("master2", Duration::from_secs(300)),
+        ];
+        assert_documented(include_str!("skew_clock.rs"), &values);
+    }
+}

@@ -1,0 +1,185 @@
+//! `slow`: what a machine sends to the private network is limited, delayed or dropped at random.
+
+use std::time::Duration;
+
+use quorate_machines::machine::capability::Capability;
+use quorate_model::Verb;
+use quorate_model::text::format_duration;
+use quorate_syntax::rate::format_rate;
+use quorate_syntax::table::Field;
+use quorate_syntax::{Problems, duration, rate, share};
+use serde_json::{Value as Json, json};
+
+use super::definition::{FaultSpec, Script, args};
+use super::key::{Given, Key, ON, Shape};
+use crate::written;
+
+/// The proof waits this long for an answer.
+const LONGEST: Duration = Duration::from_secs(2);
+
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "slow: { on: master2, rate: 1mbit }",
+        "Limit, delay or drop what machines send to the private network",
+        schema,
+    ),
+    what: "`slow`",
+    fields: &[
+        ON,
+        Field::optional("rate: 1mbit", "Bandwidth limit", rate::schema),
+        Field::optional(
+            "delay: 100ms",
+            "Added latency, less than 2s",
+            duration::schema,
+        ),
+        Field::optional(
+            "loss: 5%",
+            "Share of packets to drop at random",
+            share::whole_schema,
+        ),
+    ],
+    value: Shape::Mapping(decode),
+    spec: |verb| match verb {
+        Verb::Slow { rate, delay, loss } => Some(spec(*rate, *delay, *loss)),
+        _ => None,
+    },
+};
+
+fn schema() -> Json {
+    let mut schema = KEY.schema();
+    schema["anyOf"] =
+        json!([{ "required": ["rate"] }, { "required": ["delay"] }, { "required": ["loss"] }]);
+    schema
+}
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+    let Given { node, fields, .. } = given;
+    let rate = fields.read("rate", problems, rate::decode);
+    let delay = fields.read("delay", problems, duration::decode);
+    let loss = fields.read("loss", problems, share::decode_whole);
+    let fix =
+        "write a shorter `delay`, or use `isolate`: an answer that takes 2s counts as no answer";
+    let is_short = delay.is_none_or(|delay| delay < LONGEST);
+    given.check(
+        "delay",
+        is_short,
+        "a delay must be less than 2s",
+        fix,
+        problems,
+    )?;
+    // Any other key is a misspelled one of these, and was reported already.
+    let has_limit = node
+        .entries()
+        .is_none_or(|entries| entries.iter().any(|entry| entry.key != "on"));
+    let fix = "add for example `rate: 1mbit`, `delay: 100ms` or `loss: 5%`";
+    given.check(
+        "rate",
+        has_limit,
+        "a slow network needs `rate`, `delay` or `loss`",
+        fix,
+        problems,
+    )?;
+    Some(Verb::Slow { rate, delay, loss })
+}
+
+fn spec(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> FaultSpec {
+    let parts = [
+        rate.map(|rate| format!(" to {}/s", format_rate(rate))),
+        delay.map(|delay| format!(" by {}", format_duration(delay))),
+        loss.map(|loss| format!(" dropping {loss}%")),
+    ];
+    let is_limited_only = delay.is_none() && loss.is_none();
+    let limits = [
+        rate.map(u128::from),
+        delay.map(|delay| delay.as_millis()),
+        loss.map(u128::from),
+    ];
+    let limits = limits.map(|limit| limit.map_or("-".to_owned(), |limit| limit.to_string()));
+    FaultSpec {
+        details: parts.into_iter().flatten().collect(),
+        requires: Some(if is_limited_only {
+            Capability::NetworkRate
+        } else {
+            Capability::NetworkDelay
+        }),
+        programs: &["tc", "ping"],
+        script: Some(Box::new(move |tools, machine| {
+            let own = tools.address(machine);
+            Script {
+                text: include_str!("slow.sh"),
+                inject: [
+                    args(&[&"add", &own]),
+                    limits.to_vec(),
+                    tools.others(machine),
+                ]
+                .concat(),
+                undo: args(&[&"remove", &own]),
+            }
+        })),
+        ..FaultSpec::on_machine(
+            KEY.name(),
+            "adds a queueing discipline to the network interface, which also slows down ssh",
+        )
+    }
+}
+
+impl written::Fault {
+    /// Limits, delays or drops what machines send to the private network.
+    /// [`restore`](Self::restore) reverts it.
+    ///
+    /// YAML: `slow: { on: master2, delay: 50ms }`
+    pub fn slow(on: impl Into<written::Target>, slowdown: written::Slowdown) -> Self {
+        let parameters = written::merged(json!({ "on": on.into() }), slowdown.0);
+        Self(json!({ "slow": parameters }))
+    }
+}
+
+impl written::Slowdown {
+    /// Limits the bandwidth, from 8 kbit/s to 10 Gbit/s. It is rounded down to whole kilobits.
+    ///
+    /// YAML: `slow: { on: master2, rate: 1mbit }`
+    pub fn rate(bits_per_second: u64) -> Self {
+        Self(json!({ "rate": format_rate(bits_per_second) }))
+    }
+
+    /// Adds latency, from 1 ms to less than 2 s. This needs a kernel with netem.
+    ///
+    /// YAML: `slow: { on: master2, delay: 100ms }`
+    pub fn delay(delay: Duration) -> Self {
+        Self(json!({ "delay": format_duration(delay) }))
+    }
+
+    /// Drops 1 to 100 percent of the packets at random. This needs a kernel with netem.
+    ///
+    /// YAML: `slow: { on: master2, loss: 5% }`
+    pub fn loss(percent: u8) -> Self {
+        Self(json!({ "loss": format!("{percent}%") }))
+    }
+
+    /// Combines two slowdowns. If both set the same thing, the second one counts.
+    ///
+    /// YAML: `slow: { on: master2, rate: 1mbit, loss: 5% }`
+    pub fn and(self, other: Self) -> Self {
+        Self(written::merged(self.0, other.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::written::tests::assert_documented;
+    use crate::written::{Fault, Slowdown};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Fault::slow("master2", Slowdown::delay(Duration::from_millis(50))),
+            Fault::slow("master2", Slowdown::rate(1_000_000)),
+            Fault::slow("master2", Slowdown::delay(Duration::from_millis(100))),
+            Fault::slow("master2", Slowdown::loss(5)),
+            Fault::slow("master2", Slowdown::rate(1_000_000).and(Slowdown::loss(5))),
+        ];
+        assert_documented(include_str!("slow.rs"), &values);
+    }
+}

@@ -1,0 +1,313 @@
+//! `wipe`: an etcd member loses its data. It is reverted as an operator would, by replacing the
+//! member.
+
+use jiff::Timestamp;
+use quorate_model::{MachineName, Service, Verb};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::definition::{Done, FaultSpec};
+use super::error::{FaultError, Result};
+use super::etcd;
+use super::key::Key;
+use super::tools::FaultTools;
+use crate::written;
+
+pub(super) static KEY: Key = Key::machines(
+    "wipe: master2",
+    "Stop etcd members and delete their data",
+    Verb::Wipe,
+    |verb| (*verb == Verb::Wipe).then(spec),
+);
+
+/// Another machine with a healthy member, which can change the members.
+fn helper<'a>(tools: &FaultTools<'a>, machine: &MachineName) -> Result<&'a MachineName> {
+    let others = tools.fleet.members().filter(|other| other.name != *machine);
+    others
+        .map(|other| &other.name)
+        .find(|other| !tools.active.lacks_etcd(other))
+        .ok_or_else(|| {
+            let reason = "every other machine with an etcd member has an active fault";
+            FaultError::Other(format!("`wipe` on {machine} cannot be reverted: {reason}"))
+        })
+}
+
+async fn list(tools: &FaultTools<'_>, helper: &MachineName) -> Result<Vec<ListedMember>> {
+    let mut answer = etcd::ask(tools, helper, "cluster/member/list", json!({})).await?;
+    let members = serde_json::from_value(answer["members"].take());
+    members.map_err(|error| FaultError::Other(format!("cannot read the members of etcd: {error}")))
+}
+
+/// Replaces the dead member of a machine, and returns all members as the option `--initial-cluster`
+/// wants them. etcd rejects changes until it is connected to all remaining members, which may take
+/// a few seconds.
+async fn replace(
+    tools: &FaultTools<'_>,
+    helper: &MachineName,
+    machine: &MachineName,
+) -> Result<String> {
+    let name = etcd::option(tools, machine, "name").await?;
+    let url = etcd::option(tools, machine, "initial-advertise-peer-urls").await?;
+    etcd::insist(tools, || async {
+        let members = list(tools, helper).await?;
+        match members.iter().find(|member| member.urls.contains(&url)) {
+            Some(dead) if !dead.name.is_empty() => {
+                etcd::ask(
+                    tools,
+                    helper,
+                    "cluster/member/remove",
+                    json!({ "ID": dead.id }),
+                )
+                .await?;
+                Ok(None)
+            }
+            None => {
+                etcd::ask(
+                    tools,
+                    helper,
+                    "cluster/member/add",
+                    json!({ "peerURLs": [url] }),
+                )
+                .await?;
+                Ok(None)
+            }
+            Some(_) => {
+                let named = members.iter().map(|member| {
+                    let name = if member.name.is_empty() {
+                        &name
+                    } else {
+                        &member.name
+                    };
+                    member
+                        .urls
+                        .iter()
+                        .map(|url| format!("{name}={url}"))
+                        .collect::<Vec<_>>()
+                        .join(",")
+                });
+                Ok(Some(named.collect::<Vec<_>>().join(",")))
+            }
+        }
+    })
+    .await
+}
+
+/// A member as etcd lists it.
+#[derive(Debug, Deserialize)]
+struct ListedMember {
+    #[serde(rename = "ID")]
+    id: String,
+    /// Empty until the member has started.
+    #[serde(default)]
+    name: String,
+    #[serde(rename = "peerURLs")]
+    urls: Vec<String>,
+    #[serde(default, rename = "isLearner")]
+    is_learner: bool,
+}
+
+fn spec() -> FaultSpec {
+    FaultSpec {
+        disables: vec![Service::Etcd],
+        acts_on: Some(Service::Etcd),
+        needs: &[Service::Kubelet, Service::Containerd, Service::Etcd],
+        needs_to_restore: &[Service::Kubelet, Service::Containerd],
+        without_kubeadm: Some(etcd::CUT_OFF),
+        look: Some(|tools, on| Box::pin(look(tools, on))),
+        inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
+        restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
+        ..FaultSpec::from_outside(KEY.name(), "deletes the data of the member")
+    }
+}
+
+/// Checks that the revert will have all that it needs. etcd accepts a new member only if it has a
+/// quorum and all other members are running.
+async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
+    let mut healthy = etcd::undisturbed(tools);
+    etcd::expect_serving(tools, &healthy, KEY.name()).await?;
+    healthy.retain(|machine| !on.contains(machine));
+    let voters = match healthy.first() {
+        Some(helper) => list(tools, helper)
+            .await?
+            .iter()
+            .filter(|member| !member.is_learner)
+            .count(),
+        None => tools.fleet.members().count(),
+    };
+    if let Some(reason) = obstacle(voters, tools.fleet.members().count(), healthy.len()) {
+        return Err(FaultError::Refused(format!(
+            "refusing `wipe`, which could not be reverted: {reason}"
+        )));
+    }
+    for machine in on {
+        for option in ["name", "initial-cluster", "initial-advertise-peer-urls"] {
+            etcd::option(tools, machine, option).await?;
+        }
+        // The revert would replace a member that still has its data elsewhere.
+        if !has_data(tools, machine).await? {
+            return Err(FaultError::Refused(format!(
+                "refusing `wipe`: etcd on {machine} has no log in its `--data-dir`"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Why no wiped member could join again, if etcd has this many `voters` on `machines`, and only the
+/// `healthy` ones remain.
+fn obstacle(voters: usize, machines: usize, healthy: usize) -> Option<String> {
+    if voters > machines {
+        return Some(format!(
+            "etcd has {voters} members, but Quorate knows only {machines}"
+        ));
+    }
+    (healthy <= voters / 2)
+        .then(|| format!("etcd would lose its quorum with {healthy} of {voters} members left"))
+}
+
+/// Whether a member has a write-ahead log. One that could not join has none yet.
+async fn has_data(tools: &FaultTools<'_>, machine: &MachineName) -> Result<bool> {
+    let data = etcd::option(tools, machine, "data-dir").await?;
+    let test = r#"if ls "$1"/member/wal/*.wal > /dev/null 2>&1; then echo yes; fi"#;
+    Ok(!tools
+        .script(machine, "look for etcd's data", test, &[data])
+        .await?
+        .is_empty())
+}
+
+async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+    let data = etcd::option(tools, machine, "data-dir")
+        .await
+        .map_err(FaultError::refused)?;
+    let begun = Timestamp::now();
+    let stopped = etcd::control(tools, machine, "stop", &[]).await?;
+    let wiped = tools
+        .script(machine, "wipe", include_str!("wipe.sh"), &[data])
+        .await
+        .map_err(FaultError::halfway)?;
+    Ok(Done {
+        begun,
+        proof: format!("{stopped}; {wiped}"),
+    })
+}
+
+/// Removes the wiped members of other machines from the cluster, because etcd accepts no new member
+/// while one is dead.
+async fn remove_other_wiped(
+    tools: &FaultTools<'_>,
+    helper: &MachineName,
+    machine: &MachineName,
+) -> Result<()> {
+    let others = tools
+        .fleet
+        .members()
+        .map(|other| &other.name)
+        .filter(|other| *other != machine);
+    for other in others.filter(|other| tools.active.wiped(other)) {
+        if has_data(tools, other).await? {
+            continue;
+        }
+        let url = etcd::option(tools, other, "initial-advertise-peer-urls").await?;
+        let remove = || async {
+            let members = list(tools, helper).await?;
+            let Some(dead) = members.iter().find(|member| member.urls.contains(&url)) else {
+                return Ok(Some(()));
+            };
+            etcd::ask(
+                tools,
+                helper,
+                "cluster/member/remove",
+                json!({ "ID": dead.id }),
+            )
+            .await?;
+            Ok(None)
+        };
+        etcd::insist(tools, remove).await?;
+    }
+    Ok(())
+}
+
+/// Removes the dead member from the cluster and adds a new one. Quorum is safe: with the dead
+/// member gone, fewer have to agree.
+async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+    let begun = Timestamp::now();
+    let data = etcd::option(tools, machine, "data-dir").await?;
+    tools
+        .script(
+            machine,
+            "finish the deletion",
+            r#"rm -rf "$1/member.wiped""#,
+            &[data],
+        )
+        .await?;
+    if has_data(tools, machine).await? {
+        etcd::start_again(tools, machine).await?;
+        return Err(FaultError::Gone(
+            "the fault did not last: etcd has data again".into(),
+        ));
+    }
+    let helper = helper(tools, machine)?;
+    remove_other_wiped(tools, helper, machine).await?;
+    let cluster = replace(tools, helper, machine).await?;
+    let add = format!(
+        r"s|^\( *- \)--initial-cluster=.*|\1--initial-cluster={cluster}\n\1--initial-cluster-state=existing|"
+    );
+    etcd::control(
+        tools,
+        machine,
+        "change",
+        &[&"-e", &"/--initial-cluster-state=/d", &"-e", &add],
+    )
+    .await?;
+    etcd::serves(tools, machine).await?;
+    // A member with data ignores these options, so the original manifest can come back.
+    let started = etcd::control(tools, machine, "start", &[]).await?;
+    etcd::serves(tools, machine).await?;
+    Ok(Done {
+        begun,
+        proof: format!("{helper} replaced the dead member with a new one: {cluster}; {started}"),
+    })
+}
+
+impl written::Fault {
+    /// Stops etcd members and deletes their data. [`restore`](Self::restore) replaces the members.
+    ///
+    /// YAML: `wipe: master2`
+    pub fn wipe(on: impl Into<written::Target>) -> Self {
+        Self(json!({ "wipe": on.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_are_wiped_only_if_a_quorum_remains_and_all_members_are_known() {
+        for (voters, machines, healthy, is_allowed) in [
+            (3, 3, 2, true),
+            (5, 5, 3, true),
+            (3, 3, 1, false),
+            (4, 4, 2, false),
+            (2, 3, 1, false),
+            (1, 1, 0, false),
+            (4, 3, 3, false),
+        ] {
+            let obstacle = obstacle(voters, machines, healthy);
+            assert_eq!(
+                obstacle.is_none(),
+                is_allowed,
+                "{healthy} of {voters} on {machines}: {obstacle:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        use crate::written::Fault;
+        use crate::written::tests::assert_documented;
+
+        let values = [Fault::wipe("master2")];
+        assert_documented(include_str!("wipe.rs"), &values);
+    }
+}

@@ -1,0 +1,291 @@
+//! `run`: a procedure of the user's, such as a script that replaces a machine.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use quorate_model::text::format_duration;
+use quorate_model::{KubernetesVersion, Target};
+use quorate_syntax::command::{HOST, Runs};
+use quorate_syntax::table::Fields;
+use quorate_syntax::{
+    Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, command, duration,
+    target, text, text_schema,
+};
+use serde_json::json;
+
+use crate::fault::Fault;
+use crate::{fault, written};
+
+/// A command of the user's that runs while the cluster is observed.
+#[derive(Debug, Clone, Default)]
+pub struct Procedure {
+    /// The command, for a shell.
+    pub command: String,
+    /// The machines that it runs on, or `None` for this host.
+    pub on: Option<Target>,
+    /// Whether it runs on all of them at the same time.
+    pub at_once: bool,
+    /// The text of the error that it must end with.
+    pub fails_with: Option<String>,
+    /// The time limit.
+    pub within: Duration,
+    /// The machines that have no fault any more once it has succeeded.
+    pub repairs: Option<Target>,
+    /// What it does with a snapshot of etcd.
+    pub snapshot: Option<Snapshot>,
+    /// A fault that is active exactly while it runs.
+    pub during: Option<Fault>,
+    /// Whether it is a step of `finally`.
+    pub cleans_up: bool,
+    /// Present if this is the step `upgrade`, whose command is Quorate's own.
+    pub upgrade: Option<Box<UpgradeStep>>,
+}
+
+/// What only the step `upgrade` has.
+#[derive(Debug, Clone)]
+pub struct UpgradeStep {
+    /// The new version, if the step names it.
+    pub to: Option<KubernetesVersion>,
+}
+
+/// What has happened to a snapshot of etcd once a command has succeeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Snapshot {
+    /// It was saved.
+    Saved,
+    /// The latest saved one was restored.
+    Restored,
+}
+
+static SNAPSHOTS: Words<Snapshot> = Words {
+    what: "`saved` or `restored`",
+    words: &[("saved", Snapshot::Saved), ("restored", Snapshot::Restored)],
+};
+
+impl Procedure {
+    /// The first line of the command after `#!` and `set`. If that is a comment, its text.
+    pub fn title(&self) -> &str {
+        command::title(&self.command)
+    }
+}
+
+/// The keys of `run`.
+pub static PROCEDURE: Table = Table {
+    what: "`run`",
+    fields: &[
+        Field::required(
+            "command: ./replace-master.sh",
+            "Bash commands, which stop at the first error. On `host`, it runs in the folder of this file. `./NAME` is a script in that folder, also for commands on machines",
+            text_schema,
+        ),
+        Field::required("within: 10m", "Time limit", duration::schema),
+        Field::optional(
+            "on: master1",
+            "Machines to run it on as root, one after the other. Default: `host`, the one that Quorate runs on",
+            || json!({ "anyOf": [{ "const": HOST }, target::schema()] }),
+        ),
+        Field::optional(
+            "repairs: master2",
+            "Machines whose faults the command ends. The step fails if one is still active afterwards",
+            target::schema,
+        ),
+        Field::optional(
+            "snapshot: restored",
+            "`saved`: the command saves a snapshot of etcd. `restored`: it restores the latest one, so writes to the API from between the two must be gone",
+            || SNAPSHOTS.schema(),
+        ),
+        AT_ONCE,
+        FAILS_WITH,
+        WHILE,
+    ],
+};
+
+pub(super) const AT_ONCE: Field = Field::optional(
+    "at-once: true",
+    "Begin on all machines at the same time. Default: false",
+    boolean_schema,
+);
+pub(super) const FAILS_WITH: Field = Field::optional(
+    "fails-with: no space left",
+    "Expect an error with this text in the last lines of the output, and go on with the next step",
+    text_schema,
+);
+pub(super) const WHILE: Field = Field::optional(
+    "while: { isolate: master2 }",
+    "Fault that begins just before the step and is reverted right after it",
+    || FAULTS.schema(),
+);
+
+static FAULTS: LazyLock<Choice> = LazyLock::new(|| {
+    let tables = fault::KEYS.iter().map(|key| key.table()).collect();
+    Choice {
+        what: "a fault",
+        example: "isolate: master2",
+        tables,
+    }
+});
+
+/// Reads a fault that lasts until it is reverted.
+fn decode_lasting(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
+    let (key, fields) = FAULTS.open(node, problems)?;
+    let fault = fault::decode(key, fields.get(key)?, scope, problems)?;
+    let lasts = fault::inverse(&fault.verb).is_some();
+    if !lasts {
+        let problem = format!("`{key}` does not last, so nothing can run during it");
+        problems
+            .error(&node.place, problem)
+            .fix("write a fault such as `isolate`, or make it a step of its own");
+    }
+    lasts.then_some(fault)
+}
+
+/// Reads the value of `run`.
+pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Procedure> {
+    let fields = PROCEDURE.open(node, problems)?;
+    let within = fields.read("within", problems, duration::decode);
+    let machines = fields.get("on").filter(|node| node.scalar() != Some(HOST));
+    let on = machines.and_then(|node| target::decode(node, scope, problems));
+    let runs = machines.map_or(Runs::OnHost, |_| Runs::OnMachines);
+    let command = fields.read("command", problems, |node, problems| {
+        command::decode(node, runs, &[], scope, problems)
+    });
+    let repairs = fields.read("repairs", problems, |n, p| target::decode(n, scope, p));
+    let snapshot = fields.read("snapshot", problems, |n, p| SNAPSHOTS.decode(n, p));
+    let common = decode_common(&fields, scope, problems);
+    Some(Procedure {
+        command: command?,
+        on,
+        within: within?,
+        repairs,
+        snapshot,
+        ..common
+    })
+}
+
+/// Reads the keys that `run` and `upgrade` have in common.
+pub(super) fn decode_common(
+    fields: &Fields<'_>,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Procedure {
+    Procedure {
+        at_once: fields
+            .read("at-once", problems, boolean)
+            .unwrap_or_default(),
+        fails_with: fields.read("fails-with", problems, |n, p| text(n, p).map(str::to_owned)),
+        during: fields.read("while", problems, |n, p| decode_lasting(n, scope, p)),
+        ..Procedure::default()
+    }
+}
+
+impl written::Procedure {
+    /// Runs Bash commands on this host, and fails if they fail. They stop at the first error, and
+    /// have ten minutes unless you set [`within`](Self::within). `KUBECONFIG` gives them access to
+    /// the cluster.
+    ///
+    /// YAML: `run: { command: make, within: 10m }`
+    pub fn command(command: impl Into<String>) -> Self {
+        Self(json!({ "run": { "command": command.into(), "within": "10m" } }))
+    }
+
+    /// Sets the time limit, from 1 ms to 24 h. Only for commands.
+    ///
+    /// YAML: `run: { command: make, within: 2m }`
+    pub fn within(self, limit: Duration) -> Self {
+        self.with("within", format_duration(limit))
+    }
+
+    /// Runs it as root on these machines, one after the other.
+    ///
+    /// YAML: `run: { command: make, within: 10m, on: master1 }`
+    pub fn on(self, machines: impl Into<written::Target>) -> Self {
+        self.with("on", machines.into())
+    }
+
+    /// Begins on all machines at the same time.
+    ///
+    /// YAML: `run: { command: make, within: 10m, at-once: true }`
+    pub fn at_once(self) -> Self {
+        self.with("at-once", true)
+    }
+
+    /// Expects an error with this text in the last lines of the output.
+    ///
+    /// YAML: `run: { command: make, within: 10m, fails-with: no space left }`
+    pub fn fails_with(self, text: impl Into<String>) -> Self {
+        self.with("fails-with", text.into())
+    }
+
+    /// Injects a fault just before the procedure, and reverts it right after it. A procedure can
+    /// have only one such fault.
+    ///
+    /// YAML: `run: { command: make, within: 10m, while: { isolate: master3 } }`
+    pub fn during(self, fault: written::Fault) -> Self {
+        self.with_only("while", fault)
+    }
+
+    /// Says that the command ends the faults on these machines. It fails if one is still active
+    /// afterwards. Only for commands.
+    ///
+    /// YAML: `run: { command: make, within: 10m, repairs: master2 }`
+    pub fn repairs(self, machines: impl Into<written::Target>) -> Self {
+        self.with_only("repairs", machines.into())
+    }
+
+    /// Says that the command saves a snapshot of etcd. Only for commands.
+    ///
+    /// YAML: `run: { command: make, within: 10m, snapshot: saved }`
+    pub fn saves_snapshot(self) -> Self {
+        self.with_only("snapshot", "saved")
+    }
+
+    /// Says that the command restores the latest snapshot of etcd, so that writes to the API since
+    /// that snapshot must be gone. Only for commands.
+    ///
+    /// YAML: `run: { command: make, within: 10m, snapshot: restored }`
+    pub fn restores_snapshot(self) -> Self {
+        self.with_only("snapshot", "restored")
+    }
+
+    /// Sets a parameter that must not replace an earlier one, because the test would be weaker. Two
+    /// values become a list, which the decoder refuses unless it is one of machines.
+    fn with_only(self, key: &str, value: impl serde::Serialize) -> Self {
+        match self
+            .0
+            .as_object()
+            .and_then(|step| step.values().next()?.get(key))
+            .cloned()
+        {
+            Some(earlier) => self.with(key, json!([earlier, value])),
+            None => self.with(key, value),
+        }
+    }
+
+    pub(super) fn with(self, key: &str, value: impl serde::Serialize) -> Self {
+        Self(written::with_parameter(self.0, key, value))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::written::tests::assert_documented;
+    use crate::written::{Fault, Procedure};
+
+    #[test]
+    fn constructors_equal_their_yaml() {
+        let values = [
+            Procedure::command("make"),
+            Procedure::command("make").within(Duration::from_secs(120)),
+            Procedure::command("make").on("master1"),
+            Procedure::command("make").at_once(),
+            Procedure::command("make").fails_with("no space left"),
+            Procedure::command("make").during(Fault::isolate("master3")),
+            Procedure::command("make").repairs("master2"),
+            Procedure::command("make").saves_snapshot(),
+            Procedure::command("make").restores_snapshot(),
+        ];
+        assert_documented(include_str!("procedure.rs"), &values);
+    }
+}

@@ -1,0 +1,290 @@
+//! Keeps the constructors, their docs and the scenario language in step.
+//!
+//! The docs of a constructor end with the YAML that it equals. A test in its file compares the two.
+//! The tests here compare all of that YAML with the schema of scenario files.
+
+use std::path::Path;
+use std::time::Duration;
+
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::{SCENARIO, load};
+use quorate_model::Part;
+use quorate_syntax::Rendering;
+use serde_json::{Value as Json, json};
+
+use crate::written::{Check, Clients, Fault, Invariant, Load, Procedure, Target, Traffic};
+
+/// What comes before the YAML in the docs of a constructor.
+const YAML: &str = "/// YAML: `";
+/// Keys whose values need no constructors of their own. They are faults, checks or enums.
+const TYPED: [&str; 6] = ["expect", "hold", "not", "while", "service", "certificate"];
+/// Words that mean the same as leaving out their key.
+const DEFAULTS: [&str; 2] = ["both", "new"];
+
+/// A value that can be a part of a scenario.
+pub(crate) trait Written: serde::Serialize {
+    /// The key of the scenario that it belongs to, and the value of that key.
+    fn in_scenario(&self) -> (&'static str, Json);
+}
+
+impl Written for Fault {
+    fn in_scenario(&self) -> (&'static str, Json) {
+        ("steps", json!([self]))
+    }
+}
+
+impl Written for Procedure {
+    fn in_scenario(&self) -> (&'static str, Json) {
+        ("steps", json!([self]))
+    }
+}
+
+impl Written for Check {
+    fn in_scenario(&self) -> (&'static str, Json) {
+        let mut check = json!(self);
+        check["within"] = json!("1m");
+        ("steps", json!([{ "expect": check }]))
+    }
+}
+
+impl Written for Invariant {
+    fn in_scenario(&self) -> (&'static str, Json) {
+        ("always", json!([self]))
+    }
+}
+
+impl Written for Clients {
+    fn in_scenario(&self) -> (&'static str, Json) {
+        ("clients", json!({ "db": self }))
+    }
+}
+
+impl Written for Load {
+    fn in_scenario(&self) -> (&'static str, Json) {
+        ("load", json!(self))
+    }
+}
+
+/// Asserts that the values equal the YAML in the docs of a source file, in the same order, and that
+/// the decoders accept them.
+#[track_caller]
+pub(crate) fn assert_documented(source: &str, values: &[impl Written]) {
+    let written: Vec<Json> = values.iter().map(|value| json!(value)).collect();
+    assert_eq!(written, documented(source));
+    values.iter().for_each(assert_valid);
+}
+
+fn documented(source: &str) -> Vec<Json> {
+    source
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix(YAML)?.strip_suffix('`'))
+        .map(|yaml| serde_saphyr::from_str(yaml).unwrap())
+        .collect()
+}
+
+pub(crate) fn assert_valid(value: &impl Written) {
+    let mut scenario = json!({
+        "name": "written",
+        "topology": "stacked-3-workers",
+        "clients": { "db": { "command": "cat" } },
+        "steps": [{ "hold": "1s" }],
+    });
+    let (key, value) = value.in_scenario();
+    scenario[key] = value;
+    // With a command, checks can name objects that the workload does not have.
+    let command = json!(Procedure::command("true"));
+    scenario["steps"].as_array_mut().unwrap().push(command);
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    std::fs::write(&file, scenario.to_string()).unwrap();
+    if let Err(problems) = load(file.path(), &LoadOptions::default()) {
+        panic!("{}", problems.render(Rendering::Plain));
+    }
+}
+
+/// The YAML in the docs of all constructors in a folder.
+fn documented_in(folder: &str) -> Vec<Json> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
+    let mut all = Vec::new();
+    for entry in std::fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        // The targets in `written.rs` have a test of their own.
+        if path.extension().is_some_and(|it| it == "rs") && !path.ends_with("written.rs") {
+            let source = std::fs::read_to_string(&path).unwrap();
+            let yaml = documented(&source);
+            assert!(
+                yaml.is_empty() || source.contains("assert_documented("),
+                "{path:?} needs a test that calls `assert_documented`"
+            );
+            all.extend(yaml);
+        }
+    }
+    all
+}
+
+/// Values that combine constructors from several files, or that would only repeat other docs.
+fn combinations() -> Vec<Json> {
+    let upgrade = Procedure::upgrade("master1")
+        .at_once()
+        .fails_with("no space left")
+        .during(Fault::isolate("master3"));
+    assert_valid(&upgrade);
+    let negated = !Check::etcd_healthy();
+    assert_valid(&negated);
+    let mut all = vec![json!(upgrade), json!(negated)];
+    let pause = Invariant::write_pause_below(Duration::from_secs(10)).of("db");
+    assert_valid(&pause);
+    all.push(json!(pause));
+    for clients in [
+        Clients::postgres("postgres://app@master1/app"),
+        Clients::redis("redis://master1"),
+        Clients::command("cat", "master1:80"),
+        Clients::image("client:dev", "master1:80", Target::Masters),
+    ] {
+        let clients = clients.on(Target::Workers).password_from("db", "password");
+        let clients = clients.writes_per_second(1).timeout(Duration::from_secs(1));
+        assert_valid(&clients);
+        all.push(json!(clients));
+    }
+    for traffic in [
+        Traffic::http("http://master1/"),
+        Traffic::tcp("master1:80"),
+        Traffic::lookup("master1"),
+    ] {
+        let invariant = Invariant::error_share_below(traffic.in_pod_on("worker1"), 0.5);
+        assert_valid(&invariant);
+        all.push(json!(invariant));
+    }
+    for traffic in [Traffic::http("http://master1/"), Traffic::tcp("master1:80")] {
+        let traffic = traffic.in_pod_on("worker1").over_reused_connection();
+        let invariant = Invariant::error_share_below(traffic.clone(), 0.5);
+        assert_valid(&invariant);
+        let check = Check::answered(traffic);
+        assert_valid(&check);
+        all.extend([json!(invariant), json!(check)]);
+    }
+    for traffic in [Traffic::http("http://master1/"), Traffic::lookup("master1")] {
+        let invariant = Invariant::latency_p99_below(traffic, std::time::Duration::from_secs(1));
+        assert_valid(&invariant);
+        all.push(json!(invariant));
+    }
+    all
+}
+
+/// The keys and words of a schema that none of the values has.
+fn missing(schema: &Json, values: &[&Json], path: &str) -> Vec<String> {
+    let list = |key: &str| schema[key].as_array().into_iter().flatten();
+    let mut found: Vec<String> = list("oneOf")
+        .chain(list("anyOf"))
+        .flat_map(|alternative| missing(alternative, values, path))
+        .collect();
+    let is_default = |word: &Json| DEFAULTS.iter().any(|default| word == default);
+    let words = list("enum").filter(|word| !values.contains(word) && !is_default(word));
+    found.extend(words.map(|word| format!("{path}{word}")));
+
+    let Some(properties) = schema["properties"].as_object() else {
+        return found;
+    };
+    let fits = |value: &&Json| {
+        value.as_object().is_some_and(|mapping| {
+            mapping.keys().all(|key| properties.contains_key(key))
+                && list("required").all(|key| mapping.contains_key(key.as_str().unwrap()))
+        })
+    };
+    for (key, schema) in properties {
+        let fitting = values.iter().copied().filter(fits);
+        let values: Vec<&Json> = fitting.filter_map(|value| value.get(key)).collect();
+        if values.is_empty() {
+            found.push(format!("{path}{key}"));
+        } else if !TYPED.contains(&key.as_str()) {
+            found.extend(missing(schema, &values, &format!("{path}{key}: ")));
+        }
+    }
+    found
+}
+
+#[test]
+fn every_key_and_word_of_the_language_has_a_constructor() {
+    let mut values = combinations();
+    for folder in ["src/fault", "src/check", "src"] {
+        values.extend(documented_in(folder));
+    }
+    let values: Vec<&Json> = values.iter().collect();
+    let keys = &SCENARIO.schema()["properties"];
+    let schemas = [
+        &keys["steps"]["items"],
+        &keys["always"]["items"],
+        &keys["load"],
+        &keys["clients"]["additionalProperties"],
+    ];
+    let link = "https://example.com/1";
+    assert_valid(&Invariant::no_write_lost().known_failure(link));
+    let found: Vec<String> = schemas
+        .into_iter()
+        .flat_map(|schema| missing(schema, &values, ""))
+        // Methods add these keys to any invariant or step.
+        .filter(|key| key != "known-failure" && key != "except")
+        .collect();
+    // These two are methods of the cluster under test.
+    assert_eq!(
+        found,
+        ["expect", "hold"],
+        "add a constructor whose docs end with {YAML}…`"
+    );
+}
+
+#[test]
+fn every_choice_and_group_is_a_target() {
+    let choices = [
+        Target::OneMaster,
+        Target::NextMaster,
+        Target::OneWorker,
+        Target::worker_of("web"),
+        Target::Minority,
+        Target::Majority,
+        Target::EtcdLeader,
+        Target::NotEtcdLeader,
+        Target::ControllerManagerLeader,
+        Target::SchedulerLeader,
+        Target::DnsMaster,
+        Target::VipHolder,
+        Target::node_of("app=db in shop"),
+        Target::holder_of("operators/my-lease"),
+        Target::Masters.except(Target::EtcdLeader),
+    ];
+    assert_eq!(choices.len(), Part::WORDS.len());
+    for (choice, (word, _)) in choices.into_iter().zip(Part::WORDS) {
+        assert!(choice.to_string().split(' ').any(|it| it == *word));
+        assert_valid(&Fault::kill(choice.named("victim")));
+    }
+    for (target, yaml) in [
+        (Target::Masters, json!("masters")),
+        (Target::Workers, json!("workers")),
+        (Target::Nodes, json!("nodes")),
+        (Target::Etcd, json!("etcd")),
+        (Target::Machines, json!("machines")),
+        (Target::Balancer, json!("balancer")),
+        (Target::Chosen, json!("chosen")),
+        (Target::Majority.named("most"), json!("majority as most")),
+        (["master1", "master2"].into(), json!(["master1", "master2"])),
+    ] {
+        assert_eq!(json!(target), yaml);
+        assert_valid(&Fault::kill(target));
+    }
+}
+
+#[test]
+fn negating_a_check_twice_gives_the_check() {
+    let negated = !Check::nodes_ready();
+    assert_eq!(json!(negated), json!({ "not": { "nodes": "ready" } }));
+    assert_eq!(!negated, Check::nodes_ready());
+}
+
+#[test]
+fn a_later_parameter_replaces_an_earlier_one() {
+    let limit = Duration::from_secs(90);
+    let procedure = Procedure::command("make").on("master1").within(limit);
+    assert_eq!(
+        json!(procedure.on("master2")),
+        json!({ "run": { "command": "make", "on": "master2", "within": "1m30s" } })
+    );
+}

@@ -1,0 +1,376 @@
+//! Errors and warnings about files, collected so that users see all of them at once.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use anstream::stream::RawStream;
+use anstream::{AutoStream, ColorChoice};
+use miette::{
+    GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, Report, Severity,
+};
+use quorate_model::output;
+use quorate_model::problem::Problem;
+use quorate_model::source::Place;
+
+/// Longer lines are not shown.
+const LONGEST_LINE: usize = 400;
+/// Longer excerpts, with the lines around them, are not shown.
+const LONGEST_EXCERPT: usize = 4000;
+/// Longer messages and fixes are cut off.
+const LONGEST_MESSAGE: usize = 2000;
+/// The most errors about one file that are kept. The same goes for warnings.
+const MOST_PROBLEMS: usize = 100;
+
+/// An error or a warning.
+#[derive(Debug, Clone)]
+pub struct Diagnostic {
+    is_error: bool,
+    message: String,
+    help: Option<String>,
+    /// What it is about, unless it is an option of the command line or a whole file.
+    place: Option<Place>,
+}
+
+impl Diagnostic {
+    /// What is wrong.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// How to fix it.
+    pub fn help(&self) -> Option<&str> {
+        self.help.as_deref()
+    }
+
+    /// Line and column, both from 1. Columns are counted in characters.
+    pub fn position(&self) -> Option<(usize, usize)> {
+        self.place
+            .as_ref()
+            .map(|place| (place.line(), place.column()))
+    }
+
+    /// Says how to fix it.
+    pub fn fix(&mut self, help: impl Into<String>) -> &mut Self {
+        self.help = Some(shortened(help.into()));
+        self
+    }
+
+    /// The message with the place in front.
+    fn with_place(&self) -> String {
+        self.place
+            .iter()
+            .map(|place| format!("{place}: "))
+            .chain([self.message.clone()])
+            .collect()
+    }
+
+    /// The same for a terminal, with the lines that it is about.
+    fn report(&self) -> Report {
+        let is_short = |place: &&Place| {
+            place.line_len() <= LONGEST_LINE && place.excerpt_len() <= LONGEST_EXCERPT
+        };
+        let shown = self.place.as_ref().filter(is_short);
+        let shown = shown.filter(|place| !place.source.is_secret);
+        let message = if shown.is_some() {
+            self.message.clone()
+        } else {
+            self.with_place()
+        };
+        let severity = if self.is_error {
+            Severity::Error
+        } else {
+            Severity::Warning
+        };
+        let diagnostic = MietteDiagnostic::new(message).with_severity(severity);
+        let diagnostic = diagnostic.with_help(self.help().unwrap_or_default());
+        match shown {
+            Some(place) => {
+                let label = LabeledSpan::underline((place.start, place.end - place.start));
+                Report::new(diagnostic.with_label(label)).with_source_code(place.source.clone())
+            }
+            None => Report::new(diagnostic),
+        }
+    }
+
+    /// Errors come first, then problems are sorted by file and position.
+    fn order(&self) -> (bool, Option<(&Path, usize)>) {
+        (
+            !self.is_error,
+            self.place
+                .as_ref()
+                .map(|place| (place.source.path.as_path(), place.start)),
+        )
+    }
+}
+
+/// How problems are shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rendering {
+    /// With colors and box-drawing characters, for a terminal.
+    Fancy,
+    /// In ASCII, for logs and files.
+    Plain,
+}
+
+impl Rendering {
+    /// Fancy on a terminal, unless `NO_COLOR` is set or the terminal is dumb.
+    pub fn for_stream(stream: &impl RawStream) -> Self {
+        if AutoStream::choice(stream) == ColorChoice::Never {
+            Self::Plain
+        } else {
+            Self::Fancy
+        }
+    }
+
+    fn handler(self) -> GraphicalReportHandler {
+        let (mut theme, width) = match self {
+            Self::Fancy => (GraphicalTheme::unicode(), 100),
+            Self::Plain => (GraphicalTheme::none(), 120),
+        };
+        theme.characters.error = "error:".to_owned();
+        theme.characters.warning = "warning:".to_owned();
+        GraphicalReportHandler::new_themed(theme)
+            .with_width(width)
+            .with_links(false)
+            .with_context_lines(1)
+            .with_wrap_lines(false)
+    }
+}
+
+/// The errors and warnings about some files.
+#[derive(Debug, Clone, Default)]
+pub struct Problems {
+    kept: Vec<Diagnostic>,
+    /// The latest problem that was not kept, because there were too many.
+    dropped: Option<Box<Diagnostic>>,
+    /// The files that many places can name, and that were checked already.
+    checked: BTreeSet<PathBuf>,
+}
+
+impl Problems {
+    /// Whether there are neither errors nor warnings.
+    pub fn is_empty(&self) -> bool {
+        self.kept.is_empty()
+    }
+
+    /// Whether there are errors.
+    pub fn has_errors(&self) -> bool {
+        self.kept.iter().any(|problem| problem.is_error)
+    }
+
+    /// Whether there are so many errors that it is no use to look for more.
+    pub fn has_too_many_errors(&self) -> bool {
+        self.dropped.is_some() && self.count(true) >= MOST_PROBLEMS
+    }
+
+    /// Whether problems were dropped, because there were too many.
+    pub fn is_incomplete(&self) -> bool {
+        self.dropped.is_some()
+    }
+
+    /// Whether a file has yet to be checked. From now on, it counts as checked.
+    pub(crate) fn is_new_file(&mut self, path: PathBuf) -> bool {
+        self.checked.insert(path)
+    }
+
+    fn count(&self, is_error: bool) -> usize {
+        self.kept
+            .iter()
+            .filter(|problem| problem.is_error == is_error)
+            .count()
+    }
+
+    /// All of them, errors first.
+    pub fn iter(&self) -> impl Iterator<Item = &Diagnostic> {
+        self.kept.iter()
+    }
+
+    /// The message of the first error.
+    pub fn first_error(&self) -> Option<String> {
+        self.iter()
+            .find(|it| it.is_error)
+            .map(|it| it.message().to_owned())
+    }
+
+    /// Adds the problems of another file.
+    pub fn extend(&mut self, other: Self) {
+        self.kept.extend(other.kept);
+        self.dropped = self.dropped.take().or(other.dropped);
+        self.sort();
+    }
+
+    /// All of them as text, with the lines that they are about and a summary.
+    pub fn render(&self, rendering: Rendering) -> String {
+        let handler = rendering.handler();
+        let mut text = String::new();
+        for problem in &self.kept {
+            if handler
+                .render_report(&mut text, problem.report().as_ref())
+                .is_err()
+            {
+                text.push_str(&problem.with_place());
+            }
+            text.push('\n');
+        }
+        text.push_str(&self.to_string());
+        // Miette's label. Everywhere else, Quorate says `fix`.
+        let text = output::safe(&text.replace("  help: ", "   fix: "));
+        let lines: Vec<_> = text.lines().map(str::trim_end).collect();
+        lines.join("\n") + "\n"
+    }
+
+    /// Two lines for each, without the lines that they are about.
+    pub fn brief(&self) -> String {
+        let brief = |problem: &Diagnostic| {
+            Problem::new(problem.with_place(), problem.help().unwrap_or_default()).to_string()
+        };
+        self.kept.iter().map(brief).collect::<Vec<_>>().join("\n")
+    }
+
+    /// Sorts them and removes duplicates: several files may refer to the same bad file.
+    pub fn sort(&mut self) {
+        self.kept.sort_by(|a, b| a.order().cmp(&b.order()));
+        self.kept
+            .dedup_by(|a, b| a.order() == b.order() && a.message == b.message);
+    }
+
+    /// Adds an error about a place in a file.
+    pub fn error(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
+        self.push(true, Some(place), message)
+    }
+
+    /// Adds a warning about a place in a file.
+    pub fn warning(&mut self, place: &Place, message: impl Into<String>) -> &mut Diagnostic {
+        self.push(false, Some(place), message)
+    }
+
+    /// An error about a whole file.
+    pub fn file_error(&mut self, path: &Path, message: &str) -> &mut Diagnostic {
+        self.option_error(format!("{}: {message}", path.display()))
+    }
+
+    /// An error about an option of the command line.
+    pub fn option_error(&mut self, message: impl Into<String>) -> &mut Diagnostic {
+        self.push(true, None, message)
+    }
+
+    fn push(
+        &mut self,
+        is_error: bool,
+        place: Option<&Place>,
+        message: impl Into<String>,
+    ) -> &mut Diagnostic {
+        let problem = Diagnostic {
+            is_error,
+            message: shortened(message.into()),
+            help: None,
+            place: place.cloned(),
+        };
+        if self.count(is_error) >= MOST_PROBLEMS {
+            return self.dropped.insert(Box::new(problem));
+        }
+        self.kept.push(problem);
+        let last = self.kept.len() - 1;
+        &mut self.kept[last]
+    }
+}
+
+/// Runs `decode`. Returns the result and its warnings, or all problems if one of them is an error.
+/// So after an error, it does not matter what a decoder returns.
+pub fn finish<T>(
+    decode: impl FnOnce(&mut Problems) -> Option<T>,
+) -> Result<(T, Problems), Problems> {
+    let mut problems = Problems::default();
+    let value = decode(&mut problems);
+    problems.sort();
+    match value {
+        Some(value) if !problems.has_errors() => Ok((value, problems)),
+        _ => Err(problems),
+    }
+}
+
+impl fmt::Display for Problems {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counts = [(self.count(true), "error"), (self.count(false), "warning")];
+        let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+        let counts = counts
+            .map(|(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" }));
+        let more = self
+            .is_incomplete()
+            .then(|| "and more that are not shown".to_owned());
+        f.write_str(&counts.chain(more).collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl std::error::Error for Problems {}
+
+fn shortened(text: String) -> String {
+    match text.char_indices().nth(LONGEST_MESSAGE) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}
+
+/// The most similar known word, if the difference can be a typo: `unpause` is not `pause`.
+pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    // A comparison takes time and memory for each pair of letters, and both words may come from a
+    // file.
+    const LONGEST: usize = 100;
+    const MOST_COMPARISONS: usize = 100;
+    if word.len() > LONGEST {
+        return None;
+    }
+    let word = word.to_lowercase().replace(['_', ' '], "-");
+    let most_typos = |known: &str| (known.len().max(word.len()) / 4).max(1);
+    let candidates = known
+        .into_iter()
+        .filter(|known| known.len().abs_diff(word.len()) <= most_typos(known));
+    let distances = candidates
+        .take(MOST_COMPARISONS)
+        .map(|known| (strsim::damerau_levenshtein(&word, known), known));
+    let similar = distances.filter(|(distance, known)| *distance <= most_typos(known));
+    similar
+        .min_by_key(|(distance, _)| *distance)
+        .map(|(_, known)| known)
+}
+
+/// Suggests the nearest known word, or else names all of them.
+pub(crate) fn suggest<'a>(word: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
+    did_you_mean(word, known.clone()).unwrap_or_else(|| match known.clone().into_iter().count() {
+        1 => format!("only {} is allowed here", listed(known)),
+        _ => format!("write one of {}", listed(known)),
+    })
+}
+
+/// Suggests the nearest known word, if there is one.
+pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    nearest(word, known).map(|nearest| format!("did you mean `{nearest}`?"))
+}
+
+/// Words in backticks, with commas between them.
+pub fn listed<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
+    words
+        .into_iter()
+        .map(|word| format!("`{word}`"))
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nearest_word_is_similar() {
+        let known = ["steps", "pause", "reboot", "restore"];
+        for (word, expected) in [
+            ("step", Some("steps")),
+            ("Re_Store", Some("restore")),
+            ("Pauze", Some("pause")),
+            ("unpause", None),
+        ] {
+            assert_eq!(nearest(word, known), expected, "{word}");
+        }
+    }
+}

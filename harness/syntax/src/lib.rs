@@ -1,0 +1,35 @@
+//! The tools for reading scenario and topology files.
+//!
+//! Text becomes a tree in which every value has a position ([`yaml`]). Decoders read the tree with
+//! the help of tables ([`table`]), which also produce the JSON Schemas and the reference. Errors
+//! are collected, so that users see all of them at once ([`diagnostic`]).
+//!
+//! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
+
+#![allow(
+    rustdoc::private_intra_doc_links,
+    reason = "maintainers read it with `--document-private-items`"
+)]
+
+pub mod beside;
+pub mod command;
+pub mod diagnostic;
+pub mod duration;
+pub mod file;
+pub mod known_failure;
+pub mod name;
+pub mod rate;
+pub mod selector;
+pub mod share;
+pub mod size;
+pub mod table;
+pub mod target;
+pub mod yaml;
+
+pub use diagnostic::{Diagnostic, Problems, Rendering, did_you_mean, finish, listed};
+pub use table::{
+    Choice, Field, Table, Words, at_most, boolean, boolean_schema, list, number, number_schema,
+    text, text_schema,
+};
+pub use target::Scope;
+pub use yaml::{MapEntry, Node, Value};

@@ -1,0 +1,89 @@
+//! Pods by their labels: `SELECTOR`, or `SELECTOR in NAMESPACE`.
+
+use quorate_model::Selector;
+use quorate_model::source::Place;
+use quorate_model::text::quoted;
+
+use crate::{Problems, name};
+
+/// Reads a label selector, and the namespace after it.
+pub fn parse(text: &str, place: &Place, problems: &mut Problems) -> Option<Selector> {
+    let (labels, namespace) = match text.rsplit_once(" in ") {
+        // In `tier in (web, db)`, the word belongs to the selector.
+        Some((labels, namespace)) if !namespace.contains('(') => (labels, Some(namespace.trim())),
+        _ => (text, None),
+    };
+    let labels = labels.trim();
+    if !is_selector(labels) {
+        problems
+            .error(place, format!("{} is not a label selector", quoted(labels)))
+            .fix("write labels as for `kubectl get --selector`, such as `app=db,role=primary`, or `app=db in NAMESPACE`");
+        return None;
+    }
+    let is_valid = namespace.is_none_or(|it| name::check_label(it, "a namespace", place, problems));
+    is_valid.then(|| Selector {
+        labels: labels.to_owned(),
+        namespace: namespace.map(str::to_owned),
+    })
+}
+
+/// Whether a text is a label selector.
+pub fn is_selector(labels: &str) -> bool {
+    let mut is_in_set = false;
+    let separates = |letter| {
+        is_in_set = letter == '(' || is_in_set && letter != ')';
+        letter == ',' && !is_in_set
+    };
+    labels.split(separates).map(str::trim).all(is_requirement)
+}
+
+/// Source: pkg/labels/selector.go of k8s.io/apimachinery.
+fn is_requirement(text: &str) -> bool {
+    let is_value = |value: &str| value.trim().is_empty() || is_word(value.trim());
+    if let Some((before, values)) = text.strip_suffix(')').and_then(|it| it.split_once('(')) {
+        let words: Vec<&str> = before.split_whitespace().collect();
+        return matches!(words[..], [key, "in" | "notin"] if is_key(key))
+            && values.split(',').all(is_value);
+    }
+    match ["!=", "==", "="].iter().find_map(|it| text.split_once(it)) {
+        Some((key, value)) => is_key(key.trim()) && is_value(value),
+        None => is_key(text.strip_prefix('!').unwrap_or(text)),
+    }
+}
+
+fn is_key(key: &str) -> bool {
+    match key.split_once('/') {
+        Some((prefix, word)) => prefix.split('.').all(name::is_label) && is_word(word),
+        None => is_word(key),
+    }
+}
+
+fn is_word(word: &str) -> bool {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric();
+    word.len() <= 63
+        && word.starts_with(is_plain)
+        && word.ends_with(is_plain)
+        && word.chars().all(|it| is_plain(it) || "-_.".contains(it))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_selector_is_written_as_for_kubectl() {
+        for good in [
+            "app",
+            "!app",
+            "app=",
+            "cnpg.io/instanceRole=primary",
+            "app==db, role!=replica",
+            "tier in (web, db),app notin (a)",
+        ] {
+            assert!(is_selector(good), "{good}");
+        }
+        for bad in ["", "app=db,", "app: db", "a=b=c", "a=b c", "a in (b", "=b"] {
+            assert!(!is_selector(bad), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Sizes: `256MiB`, `2GiB`.
+
+use quorate_model::text::{SIZES, unit};
+use serde_json::{Value as Json, json};
+
+use crate::{Node, Problems};
+
+const LARGEST: u64 = 1 << 40;
+const FIX: &str =
+    "write a whole number with `KiB`, `MiB`, `GiB` or `TiB`, such as `2GiB`; at most `1TiB`";
+
+/// Reads a size in bytes.
+pub fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
+    node.parse("a size", FIX, problems, parse)
+}
+
+fn parse(text: &str) -> Option<u64> {
+    unit::parse(text, SIZES).filter(|size| (1..=LARGEST).contains(size))
+}
+
+/// Reads a size, for options of the command line.
+pub fn parse_size(text: &str) -> Result<u64, String> {
+    parse(text).ok_or_else(|| FIX.to_owned())
+}
+
+/// The JSON Schema of a size.
+pub fn schema() -> Json {
+    json!({ "type": "string", "pattern": "^[0-9]+(KiB|MiB|GiB|TiB)$", "examples": ["512MiB", "2GiB"] })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use quorate_model::text::format_size;
+
+    use super::*;
+
+    #[test]
+    fn a_size_is_a_whole_number_with_a_unit() {
+        for (text, size) in [
+            ("256MiB", 256 << 20),
+            ("2GiB", 2 << 30),
+            ("1024KiB", 1 << 20),
+            ("1TiB", 1 << 40),
+        ] {
+            assert_eq!(parse(text), Some(size), "{text}");
+        }
+        for text in [
+            "2048",
+            "2GB",
+            "1.5GiB",
+            "-1GiB",
+            "0MiB",
+            "2TiB",
+            "99999999999999999999GiB",
+            "GiB",
+            "",
+        ] {
+            assert_eq!(parse(text), None, "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_formatted_size_parses_to_the_same(kib in 1u64..=(1 << 30)) {
+            prop_assert_eq!(parse(&format_size(kib << 10)), Some(kib << 10));
+        }
+    }
+}

@@ -1,0 +1,450 @@
+//! YAML text as a tree in which every value has a position. What the values mean is decided later.
+
+mod secrets;
+
+use std::collections::HashMap;
+use std::iter;
+use std::sync::Arc;
+
+use indexmap::IndexMap;
+use quorate_model::source::{Place, Source};
+use quorate_model::text::quoted;
+use serde_saphyr::granit_parser;
+use serde_saphyr::granit_parser::{
+    ErrorKind, Event, Parser, ScalarStyle, ScanError, Span, StrInput,
+};
+
+use crate::{Diagnostic, Problems};
+
+/// A value with its position.
+#[derive(Debug, Clone)]
+pub struct Node {
+    /// Where it is written.
+    pub place: Place,
+    /// What it contains.
+    pub value: Value,
+}
+
+/// The content of a [`Node`].
+#[derive(Debug, Clone)]
+pub enum Value {
+    /// No value.
+    Null,
+    /// A string, number or boolean as it was written: as a number, `1.20` would become `1.2`.
+    Scalar(String),
+    /// A list.
+    List(Vec<Node>),
+    /// A mapping, in the order of the file.
+    Map(Vec<MapEntry>),
+}
+
+/// A key with its value.
+#[derive(Debug, Clone)]
+pub struct MapEntry {
+    /// The text of the key.
+    pub key: String,
+    /// Where the key is written.
+    pub place: Place,
+    /// The value of the key.
+    pub value: Node,
+}
+
+impl Node {
+    /// Reports that this value is of the wrong kind.
+    pub fn expected<'a>(&self, what: &str, problems: &'a mut Problems) -> &'a mut Diagnostic {
+        problems.error(
+            &self.place,
+            format!("expected {what}, found {}", self.describe()),
+        )
+    }
+
+    /// The value in a message.
+    pub fn describe(&self) -> String {
+        match &self.value {
+            Value::Null => "nothing".to_owned(),
+            Value::Scalar(text) if text.is_empty() => "empty text".to_owned(),
+            Value::Scalar(text) => quoted(text),
+            Value::List(_) => "a list".to_owned(),
+            Value::Map(entries) if entries.is_empty() => "an empty mapping".to_owned(),
+            Value::Map(_) => "a mapping".to_owned(),
+        }
+    }
+
+    /// The entries of a mapping.
+    pub fn entries(&self) -> Option<&[MapEntry]> {
+        if let Value::Map(entries) = &self.value {
+            Some(entries)
+        } else {
+            None
+        }
+    }
+
+    /// The items of a list.
+    pub fn items(&self) -> Option<&[Self]> {
+        if let Value::List(items) = &self.value {
+            Some(items)
+        } else {
+            None
+        }
+    }
+
+    /// The value of a key of a mapping.
+    pub fn get(&self, key: &str) -> Option<&Node> {
+        self.entries()?
+            .iter()
+            .find(|entry| entry.key == key)
+            .map(|entry| &entry.value)
+    }
+
+    /// The same, to change it.
+    pub fn get_mut(&mut self, key: &str) -> Option<&mut Node> {
+        let Value::Map(entries) = &mut self.value else {
+            return None;
+        };
+        entries
+            .iter_mut()
+            .find(|entry| entry.key == key)
+            .map(|entry| &mut entry.value)
+    }
+
+    /// The text of a scalar.
+    pub fn scalar(&self) -> Option<&str> {
+        if let Value::Scalar(text) = &self.value {
+            Some(text)
+        } else {
+            None
+        }
+    }
+
+    /// The number of levels of lists and mappings.
+    fn depth(&self) -> usize {
+        match &self.value {
+            Value::Null | Value::Scalar(_) => 0,
+            Value::List(items) => 1 + items.iter().map(Self::depth).max().unwrap_or(0),
+            Value::Map(entries) => {
+                1 + entries
+                    .iter()
+                    .map(|entry| entry.value.depth())
+                    .max()
+                    .unwrap_or(0)
+            }
+        }
+    }
+
+    /// The meaning of a scalar. `what` and `fix` are for the error if it has none.
+    pub fn parse<'a, T>(
+        &'a self,
+        what: &str,
+        fix: &str,
+        problems: &mut Problems,
+        parse: impl FnOnce(&'a str) -> Option<T>,
+    ) -> Option<T> {
+        let value = self.scalar().and_then(parse);
+        if value.is_none() {
+            self.expected(what, problems).fix(fix);
+        }
+        value
+    }
+}
+
+/// The limits for a tree, for each MiB of text. Aliases could make it far larger and deeper than its
+/// text.
+const MOST_VALUES: usize = 100_000;
+const MOST_BYTES: usize = 4 << 20;
+const DEEPEST_ALIAS: usize = 64;
+
+const ALIASES_TOO_LARGE: &str = "aliases make the YAML too large";
+
+/// Parses a file with one document.
+pub fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
+    let mut documents = documents(source, problems)?;
+    if let Some(second) = documents.get(1) {
+        let problem = "the file contains more than one YAML document";
+        problems
+            .error(&second.place, problem)
+            .fix("put each scenario and each topology into its own file");
+        return None;
+    }
+    let document = documents.pop();
+    if document.is_none() {
+        problems
+            .file_error(&source.path, "the file is empty")
+            .fix("start from an example: `quorate scenarios kill-one-master` prints one");
+    }
+    document
+}
+
+/// Parses a file with any number of documents, and skips empty ones.
+pub fn documents(source: &Arc<Source>, problems: &mut Problems) -> Option<Vec<Node>> {
+    let parser = Parser::new_from_str_with_options(
+        &source.text,
+        granit_parser::options! { emit_comments: false },
+    );
+    let mut reader = Reader {
+        source,
+        parser,
+        anchors: HashMap::new(),
+        size: Size {
+            values: 0,
+            bytes: 0,
+            mebibytes: source.text.len().div_ceil(1 << 20).max(1),
+        },
+        problems,
+    };
+    let mut documents = reader
+        .values()
+        .map_err(|error| report(source, &error, reader.problems))
+        .ok()?;
+    documents.retain(|document| !matches!(document.value, Value::Null));
+    documents.iter().for_each(secrets::learn);
+    Some(documents)
+}
+
+fn report(source: &Arc<Source>, error: &ScanError, problems: &mut Problems) {
+    let source = &if secrets::may_hide_in(&source.text) {
+        Arc::clone(source).into_secret()
+    } else {
+        Arc::clone(source)
+    };
+    let place = place(source, Span::empty(*error.marker()));
+    let has_tab =
+        |line: &str| line.trim_start_matches(' ').starts_with('\t') && !line.trim().is_empty();
+    if let Some(line) = source.text.lines().take(place.line() + 1).position(has_tab) {
+        problems
+            .error(&source.line(line), "YAML cannot be indented with tabs")
+            .fix("replace the tabs with spaces");
+        return;
+    }
+    let (problem, fix) = match error.kind() {
+        ErrorKind::Custom(problem) if problem == ALIASES_TOO_LARGE => (
+            problem.clone(),
+            "use fewer aliases, or aliases for smaller values",
+        ),
+        ErrorKind::Custom(problem) => (problem.clone(), "check whether this is the right file"),
+        ErrorKind::RecursionLimitExceeded => (
+            "the YAML is too deeply nested".to_owned(),
+            "check whether this is the right file",
+        ),
+        ErrorKind::UnknownAnchor => (
+            "this alias is not defined".to_owned(),
+            "put `&NAME` in front of the value that you want to repeat",
+        ),
+        problem => (
+            format!("invalid YAML: {problem}"),
+            "check the indentation, the colons, the brackets and the quotes here and in the line before",
+        ),
+    };
+    problems.error(&place, problem).fix(fix);
+}
+
+fn place(source: &Arc<Source>, span: Span) -> Place {
+    let range = span.byte_range().unwrap_or_default();
+    Place::new(source, range.start, range.end)
+}
+
+/// The size of a tree.
+#[derive(Clone, Copy)]
+struct Size {
+    values: usize,
+    /// The length of all its text.
+    bytes: usize,
+    /// The size of its file, rounded up.
+    mebibytes: usize,
+}
+
+impl Size {
+    /// Counts a copy before it is made.
+    fn add_copy(&mut self, copy: Self, span: Span) -> Result<(), ScanError> {
+        self.values += copy.values;
+        self.bytes += copy.bytes;
+        self.check(span, ALIASES_TOO_LARGE)
+    }
+
+    fn check(self, span: Span, problem: &'static str) -> Result<(), ScanError> {
+        if self.values > MOST_VALUES * self.mebibytes || self.bytes > MOST_BYTES * self.mebibytes {
+            return Err(ScanError::new(span.start, problem));
+        }
+        Ok(())
+    }
+}
+
+/// Builds trees from the events of the parser.
+struct Reader<'a> {
+    source: &'a Arc<Source>,
+    parser: Parser<'a, StrInput<'a>>,
+    /// The values that aliases can stand for, each with its size.
+    anchors: HashMap<usize, (Node, Size)>,
+    /// The size of all values so far.
+    size: Size,
+    problems: &'a mut Problems,
+}
+
+impl Reader<'_> {
+    /// All values until the list or the file ends.
+    fn values(&mut self) -> Result<Vec<Node>, ScanError> {
+        iter::from_fn(|| self.value().transpose()).collect()
+    }
+
+    /// The next value, unless the list, the mapping or the file ends.
+    fn value(&mut self) -> Result<Option<Node>, ScanError> {
+        while let Some((event, span)) = self.parser.next().transpose()? {
+            let before = self.size;
+            self.size.values += 1;
+            let mut place = place(self.source, span);
+            let (value, anchor) = match event {
+                Event::Scalar(text, style, anchor, _) => {
+                    self.size.bytes += text.len();
+                    let is_null = style == ScalarStyle::Plain
+                        && ["", "~", "null", "Null", "NULL"].contains(&&*text);
+                    (
+                        if is_null {
+                            Value::Null
+                        } else {
+                            Value::Scalar(text.into_owned())
+                        },
+                        anchor,
+                    )
+                }
+                Event::SequenceStart(_, anchor, _) => (Value::List(self.values()?), anchor),
+                Event::MappingStart(_, anchor, _) => {
+                    let entries = self.entries()?;
+                    place = entries.first().map_or(place, |first| first.place.clone());
+                    (Value::Map(entries), anchor)
+                }
+                Event::Alias(anchor) => return self.alias(anchor, span).map(Some),
+                Event::SequenceEnd | Event::MappingEnd => return Ok(None),
+                _ => continue,
+            };
+            self.size.check(span, "the YAML is too large")?;
+            let node = Node { place, value };
+            // Values without an anchor have the number 0.
+            if anchor > 0 {
+                let size = Size {
+                    values: self.size.values - before.values,
+                    bytes: self.size.bytes - before.bytes,
+                    ..self.size
+                };
+                self.size.add_copy(size, span)?;
+                self.anchors.insert(anchor, (node.clone(), size));
+            }
+            return Ok(Some(node));
+        }
+        Ok(None)
+    }
+
+    /// A copy of the value that has this anchor.
+    fn alias(&mut self, anchor: usize, span: Span) -> Result<Node, ScanError> {
+        let Some((node, size)) = self.anchors.get(&anchor) else {
+            return Err(ScanError::new(
+                span.start,
+                "this alias stands for a value that contains it",
+            ));
+        };
+        self.size.add_copy(*size, span)?;
+        if node.depth() > DEEPEST_ALIAS {
+            return Err(ScanError::new(
+                span.start,
+                "this alias stands for a value that is too deeply nested",
+            ));
+        }
+        Ok(node.clone())
+    }
+
+    /// The entries of the mapping that has begun.
+    fn entries(&mut self) -> Result<Vec<MapEntry>, ScanError> {
+        let mut entries: IndexMap<String, MapEntry> = IndexMap::new();
+        while let Some(Node { place, value: key }) = self.value()?
+            && let Some(mut value) = self.value()?
+        {
+            let Value::Scalar(key) = key else {
+                let fix = "put the key in quotes if it starts with a bracket";
+                self.problems.error(&place, "a key must be a word").fix(fix);
+                continue;
+            };
+            if let Some(first) = entries.get(&key) {
+                let problem = format!(
+                    "duplicate key {}: the first is on line {}",
+                    quoted(&key),
+                    first.place.line()
+                );
+                self.problems
+                    .error(&place, problem)
+                    .fix("remove one of the two");
+                continue;
+            }
+            // An error about a missing value or about a whole mapping is easier to find at its key.
+            if matches!(value.value, Value::Null | Value::Map(_)) {
+                value.place = place.clone();
+            }
+            entries.insert(key.clone(), MapEntry { key, place, value });
+        }
+        Ok(entries.into_values().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    fn tree(text: &str) -> Node {
+        let source = Source::new(Path::new("x.yaml"), text);
+        let mut problems = Problems::default();
+        parse(&source, &mut problems).unwrap_or_else(|| panic!("{problems:?}"))
+    }
+
+    fn dump(node: &Node, out: &mut String) {
+        use std::fmt::Write as _;
+        write!(
+            out,
+            "{}:{} {:?} ",
+            node.place.line(),
+            node.place.column(),
+            node.place.text()
+        )
+        .unwrap();
+        match &node.value {
+            Value::Null => out.push_str("null\n"),
+            Value::Scalar(text) => writeln!(out, "{text:?}").unwrap(),
+            Value::List(items) => {
+                out.push_str("list\n");
+                items.iter().for_each(|item| dump(item, out));
+            }
+            Value::Map(entries) => {
+                out.push_str("map\n");
+                for entry in entries {
+                    write!(
+                        out,
+                        "{} {}:{} = ",
+                        entry.key,
+                        entry.place.line(),
+                        entry.place.column()
+                    )
+                    .unwrap();
+                    dump(&entry.value, out);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn every_value_has_a_position() {
+        let text = "ä: 1.20\r\nlist:\r\n  - \"x y\"\r\n  - { k: true, e: }\r\nanchor: &a [1]\r\nalias: *a\r\n";
+        let mut out = String::new();
+        dump(&tree(text), &mut out);
+        insta::assert_snapshot!(out, @r#"
+        1:1 "ä" map
+        ä 1:1 = 1:4 "1.20" "1.20"
+        list 2:1 = 3:3 "" list
+        3:5 "\"x y\"" "x y"
+        4:7 "k" map
+        k 4:7 = 4:10 "true" "true"
+        e 4:16 = 4:16 "e" null
+        anchor 5:1 = 5:12 "[" list
+        5:13 "1" "1"
+        alias 6:1 = 5:12 "[" list
+        5:13 "1" "1"
+        "#);
+    }
+}

@@ -1,0 +1,166 @@
+//! Other balancers than the default one: an HAProxy configuration that was written for another
+//! cluster, and kube-vip.
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+
+use quorate_model::event::Verdict;
+use quorate_scenarios::{Bench, Finished, fixture, workspace};
+
+#[test]
+fn a_configuration_for_another_cluster_works_unchanged() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(
+        &fixture("haproxy-of-another-cluster.yaml"),
+        &["--provider", "docker"],
+    );
+    run.assert(Verdict::Passed).assert_clean(&bench);
+    let behavior = "haproxy-of-another-cluster.cfg: balance leastconn";
+    assert!(
+        run.output.contains(behavior),
+        "the run does not say what the file does{}",
+        run.details()
+    );
+}
+
+#[test]
+#[ignore = "needs the kube-vip program: set QUORATE_TEST_KUBE_VIP to its absolute path"]
+fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends() {
+    let bench = Bench::new(QUORATE);
+    let program = std::env::var("QUORATE_TEST_KUBE_VIP").unwrap();
+    std::fs::copy(program, bench.folder().join("kube-vip")).unwrap();
+    let shipped =
+        std::fs::read_to_string(workspace().join("scenarios/balancers-on-masters.yaml")).unwrap();
+    let [scenario, cluster] =
+        ["scenario.yaml", "cluster.yaml"].map(|name| bench.folder().join(name));
+    let topology = "{ extends: stacked-3-vip-on-masters, load-balancer: { kube-vip: kube-vip } }";
+    std::fs::write(
+        &scenario,
+        shipped.replace("stacked-3-vip-on-masters", topology),
+    )
+    .unwrap();
+    let built = bench.run(&scenario, &["--provider", "docker", "--keep"]);
+    built.assert(Verdict::Passed);
+
+    let vagrant = built.folder().join("vagrant");
+    bench.quorate(&[
+        "attach",
+        vagrant.to_str().unwrap(),
+        "--output",
+        cluster.to_str().unwrap(),
+    ]);
+    let found = std::fs::read_to_string(&cluster).unwrap();
+    assert!(
+        found.contains("# A virtual address, which kube-vip moves"),
+        "{found}"
+    );
+
+    std::fs::write(
+        &cluster,
+        found.replace("may-be-broken: false", "may-be-broken: true"),
+    )
+    .unwrap();
+    std::fs::write(
+        &scenario,
+        shipped.replace("outage-below: 25s", "outage-below: 8s"),
+    )
+    .unwrap();
+    let strict = bench.run_on(&scenario, &cluster).finish();
+    strict
+        .assert(Verdict::Failed)
+        .assert_reason(&["(limit 8s)"])
+        .assert_cause("stop-service kube-apiserver");
+    assert!(bench.quorate(&["clean", "--kept"]).status.success());
+}
+
+fn run(bench: &Bench, name: &str) -> Finished {
+    bench.run(
+        &fixture(&format!("balancers/{name}")),
+        &["--provider", "docker"],
+    )
+}
+
+#[test]
+fn nginx_and_keepalived_of_another_cluster_work_unchanged() {
+    let bench = Bench::new(QUORATE);
+    run(&bench, "own-files.yaml")
+        .assert(Verdict::Passed)
+        .assert_clean(&bench);
+}
+
+/// Runs the shipped scenario `two-balancers` with a configuration of keepalived.
+fn two_balancers(bench: &Bench, name: &str) -> Finished {
+    let file = bench.folder().join("keepalived.conf");
+    std::fs::copy(fixture(&format!("balancers/{name}")), file).unwrap();
+    let shipped = std::fs::read_to_string(workspace().join("scenarios/two-balancers.yaml"));
+    let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
+    let scenario = bench.folder().join("scenario.yaml");
+    std::fs::write(
+        &scenario,
+        shipped.unwrap().replace("stacked-3-vip", topology),
+    )
+    .unwrap();
+    bench.run(&scenario, &["--provider", "docker"])
+}
+
+#[test]
+fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason() {
+    let bench = Bench::new(QUORATE);
+    let run = two_balancers(&bench, "unwatched.conf");
+    run.assert(Verdict::Failed).assert_clean(&bench);
+    run.assert_cause("stop-service haproxy");
+    let reason = "kept the virtual address, because keepalived does not watch the balancer";
+    assert!(run.output.contains(reason), "{}", run.details());
+}
+
+/// Only `--profile full` runs these tests.
+mod full {
+    use super::*;
+
+    #[test]
+    fn keepalived_checks_its_file_and_the_error_names_the_users_line() {
+        let bench = Bench::new(QUORATE);
+        two_balancers(&bench, "mistaken.conf")
+            .assert(Verdict::Broken)
+            .assert_reason(&["keepalived.conf:5)", "VRID '300' not valid"])
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn a_keepalived_that_watches_haproxy_passes() {
+        let bench = Bench::new(QUORATE);
+        two_balancers(&bench, "watching.conf")
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server() {
+        let bench = Bench::new(QUORATE);
+        let run = run(&bench, "keepalived-alone.yaml");
+        run.assert(Verdict::Failed).assert_clean(&bench);
+        let reason = "kept the virtual address, because keepalived does not watch the API server";
+        assert!(run.output.contains(reason), "{}", run.details());
+    }
+
+    #[test]
+    fn keepalived_alone_passes_if_it_watches_the_api_server() {
+        let bench = Bench::new(QUORATE);
+        let [scenario, file] = ["scenario.yaml", "watching.conf"].map(|it| bench.folder().join(it));
+        std::fs::copy(fixture("balancers/watching-api.conf"), file).unwrap();
+        let text = std::fs::read_to_string(fixture("balancers/keepalived-alone.yaml")).unwrap();
+        std::fs::write(&scenario, text.replace("unwatched", "watching")).unwrap();
+        bench
+            .run(&scenario, &["--provider", "docker"])
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn a_worker_whose_balancer_knows_one_master_loses_the_api_with_it() {
+        let bench = Bench::new(QUORATE);
+        run(&bench, "worker-knows-one-master.yaml")
+            .assert(Verdict::Failed)
+            .assert_reason(&["the API through the balancer on worker"])
+            .assert_clean(&bench);
+    }
+}

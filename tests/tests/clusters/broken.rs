@@ -1,0 +1,238 @@
+//! On a host where a run cannot work, it must end as broken, say how to fix the problem, and leave
+//! nothing behind.
+
+use std::time::Duration;
+
+use quorate_model::event::{Verdict, What};
+use quorate_scenarios::host::{Foreign, SmallDisk};
+use quorate_scenarios::{Bench, fixture, free_network, host, label};
+use rustix::process::Signal;
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+
+fn assert_broken(bench: &Bench, reason: &[&str]) {
+    let run = bench.run(&fixture("hold.yaml"), &["--provider", "docker"]);
+    run.assert(Verdict::Broken)
+        .assert_reason(reason)
+        .assert_clean(bench);
+    assert!(
+        run.output.contains(reason[0]),
+        "the reason was not printed{}",
+        run.details()
+    );
+}
+
+#[test]
+fn without_a_docker_daemon_the_fix_is_to_start_it() {
+    let bench = Bench::new(QUORATE);
+    let missing_socket = format!("unix://{}", bench.folder().join("missing.sock").display());
+    assert_broken(
+        &bench.env("DOCKER_HOST", missing_socket),
+        &["the Docker daemon does not answer", "fix: start it"],
+    );
+}
+
+#[test]
+fn without_vagrant_the_fix_is_to_install_it() {
+    let bench = Bench::new(QUORATE);
+    let path = host::path_without(bench.folder(), "vagrant");
+    assert_broken(
+        &bench.env("PATH", path),
+        &["vagrant is not on the PATH", "fix: install it"],
+    );
+}
+
+#[test]
+fn haproxy_errors_in_a_template_are_shown() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(&fixture("haproxy-refuses.yaml"), &["--provider", "docker"]);
+    let reason = [
+        "start the balancer on balancer",
+        "haproxy-refuses.cfg:6",
+        "unknown keyword 'balanced'",
+    ];
+    run.assert(Verdict::Broken)
+        .assert_reason(&reason)
+        .assert_clean(&bench);
+}
+
+#[test]
+fn killing_a_process_that_is_not_running_breaks_the_run() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(&fixture("no-such-process.yaml"), &["--provider", "docker"]);
+    run.assert(Verdict::Broken)
+        .assert_reason(&["step 1", "no calico-node process is running here"])
+        .assert_clean(&bench);
+}
+
+#[test]
+fn an_unknown_provider_gets_a_list_of_known_ones() {
+    let bench = Bench::new(QUORATE);
+    let output = bench.quorate(&["run", "kill-one-master", "--provider", "dokcer"]);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(2), "{errors}");
+    for text in ["there is no provider `dokcer`", "fix:", "docker"] {
+        assert!(errors.contains(text), "{errors}");
+    }
+    assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
+}
+
+#[test]
+fn a_chosen_network_in_use_is_reported_and_not_removed() {
+    let (network, _reservation) = free_network();
+    let network = network.to_string();
+    let foreign = Foreign::network(&network);
+    let bench = Bench::new(QUORATE).env("QUORATE_NETWORK", &network);
+    assert_broken(&bench, &["is in use", "fix:", "--network"]);
+    assert!(
+        foreign.exists(),
+        "Quorate removed a network that is not its own"
+    );
+}
+
+#[test]
+fn runs_that_start_at_the_same_time_use_different_networks() {
+    let bench = Bench::new(QUORATE);
+    let start = || {
+        let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+        run.folder();
+        run
+    };
+    let runs = [start(), start()].map(|mut run| {
+        run.wait_for_event("a machine started", |what| {
+            matches!(what, What::Machine { .. })
+        });
+        run.signal(Signal::INT);
+        run.finish()
+    });
+    let addresses = runs.each_ref().map(|run| {
+        let vagrantfile =
+            std::fs::read_to_string(run.folder().join("vagrant/Vagrantfile")).unwrap();
+        vagrantfile
+            .lines()
+            .find_map(|line| line.split_once(" ip: "))
+            .unwrap()
+            .1
+            .to_owned()
+    });
+    assert_ne!(addresses[0], addresses[1]);
+    for run in &runs {
+        run.assert(Verdict::Interrupted).assert_clean(&bench);
+    }
+}
+
+#[test]
+fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept() {
+    let bench = Bench::new(QUORATE);
+    let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+    run.wait_for_start("initialize the cluster");
+    let master = format!("{}-master1", run.label());
+    duct::cmd!("docker", "exec", "-i", master, "bash", "-s")
+        .stdin_path(fixture("wrong-etcd-flag.sh"))
+        .run()
+        .unwrap();
+    let run = run.finish();
+    run.assert(Verdict::Broken)
+        .assert_reason(&["initialize the cluster"])
+        .assert_clean(&bench);
+    let error = "flag provided but not defined: -no-such-flag";
+    let cause = run.summary().failure.unwrap().cause.unwrap_or_default();
+    assert!(
+        cause.starts_with("master1: etcd exited with 2") && cause.contains(error),
+        "{cause}{}",
+        run.details()
+    );
+    let page = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
+    assert!(
+        page.contains(error) && run.output.contains(error),
+        "{}",
+        run.details()
+    );
+    let logs = bench.quorate(&["logs", "master1", "--margin", "5m"]);
+    let logs = String::from_utf8(logs.stdout).unwrap();
+    assert!(
+        logs.lines()
+            .any(|line| line.contains("etcd-master1") && line.ends_with(error)),
+        "{logs}"
+    );
+}
+
+#[test]
+fn if_vagrant_fails_halfway_the_created_machines_are_removed() {
+    let bench = Bench::new(QUORATE);
+    let path = host::path_with_script(bench.folder(), "vagrant", "vagrant-name-taken.sh");
+    let bench = bench
+        .env("PATH", path)
+        .env("QUORATE_TEST_VAGRANT", host::which("vagrant"));
+    let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+    let run_label = run.label();
+    let foreign = Foreign::container_named(format!("{run_label}-master2"));
+    run.wait_for("it created a machine", || {
+        (!host::containers(&run_label).is_empty()).then_some(())
+    });
+    let run = run.finish();
+    run.assert(Verdict::Broken)
+        .assert_reason(&[
+            "cannot create the machines",
+            "already in use",
+            "vagrant.log",
+        ])
+        .assert_clean(&bench);
+    assert!(
+        foreign.exists(),
+        "Quorate removed a container that is not its own"
+    );
+    for (file, expected) in [
+        (
+            "events.jsonl",
+            "the logs of master2 are incomplete: the machine does not exist (Vagrant has not created it)",
+        ),
+        ("report.html", "the logs of master2 are incomplete"),
+        ("logs/removal.log", "Deleting the container"),
+    ] {
+        let text = std::fs::read_to_string(run.folder().join(file)).unwrap();
+        assert!(
+            text.contains(expected),
+            "{file} does not contain `{expected}`{}",
+            run.details()
+        );
+    }
+}
+
+#[test]
+fn a_full_disk_ends_the_run_but_machines_are_still_removed() {
+    let bench = Bench::new(QUORATE);
+    let disk = SmallDisk::mount(8);
+    let bench = bench.state_in(disk.folder());
+    let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+    let label = label(&run.folder());
+    run.wait_for_event("a machine started", |what| {
+        matches!(what, What::Machine { .. })
+    });
+    let filler = disk.fill();
+    let run = run.finish();
+    assert_eq!(run.exit_code(), Some(2), "{}", run.details());
+    for text in [
+        "broken",
+        "No space left on device",
+        "fix: free some disk space",
+    ] {
+        assert!(
+            run.output.contains(text),
+            "the output does not contain `{text}`{}",
+            run.details()
+        );
+    }
+    assert_eq!(
+        host::containers_and_networks(&label),
+        Vec::<String>::new(),
+        "left behind{}",
+        run.details()
+    );
+    std::fs::remove_file(filler).unwrap();
+    // The full disk kept the run from recording that its machines are gone, so it is listed as
+    // orphaned until `clean`.
+    assert!(bench.quorate(&["clean"]).status.success());
+    bench.wait_for_processes(Duration::from_secs(10));
+    assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
+}

@@ -1,0 +1,44 @@
+//! Tests clusters with Calico: `QUORATE_KUBERNETES_VERSION=1.36 cargo nextest run --profile calico`
+//!
+//! Calico needs a recent Kubernetes. If the download sites are not reachable, set
+//! `QUORATE_KUBERNETES_FROM`, `QUORATE_ETCD_FROM` and `QUORATE_CALICO_FROM`.
+
+use quorate_model::event::Verdict;
+use quorate_scenarios::{Bench, fixture, workspace};
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+
+#[test]
+fn calico_connects_pods_with_and_without_an_api() {
+    let bench = Bench::new(QUORATE);
+    let file = workspace().join("scenarios/pods-without-api.yaml");
+    let run = bench.run(
+        &file,
+        &["--provider", "docker", "--network-plugin", "calico"],
+    );
+    run.assert(Verdict::Passed).assert_clean(&bench);
+}
+
+#[test]
+fn pods_that_a_network_policy_separates_are_reported() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(&fixture("calico-denies.yaml"), &["--provider", "docker"]);
+    let reason = [
+        "step 2",
+        "the pods of sh-cgi connected",
+        "the pod on master1 does not reach",
+    ];
+    run.assert(Verdict::Failed)
+        .assert_reason(&reason)
+        .assert_clean(&bench);
+}
+
+#[test]
+fn an_unhealthy_calico_breaks_the_run_before_the_first_step() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(&fixture("calico-unwell.yaml"), &["--provider", "docker"]);
+    let reason = ["calico-node", "not ready"];
+    run.assert(Verdict::Broken)
+        .assert_reason(&reason)
+        .assert_clean(&bench);
+}

@@ -1,0 +1,132 @@
+//! Tests that runs can reuse the cluster of an earlier run.
+
+use quorate_model::event::{Event, Verdict, What};
+use quorate_reports::report::Summary;
+use quorate_reports::report::numbers::Name;
+use quorate_scenarios::{Bench, Running, fixture};
+use rustix::process::Signal;
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+
+/// Runs a scenario twice with one command, and returns the events of the second run. `disturb` acts
+/// on the first run.
+fn run_twice(disturb: impl FnOnce(&mut Running<'_>)) -> Vec<Event> {
+    let bench = Bench::new(QUORATE);
+    let file = fixture("no-write-is-lost.yaml");
+    let mut run = bench.start(&file, &[file.to_str().unwrap(), "--provider", "docker"]);
+    disturb(&mut run);
+    let first = run.finish();
+    first.assert(Verdict::Passed).assert_clean(&bench);
+    let folders = bench.runs();
+    assert_eq!(folders.len(), 2, "{}", first.details());
+    let second = first.other_run(&folders[1]);
+    second.assert(Verdict::Passed).assert_clean(&bench);
+    second.events
+}
+
+fn has_span(events: &[Event], wanted: &str) -> bool {
+    events
+        .iter()
+        .any(|event| matches!(&event.what, What::SpanStarted { title, .. } if title == wanted))
+}
+
+#[test]
+fn a_kept_cluster_is_reused_and_becomes_orphaned_if_that_run_is_killed() {
+    let bench = Bench::new(QUORATE);
+    let file = fixture("no-write-is-lost.yaml");
+    let args = ["--provider", "docker", "--reuse"];
+    let first = bench.run(&file, &args);
+    first.assert(Verdict::Passed);
+    let numbers = Summary::of(&first.events).numbers;
+    assert!(
+        numbers
+            .iter()
+            .any(|number| number.name == Name::AllWellAgain),
+        "{}",
+        first.details()
+    );
+    let assert_owner = |owner: &str| {
+        let line = format!(
+            "{}  {owner} ",
+            first.folder().file_name().unwrap().to_string_lossy()
+        );
+        assert!(
+            bench.ls().contains(&line),
+            "not {owner}: {}{}",
+            bench.ls(),
+            first.details()
+        );
+    };
+    assert_owner("left");
+
+    let second = bench.run(&file, &args);
+    second.assert(Verdict::Passed);
+    let events = &second.events;
+    assert!(has_span(events, "reuse the cluster") && !has_span(events, "start the machines"));
+    // `clean` without `--kept` must not remove it.
+    bench.quorate(&["clean"]);
+    assert_owner("left");
+
+    let mut third = bench.start(&file, &args);
+    third.wait_for_start("hold for");
+    third.signal(Signal::KILL);
+    let third = third.finish();
+    assert!(
+        has_span(&third.events, "reuse the cluster"),
+        "{}",
+        third.details()
+    );
+    assert_owner("orphaned");
+    bench.quorate(&["clean"]);
+    for run in [&first, &second, &third] {
+        run.assert_clean(&bench);
+    }
+}
+
+/// Only `--profile full` runs these tests.
+mod full {
+    use quorate_scenarios::host;
+
+    use super::*;
+
+    #[test]
+    fn a_cluster_on_which_a_pod_has_moved_is_replaced() {
+        let bench = Bench::new(QUORATE);
+        let file = fixture("evidence/drain-moves-the-pod.yaml");
+        let first = bench.run(&file, &[file.to_str().unwrap(), "--provider", "docker"]);
+        let second = first.other_run(&bench.runs()[1]);
+        for run in [&first, &second] {
+            run.assert(Verdict::Failed).assert_clean(&bench);
+        }
+        assert!(has_span(&second.events, "start the machines"));
+    }
+
+    #[test]
+    fn the_next_scenario_reuses_a_healthy_cluster() {
+        let second = run_twice(|_| {});
+        assert!(has_span(&second, "reuse the cluster") && !has_span(&second, "start the machines"));
+    }
+
+    #[test]
+    fn an_unhealthy_cluster_is_replaced() {
+        let second = run_twice(|run| {
+            run.wait_for_start("collect logs");
+            host::output(
+                "docker",
+                &[
+                    "exec",
+                    &format!("{}-balancer", run.label()),
+                    "systemctl",
+                    "stop",
+                    "haproxy",
+                ],
+            );
+        });
+        assert!(has_span(&second, "reuse the cluster") && has_span(&second, "start the machines"));
+        let explains = |event: &Event| matches!(&event.what, What::Notice { message } if message.contains("the old one is unhealthy"));
+        assert!(
+            second.iter().any(explains),
+            "no event explains why the cluster was replaced"
+        );
+    }
+}

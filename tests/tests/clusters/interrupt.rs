@@ -1,0 +1,184 @@
+//! Interrupts runs in each phase with SIGINT and SIGTERM, and kills them with SIGKILL.
+
+use std::time::Duration;
+
+use quorate_model::State;
+use quorate_model::event::{Verdict, What};
+use quorate_model::history::log::read as read_log;
+use quorate_reports::report::Summary;
+use quorate_scenarios::host::Foreign;
+use quorate_scenarios::{Bench, Running, fixture, host};
+use rustix::process::Signal;
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+/// A shared SSH connection needs about a minute to notice that its machine is gone.
+const SSH_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// Starts a run, waits until `reach_phase` returns, and sends the signal.
+fn assert_interrupted(signal: Signal, reach_phase: impl FnOnce(&mut Running<'_>)) {
+    let bench = Bench::new(QUORATE);
+    let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+    reach_phase(&mut run);
+    run.signal(signal);
+    let run = run.finish();
+    run.assert(Verdict::Interrupted)
+        .assert_reason(&["the run was interrupted"])
+        .assert_clean(&bench);
+    assert!(
+        run.folder().join("vagrant/Vagrantfile").is_file(),
+        "the evidence is missing{}",
+        run.details()
+    );
+}
+
+fn wait_for_first_machine(run: &mut Running<'_>) {
+    run.wait_for_start("start the machines");
+    let label = run.label();
+    run.wait_for("it created a machine", || {
+        (!host::containers(&label).is_empty()).then_some(())
+    });
+}
+
+#[test]
+fn sigint_while_machines_start_leaves_nothing() {
+    assert_interrupted(Signal::INT, wait_for_first_machine);
+}
+
+#[test]
+fn sigterm_while_kubeadm_runs_leaves_nothing() {
+    assert_interrupted(Signal::TERM, |run| {
+        run.wait_for_start("initialize the cluster");
+    });
+}
+
+#[test]
+fn sigint_during_a_step_leaves_nothing() {
+    assert_interrupted(Signal::INT, |run| run.wait_for_start("hold for"));
+}
+
+#[test]
+fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded() {
+    let bench = Bench::new(QUORATE);
+    let mut run = bench.start(&fixture("started-again.yaml"), &["--provider", "docker"]);
+    run.wait_for_start("start master1");
+    let name = format!("{}-master1", run.label());
+    let running = || {
+        host::output(
+            "docker",
+            &["inspect", "--format", "{{.State.Running}}", &name],
+        )
+        .trim()
+            == "true"
+    };
+    run.wait_for("the container of master1 was running", || {
+        running().then_some(())
+    });
+    run.signal(Signal::INT);
+    let run = run.finish();
+    run.assert(Verdict::Interrupted)
+        .assert_reason(&["the run was interrupted"])
+        .assert_clean(&bench);
+
+    let log = read_log(&run.folder().join("events.jsonl")).unwrap();
+    let last_state = log.events.iter().rev().find_map(|event| match &event.what {
+        What::Machine { machine, state, .. } if machine == "master1" => Some(*state),
+        _ => None,
+    });
+    assert_eq!(last_state, Some(State::Running), "{}", run.details());
+    assert_eq!(
+        Summary::of(&log.events).caveats,
+        Vec::<String>::new(),
+        "the fault was reverted, so there must be no caveats{}",
+        run.details()
+    );
+    assert!(
+        run.folder().join("machines/master1/journal.txt").is_file(),
+        "the journal is missing{}",
+        run.details()
+    );
+    // Requests without an answer must count as failed.
+    let api = Summary::of(&log.events).api.unwrap();
+    assert!(
+        api.failed > 0 && api.longest_outage >= 1.0,
+        "{api:?}{}",
+        run.details()
+    );
+}
+
+#[test]
+fn clean_removes_what_a_killed_run_left_and_nothing_else() {
+    let bench = Bench::new(QUORATE);
+
+    // This run stays in progress: the fixture hangs after the first machine.
+    let path = host::path_with_script(bench.folder(), "vagrant", "vagrant-stands-still.sh");
+    let env = [
+        ("PATH".into(), path),
+        (
+            "QUORATE_TEST_VAGRANT".into(),
+            host::which("vagrant").into_os_string(),
+        ),
+    ];
+    let file = fixture("hold.yaml");
+    let mut alive = bench.start_with(&file, &["--provider", "docker"], &env);
+    wait_for_first_machine(&mut alive);
+
+    let mut killed = bench.start(&file, &["--provider", "docker"]);
+    killed.wait_for_start("initialize the cluster");
+    let label = killed.label();
+    let folder = killed.folder();
+    killed.signal(Signal::KILL);
+    let killed = killed.finish();
+    assert_eq!(
+        killed.killed_by(),
+        Some(Signal::KILL.as_raw()),
+        "{}",
+        killed.details()
+    );
+
+    let vagrantfile = std::fs::read_to_string(folder.join("vagrant/Vagrantfile")).unwrap();
+    let image = vagrantfile
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("p.image = '")?.strip_suffix('\''));
+    let foreign = Foreign::container(image.unwrap());
+
+    let listed = bench.ls();
+    let id = folder.file_name().unwrap().to_string_lossy();
+    let (line, resources) = listed
+        .split_once(id.as_ref())
+        .unwrap()
+        .1
+        .split_once('\n')
+        .unwrap();
+    assert!(line.contains("orphaned"), "{listed}");
+    for machine in ["balancer", "master1", "master2", "master3"] {
+        assert!(
+            resources.contains(&format!("container {label}-{machine}")),
+            "{machine} is not listed:\n{listed}"
+        );
+    }
+    assert!(resources.contains(&format!("network {label}")), "{listed}");
+    assert_eq!(listed.matches("alive").count(), 1, "{listed}");
+
+    let cleaned = bench.quorate(&["clean"]);
+    assert!(cleaned.status.success(), "{cleaned:?}");
+    assert_eq!(host::containers_and_networks(&label), Vec::<String>::new());
+    assert!(
+        foreign.exists(),
+        "`clean` removed a container that is not Quorate's"
+    );
+    assert_eq!(
+        host::containers(&alive.label()).len(),
+        1,
+        "`clean` removed the machine of a run that is alive"
+    );
+    assert!(
+        folder.join("events.jsonl").is_file(),
+        "`clean` removed the evidence"
+    );
+
+    alive.signal(Signal::INT);
+    let alive = alive.finish();
+    alive.assert(Verdict::Interrupted);
+    bench.wait_for_processes(SSH_TIMEOUT);
+    alive.assert_clean(&bench);
+}

@@ -1,0 +1,170 @@
+//! Steps that do more than break a machine: units, certificates, commands during a fault, and what
+//! runs at the end.
+
+use quorate_model::event::{Verdict, What};
+use quorate_scenarios::{Bench, Finished, fixture, workspace};
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+const DOCKER: [&str; 2] = ["--provider", "docker"];
+
+#[test]
+fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(&fixture("operations.yaml"), &DOCKER);
+    run.assert(Verdict::Passed).assert_clean(&bench);
+    let log = |name: &str| std::fs::read_to_string(run.folder().join("logs").join(name)).unwrap();
+    assert!(
+        log("step-15-master1.log").contains("master3 is unplugged"),
+        "{}",
+        log("step-15-master1.log")
+    );
+    assert!(
+        log("finally-1.log").contains("100 objects of the load"),
+        "{}",
+        log("finally-1.log")
+    );
+    let notices = run.events.iter().filter_map(|event| match &event.what {
+        What::Notice { message } => message
+            .strip_prefix("background load: ")?
+            .split(' ')
+            .next()?
+            .parse::<u32>()
+            .ok(),
+        _ => None,
+    });
+    assert!(notices.max() > Some(1000), "{}", run.details());
+}
+
+#[test]
+fn a_fault_that_ends_before_its_command_breaks_the_run() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(&fixture("fault-ends-too-early.yaml"), &DOCKER);
+    let reason = ["step 2", "the fault did not last: unit haproxy is active"];
+    run.assert(Verdict::Broken)
+        .assert_reason(&reason)
+        .assert_clean(&bench);
+}
+
+#[test]
+fn commands_run_at_once_report_what_they_restart_and_must_fail_if_they_say_so() {
+    let bench = Bench::new(QUORATE);
+    let run = bench.run(&fixture("error-expected.yaml"), &DOCKER);
+    run.assert(Verdict::Failed)
+        .assert_reason(&["step 3", "exit 0 succeeded, but it must fail"])
+        .assert_clean(&bench);
+    assert_eq!(restarts(&run, 1), [""; 0]);
+    assert_eq!(restarts(&run, 2), ["kubelet on master1"]);
+}
+
+/// What a step has restarted. Steps count from 1.
+fn restarts(run: &Finished, step: usize) -> Vec<String> {
+    run.summary().steps[step - 1]
+        .restarts
+        .iter()
+        .map(ToString::to_string)
+        .collect()
+}
+
+/// Only `--profile full` runs these tests. Upgrades need two releases of Kubernetes, which a Debian
+/// mirror does not have.
+mod full {
+    use super::*;
+
+    #[test]
+    fn an_upgrade_reports_what_it_costs_and_loses_no_write() {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(&workspace().join("scenarios/upgrade.yaml"), &DOCKER);
+        run.assert(Verdict::Passed).assert_clean(&bench);
+        for (step, master) in [(2, "master1"), (4, "master2"), (6, "master3")] {
+            let log = std::fs::read_to_string(
+                run.folder().join(format!("logs/step-{step}-{master}.log")),
+            )
+            .unwrap();
+            assert!(log.contains(&format!("{master} runs v1.")), "{log}");
+            for service in ["kube-apiserver", "kubelet"] {
+                assert!(
+                    restarts(&run, step).contains(&format!("{service} on {master}")),
+                    "{}",
+                    run.details()
+                );
+            }
+        }
+        let summary = run.summary();
+        let upgrades: Vec<_> = summary
+            .steps
+            .iter()
+            .filter(|step| step.title.starts_with("upgrade "))
+            .collect();
+        assert!(
+            upgrades.len() == 3
+                && upgrades
+                    .iter()
+                    .all(|step| step.api.as_ref().is_some_and(|api| api.samples > 100))
+        );
+    }
+
+    #[test]
+    fn two_upgrades_at_once_cost_etcd_its_quorum() {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(&fixture("two-upgrades-at-once.yaml"), &DOCKER);
+        run.assert(Verdict::Failed)
+            .assert_reason(&["the API did not answer"])
+            .assert_clean(&bench);
+        for cause in ["etcd on master2", "etcd on master3", "a quorum needs 2"] {
+            run.assert_cause(cause);
+        }
+    }
+
+    #[test]
+    fn upgrading_a_master_before_the_previous_one_is_back_costs_etcd_its_quorum() {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(&fixture("upgrade-too-early.yaml"), &DOCKER);
+        run.assert(Verdict::Failed)
+            .assert_reason(&["the API did not answer"])
+            .assert_clean(&bench);
+        run.assert_cause("a quorum needs 2");
+    }
+
+    #[test]
+    fn services_work_on_hosts_without_br_netfilter() {
+        let bench = Bench::new(QUORATE);
+        bench
+            .run(&fixture("no-br-netfilter.yaml"), &DOCKER)
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn a_dead_master_prevents_an_upgrade() {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(&fixture("upgrade-without-master3.yaml"), &DOCKER);
+        let reason = ["step 4", "upgrade Kubernetes on master1", "[master3]"];
+        run.assert(Verdict::Failed)
+            .assert_reason(&reason)
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn all_servers_use_renewed_certificates_after_a_restart() {
+        let bench = Bench::new(QUORATE);
+        let run = bench.run(
+            &workspace().join("scenarios/renewed-certificates.yaml"),
+            &DOCKER,
+        );
+        run.assert(Verdict::Passed).assert_clean(&bench);
+        let mut seen = run.events.iter().filter_map(|event| match &event.what {
+            What::Test(test) if test.check.starts_with("all certificates valid") => {
+                test.found.as_object()
+            }
+            _ => None,
+        });
+        let before = seen.clone().next().unwrap();
+        let after = seen.next_back().unwrap();
+        assert_eq!(after.len(), 6, "{after:?}");
+        let mut expiry = before.values().zip(after.values());
+        assert!(
+            expiry.all(|(old, new)| old.as_str() < new.as_str()),
+            "{before:?}\n{after:?}"
+        );
+    }
+}

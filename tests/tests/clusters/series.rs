@@ -1,0 +1,90 @@
+//! Runs series on real clusters: after `kill -9`, as variants, and as an exploration.
+
+use quorate_model::event::What;
+use quorate_model::history::log::read as read_log;
+use quorate_scenarios::{Bench, fixture};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+
+/// The page of the newest series.
+fn page(bench: &Bench) -> Value {
+    serde_json::from_slice(&bench.quorate(&["series", "--format", "json"]).stdout).unwrap()
+}
+
+/// The name and the result of each run, the worst first.
+fn results(page: &Value) -> Value {
+    let rows = page["rows"].as_array().unwrap().iter();
+    rows.map(|row| json!([row["name"], row["result"]]))
+        .collect()
+}
+
+#[test]
+fn a_series_goes_on_after_it_was_killed() {
+    let bench = Bench::new(QUORATE);
+    let first = fixture("container-crashes.yaml");
+    let second = fixture("container-killed.yaml");
+    let args = [second.to_str().unwrap(), "--provider", "docker"];
+    let mut killed = bench.start(&first, &args);
+    killed.wait_for("the second run had begun its steps", || {
+        let log = read_log(&bench.runs().get(1)?.join("events.jsonl")).ok()?;
+        let is_step = |what: &What| matches!(what, What::SpanStarted { step: Some(_), .. });
+        log.events.iter().any(|it| is_step(&it.what)).then_some(())
+    });
+    killed.signal(Signal::KILL);
+    killed.finish();
+    assert!(bench.ls().contains("orphaned"), "{}", bench.ls());
+
+    let resumed = bench.run(&first, &[&args[..], &["--resume"]].concat());
+    resumed.assert_clean(&bench);
+    assert_eq!(resumed.exit_code(), Some(1), "{}", resumed.details());
+    assert_eq!(bench.runs().len(), 3, "the first run was repeated");
+    let page = page(&bench);
+    let expected = json!([
+        ["container-crashes", "failed"],
+        ["container-killed", "passed"]
+    ]);
+    assert_eq!(results(&page), expected, "{}", resumed.details());
+    let why = page["rows"][0]["why"].as_str().unwrap();
+    assert!(why.contains("on master1 exited with 137"), "{why}");
+}
+
+mod full {
+    use quorate_scenarios::workspace;
+
+    use super::*;
+
+    #[test]
+    fn variants_get_their_own_settings() {
+        let bench = Bench::new(QUORATE);
+        let scenario = workspace().join("examples/settings/master-loses-etcd.yaml");
+        let args = ["--vary", "load-balancer.check=tcp,readyz", "-n", "1"];
+        bench.run(&scenario, &args).assert_clean(&bench);
+        let page = page(&bench);
+        let figures = page["answer"]["figures"].as_array().unwrap();
+        let failed = figures
+            .iter()
+            .find(|it| it["name"] == "api.failed-requests");
+        let change = &failed.unwrap()["samples"][1]["change"];
+        assert!(change["by"].as_f64().unwrap() < -10.0, "{change}");
+        assert_eq!(change["shown"], "unclear", "one run proves nothing");
+    }
+
+    #[test]
+    fn an_exploration_writes_a_scenario_that_fails_again() {
+        let bench = Bench::new(QUORATE);
+        let strict = bench.folder().join("strict.yaml");
+        let text = "name: strict\ntopology: stacked-3\nalways: [{ api: { error-share-below: 1% } }]\nsteps: [{ hold: 1s }]";
+        std::fs::write(&strict, text).unwrap();
+        let explored = bench.quorate(&["explore", strict.to_str().unwrap(), "--for", "1s"]);
+        assert_eq!(explored.status.code(), Some(1), "{explored:?}");
+        let page = page(&bench);
+        let found = page["coverage"]["findings"][0]["scenario"].as_str();
+        std::fs::write(&strict, found.unwrap()).unwrap();
+        let again = bench.run(&strict, &[]);
+        again
+            .assert(quorate_model::event::Verdict::Failed)
+            .assert_clean(&bench);
+    }
+}

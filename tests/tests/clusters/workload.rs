@@ -1,0 +1,102 @@
+//! Installs a chart, a Kustomize folder and a network plugin, and reuses the cluster with them.
+
+use quorate_machines::process::is_on_path;
+use quorate_model::event::{Verdict, What};
+use quorate_scenarios::registry::{MIRROR, Registry};
+use quorate_scenarios::{Bench, Finished, fixture};
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+
+/// A bench whose registry has the image of the chart.
+fn bench() -> (Bench, Registry) {
+    assert!(is_on_path("helm"), "this test needs `helm` on the PATH");
+    let registry = Registry::start();
+    registry.push_busybox("shop/store:1");
+    (Bench::new(QUORATE).env(MIRROR, registry.url()), registry)
+}
+
+fn run(bench: &Bench, name: &str) -> Finished {
+    let file = fixture(&format!("yours/{name}.yaml"));
+    bench.run(&file, &["--provider", "docker", "--reuse"])
+}
+
+#[track_caller]
+fn assert_reused(run: &Finished, expected: bool) {
+    let builds = run.events.iter().any(
+        |event| matches!(&event.what, What::SpanStarted { title, .. } if title == "start the machines"),
+    );
+    assert_eq!(!builds, expected, "{}", run.details());
+}
+
+#[test]
+fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_registry() {
+    let (bench, registry) = bench();
+    let first = run(&bench, "fails");
+    first
+        .assert(Verdict::Failed)
+        .assert_reason(&["step 2", "does not reach"]);
+    drop(registry);
+
+    // It has the same workload of its own, so the first run must have removed that.
+    let second = run(&bench, "works");
+    second.assert(Verdict::Passed);
+    assert_reused(&second, true);
+
+    let third = run(&bench, "bypassed");
+    third
+        .assert(Verdict::Broken)
+        .assert_reason(&["the network plugin bypasses the fault"]);
+    assert_reused(&third, true);
+    for run in [&first, &second, &third] {
+        run.assert_clean(&bench);
+    }
+}
+
+#[test]
+fn a_missing_image_is_found_before_a_machine_starts() {
+    let bench = Bench::new(QUORATE);
+    let folder = tempfile::tempdir().unwrap();
+    let scenario = folder.path().join("scenario.yaml");
+    let pod = "{ apiVersion: v1, kind: Pod, metadata: { name: a }, spec: { containers: [{ name: a, image: no/such:1 }] } }";
+    std::fs::write(folder.path().join("pod.yaml"), pod).unwrap();
+    let text = "name: a\ntopology: single\nworkload: pod.yaml\nsteps: [{ hold: 1s }]\n";
+    std::fs::write(&scenario, text).unwrap();
+    let run = bench.run(&scenario, &["--provider", "docker"]);
+    run.assert(Verdict::Broken)
+        .assert_reason(&["no/such:1"])
+        .assert_clean(&bench);
+    assert!(!run.output.contains("start the machines"), "{}", run.output);
+}
+
+/// Only `--profile full` runs these tests.
+mod full {
+    use quorate_scenarios::registry::busybox;
+
+    use super::*;
+
+    #[test]
+    fn a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words() {
+        let (bench, registry) = bench();
+        run(&bench, "works").assert(Verdict::Passed);
+        let name = "shop/store:1";
+        registry.push(&busybox(bench.folder(), name, "newer"), name);
+        let second = run(&bench, "crashes");
+        second
+            .assert(Verdict::Broken)
+            .assert_reason(&["last words of crashing-0", "the disk is on fire"])
+            .assert_clean(&bench);
+        assert_reused(&second, false);
+    }
+
+    #[test]
+    fn a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object() {
+        let (bench, _registry) = bench();
+        run(&bench, "scales").assert(Verdict::Passed);
+        let second = run(&bench, "takes-over");
+        assert_reused(&second, false);
+        second
+            .assert(Verdict::Broken)
+            .assert_reason(&["would take over the Deployment `staging/shop`"])
+            .assert_clean(&bench);
+    }
+}

@@ -1,0 +1,102 @@
+//! Checks the Vagrantfile of every shipped topology and provider with the real Vagrant. No machine
+//! starts.
+
+use std::path::{Path, PathBuf};
+
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::load_topology;
+use quorate_machines::machine::provider::Provider;
+use quorate_machines::machine::providers;
+use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::vagrant::{Vagrant, render as render_vagrantfile};
+use quorate_model::Topology;
+use quorate_scenarios::{host, workspace};
+use quorate_syntax::Rendering;
+use tokio_util::sync::CancellationToken;
+
+/// All pairs of a topology and a provider.
+fn combinations() -> Vec<(Topology, Box<dyn Provider>)> {
+    let folder = workspace().join("scenarios/topologies");
+    let mut files: Vec<PathBuf> = std::fs::read_dir(folder)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
+    files.sort();
+    let topology = |file: &PathBuf| {
+        let loaded = load_topology(Some(file), &LoadOptions::default());
+        loaded.unwrap_or_else(|problems| panic!("{}", problems.render(Rendering::Plain)))
+    };
+    let each = |topology: Topology| {
+        providers::all()
+            .into_iter()
+            .map(move |provider| (topology.clone(), provider))
+    };
+    let all: Vec<_> = files.iter().map(topology).flat_map(each).collect();
+    assert!(!all.is_empty());
+    all
+}
+
+fn site(topology: &Topology, provider: &str, folder: &Path) -> Site {
+    let name = if provider == "docker" {
+        "quorate/node:not-built"
+    } else {
+        "quorate-node"
+    };
+    Site {
+        run: "20260102-030405-abcd".into(),
+        folder: folder.to_owned(),
+        log: folder.join("vagrant.log"),
+        network: topology.network,
+        vm_box: VmBox {
+            name: name.into(),
+            file: None,
+        },
+    }
+}
+
+fn vagrantfile(topology: &Topology, provider: &dyn Provider, folder: &Path) -> String {
+    render_vagrantfile(
+        topology,
+        &site(topology, provider.name(), folder),
+        provider.name(),
+    )
+    .unwrap()
+}
+
+async fn assert_valid(topology: &Topology, provider: &dyn Provider) {
+    let run = tempfile::tempdir().unwrap();
+    for folder in ["vagrant", "ssh"] {
+        std::fs::create_dir(run.path().join(folder)).unwrap();
+    }
+    // Vagrant checks that the key exists.
+    std::fs::write(run.path().join("ssh/id_ed25519"), "").unwrap();
+    let text = vagrantfile(topology, provider, run.path());
+    std::fs::write(run.path().join("vagrant/Vagrantfile"), &text).unwrap();
+    let vagrant = Vagrant::new(
+        run.path().join("vagrant"),
+        provider.name(),
+        run.path().join("vagrant.log"),
+    );
+    if let Err(error) = vagrant.validate(&CancellationToken::new()).await {
+        panic!("{} on {}: {error}\n{text}", topology.name, provider.name());
+    }
+}
+
+#[tokio::test]
+async fn every_vagrantfile_is_valid() {
+    host::which("vagrant");
+    for (topology, provider) in combinations() {
+        assert_valid(&topology, provider.as_ref()).await;
+    }
+}
+
+#[test]
+fn vagrantfiles_match_their_snapshots() {
+    for (topology, provider) in combinations() {
+        let name = format!("{}-{}", topology.name, provider.name());
+        insta::assert_snapshot!(
+            name,
+            vagrantfile(&topology, provider.as_ref(), Path::new("/the-run"))
+        );
+    }
+}
