@@ -16,7 +16,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 #[tokio::test]
 async fn another_replica_takes_over_when_the_leader_loses_power() -> quorate::Result {
     duct::cmd!(format!("{HERE}/image.sh"), env!("CARGO_BIN_EXE_greeter")).run()?;
-    quorate::test(&format!("{HERE}/cluster.yaml"))
+    quorate::test(&format!("{HERE}/topology.yaml"))
         .workload(&format!("{HERE}/greeter.yaml"))
         .run(async |cluster| {
             let old_leader = greeting(&cluster, "before").await?;

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: patroni-synchronous
 description: The replica falls behind, and the primary loses power. With `synchronous_mode`, no commit is lost.
-topology: ./cluster.yaml
+topology: ./topology.yaml
 workload: { apply: db.yaml, namespace: pg }
 clients:
   db: { postgres: "postgres://app:app@db.pg.svc/app", from: master1 }

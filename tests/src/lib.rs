@@ -186,7 +186,7 @@ impl Bench {
         runs(&self.state).into_iter().collect()
     }
 
-    /// Runs a command such as `quorate ls`.
+    /// Runs a command such as `quorate runs --machines`.
     pub fn quorate(&self, args: &[&str]) -> Output {
         let before = runs(&self.state);
         let output = host::capture(&self.command(args, &self.env)).unwrap();
@@ -196,10 +196,13 @@ impl Bench {
         output
     }
 
-    /// The output of `quorate ls`.
+    /// The output of `quorate runs --machines`.
     pub fn ls(&self) -> String {
-        let output = self.quorate(&["ls"]);
-        assert!(output.status.success(), "quorate ls: {output:?}");
+        let output = self.quorate(&["runs", "--machines"]);
+        assert!(
+            output.status.success(),
+            "quorate runs --machines: {output:?}"
+        );
         String::from_utf8(output.stdout).unwrap()
     }
 
@@ -633,7 +636,7 @@ impl Finished {
         let listed = bench.ls();
         assert!(
             listed.starts_with("nothing"),
-            "quorate ls lists\n{listed}{}",
+            "quorate runs --machines lists\n{listed}{}",
             self.details()
         );
     }
@@ -650,7 +653,7 @@ impl Finished {
         assert_eq!(
             owners,
             ["left"],
-            "quorate ls lists\n{listed}{}",
+            "quorate runs --machines lists\n{listed}{}",
             self.details()
         );
     }

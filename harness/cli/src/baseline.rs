@@ -1,7 +1,7 @@
-//! `quorate baseline`: saves the numbers of runs as a baseline for later runs.
+//! `quorate compare --save`: saves the numbers of runs as a baseline for later runs.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::Path;
 use std::process::ExitCode;
 
 use quorate_model::output;
@@ -10,32 +10,16 @@ use quorate_reports::compare::baseline::Baseline;
 
 use crate::{Exit, which};
 
-/// Save the numbers of runs as a baseline
-///
-/// If the file exists, its samples are replaced and its limits are kept. Only runs that passed are
-/// used.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    /// Baseline file, such as baselines/kill-master2.yaml
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
-    /// Runs: ids or their beginnings, `last`, or folders
-    #[arg(value_name = "RUN", required = true, value_delimiter = ',')]
-    runs: Vec<String>,
-}
-
-pub(crate) fn run(args: &Args) -> Exit {
-    if !args.file.exists() && which::find(&args.file.to_string_lossy()).is_ok() {
-        let fix = "name the file first: `quorate baseline FILE RUN…`";
-        return Err(
-            Problem::new(format!("{} is a run, not a file", args.file.display()), fix).into(),
-        );
+pub(crate) fn save(file: &Path, runs: &[String]) -> Exit {
+    if !file.exists() && which::find(&file.to_string_lossy()).is_ok() {
+        let fix = "name the file first: `quorate compare --save FILE RUN…`";
+        return Err(Problem::new(format!("{} is a run, not a file", file.display()), fix).into());
     }
-    let mut baseline = which::baseline(args.runs.iter().map(String::as_str))?;
-    if args.file.exists() {
-        let old = Baseline::read(&args.file)?;
+    let mut baseline = which::baseline(runs.iter().map(String::as_str))?;
+    if file.exists() {
+        let old = Baseline::read(file)?;
         if old.scenario != baseline.scenario {
-            let file = args.file.display();
+            let file = file.display();
             let old = old.scenario;
             let new = baseline.scenario;
             return Err(Problem::new(
@@ -46,8 +30,8 @@ pub(crate) fn run(args: &Args) -> Exit {
         }
         baseline = baseline.with_bounds_of(&old);
     }
-    baseline.write(&args.file)?;
-    let file = args.file.display();
+    baseline.write(file)?;
+    let file = file.display();
     let runs = baseline.runs.len();
     let scenario = &baseline.scenario;
     let s = if runs == 1 { "" } else { "s" };

@@ -45,7 +45,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         .iter()
         .find(|run| !folders.iter().any(|folder| folder.run() == *run))
     {
-        let fix = "`quorate ls` lists the runs that left something behind";
+        let fix = "`quorate runs --machines` lists the runs that left something behind";
         return Err(Problem::new(format!("no run `{unknown}`"), fix).into());
     }
     let mut out = output::stdout();

@@ -10,9 +10,9 @@ use quorate_reports::series::REGRESSED;
 
 use crate::{Exit, which};
 
-/// Compare runs with a baseline or with other runs
+/// Compare runs with a baseline or with other runs, or save a baseline
 ///
-/// Only runs that passed are compared.
+/// Only runs that passed are used.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Exit codes:
@@ -26,6 +26,11 @@ pub(crate) struct Args {
     /// New runs, separated by commas: ids or their beginnings, `last`, or folders
     #[arg(value_name = "RUN", required = true, value_delimiter = ',')]
     after: Vec<String>,
+    /// Save the numbers of the runs in the file BASELINE, instead of comparing them
+    ///
+    /// If the file exists, its samples are replaced and its limits are kept.
+    #[arg(long, conflicts_with = "format")]
+    save: bool,
     /// Print the result in this format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -44,6 +49,9 @@ enum Format {
 
 pub(crate) fn run(args: &Args) -> Exit {
     let path = Path::new(&args.before);
+    if args.save {
+        return crate::baseline::save(path, &args.after);
+    }
     let is_file = path.is_file() && which::find(&args.before).is_err()
         || path
             .extension()

@@ -35,7 +35,7 @@ pub(crate) struct Args {
     /// Check whether the machines can use this network, such as 172.27.12.0/24
     #[arg(long, env = "QUORATE_NETWORK", value_name = "CIDR", value_parser = crate::network)]
     network: Option<Ipv4Net>,
-    /// Print JSON, which `quorate schema doctor` describes
+    /// Print JSON, which `quorate generate schema doctor` describes
     #[arg(long)]
     json: bool,
     #[command(flatten, next_help_heading = "Software")]
@@ -56,7 +56,7 @@ pub(crate) async fn run(args: Args) -> Exit {
             .as_ref()
             .and_then(|kubernetes| kubernetes.first_choice(false)),
         calico: kubernetes.and_then(|kubernetes| kubernetes.network_plugin.into_calico()),
-        sources: args.software.sources(),
+        sources: args.software.sources()?,
         ..SoftwareRequest::default()
     };
     match request.default_kubernetes(&CancellationToken::new()).await {

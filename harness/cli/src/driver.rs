@@ -13,6 +13,7 @@ use quorate_engine::scenario::Scenario;
 use quorate_machines::process::Signals;
 use quorate_model::event::Verdict;
 use quorate_model::output;
+use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
 use quorate_reports::report::terminal::Mode;
 use quorate_reports::series::{Partition, Plan, Task};
@@ -35,7 +36,7 @@ pub(super) struct Args {
     /// Go on with the series that the same command has begun, after Ctrl-C or a crash
     #[arg(long, help_heading = SERIES)]
     resume: bool,
-    /// Do only one part of the work, such as 1/3. `quorate series` merges the parts
+    /// Do only one part of the work, such as 1/3. `quorate report --series` merges the parts
     #[arg(long, value_name = "N/M", help_heading = SERIES)]
     pub(super) partition: Option<Partition>,
 
@@ -48,7 +49,7 @@ pub(super) struct Args {
     ///
     /// Default: the first one that works on this host.
     #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", value_parser = crate::provider, help_heading = CLUSTER)]
-    provider: Option<String>,
+    pub(super) provider: Option<String>,
     /// Use this network for the machines, such as 172.27.12.0/24
     ///
     /// It replaces the network in the topology and must have the same size.
@@ -69,7 +70,7 @@ pub(super) struct Args {
     verbose: bool,
     /// Print the events as JSON lines
     #[arg(long, help_heading = OUTPUT)]
-    json: bool,
+    pub(super) json: bool,
     /// Write a Markdown summary to this file
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     summary: Option<PathBuf>,
@@ -101,7 +102,7 @@ impl Args {
     }
 
     /// The options that influence how a cluster is built, to repeat a run.
-    pub(super) fn written(&self, load: &LoadOptions) -> Vec<String> {
+    pub(super) fn written(&self, load: &LoadOptions) -> Result<Vec<String>, Problem> {
         let options = [
             (
                 "--topology",
@@ -122,27 +123,27 @@ impl Args {
         let options = options
             .into_iter()
             .chain(overrides)
-            .chain(self.software.written());
-        options
+            .chain(self.software.written()?);
+        Ok(options
             .filter_map(|(name, value)| Some([name.to_owned(), value?]))
             .flatten()
-            .collect()
+            .collect())
     }
 
     /// The options of a run. `ending` is what happens to a cluster that Quorate builds.
-    pub(super) fn options(&self, load: &LoadOptions, ending: Ending) -> Options {
-        Options {
+    pub(super) fn options(&self, load: &LoadOptions, ending: Ending) -> Result<Options, Problem> {
+        Ok(Options {
             provider: self.provider.clone(),
             vm_box: self.vm_box.clone(),
-            sources: self.software.sources(),
+            sources: self.software.sources()?,
             ending: if self.cluster.is_some() {
                 Ending::Restore
             } else {
                 ending
             },
-            as_written: self.written(load),
+            as_written: self.written(load)?,
             ..Options::default()
-        }
+        })
     }
 
     /// Cleans up before a series is resumed. Until then, machines of the user's may be off.

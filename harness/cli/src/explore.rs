@@ -31,7 +31,7 @@ const DEFAULT: &str = include_str!("explore.yaml");
 #[command(after_long_help = "\
 Examples:
   quorate explore --for 1h                        # the default cluster
-  quorate explore --topology cluster.yaml         # your settings, for a night
+  quorate explore --topology topology.yaml        # your settings, for a night
   quorate explore shop.yaml --partition 1/2       # your application, on the first of two hosts
 
 Exit codes:
@@ -64,7 +64,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     let load = common.load_options(args.topology.as_deref());
     let base = base(args.scenario.as_deref(), &load)?;
     common.clean_up().await?;
-    let mut options = common.written(&load);
+    let mut options = common.written(&load)?;
     if let Some(cluster) = &common.cluster {
         options.extend(["--cluster".to_owned(), cluster.display().to_string()]);
     }
@@ -103,7 +103,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         let file = folder.join(schedule.name() + ".yaml");
         let scenario = search.load(schedule, &file)?;
         std::fs::write(file, quorate_model::secret::mask(&scenario.text))?;
-        Ok((scenario, common.options(&search.load, ending)))
+        Ok((scenario, common.options(&search.load, ending)?))
     };
     common.drive(series, prepare).await
 }

@@ -59,7 +59,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         .map(|from| from.upgrade(wanted.as_ref()))
         .transpose()?;
     let request = SoftwareRequest {
-        sources: args.software.sources(),
+        sources: args.software.sources()?,
         version: upgraded.or(wanted),
         upgrade: args.from.map(|from| artifact::Upgrade {
             from: Some(from),

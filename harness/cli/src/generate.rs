@@ -1,4 +1,4 @@
-//! `quorate generate`: makes shell completions and manual pages from the command line's definition.
+//! `quorate generate`: makes JSON Schemas, shell completions and manual pages.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -6,9 +6,10 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Subcommand};
 use clap_complete::Shell;
 
+use crate::schema::Kind;
 use crate::{Cli, Exit};
 
-/// Generate shell completions or manual pages
+/// Generate JSON Schemas, shell completions or manual pages
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -17,6 +18,12 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum What {
+    /// Print the JSON Schema of a file format
+    Schema {
+        /// Format
+        #[arg(value_enum, default_value = "scenario")]
+        kind: Kind,
+    },
     /// Print the completions for a shell
     Completions {
         /// Your shell
@@ -31,6 +38,7 @@ enum What {
 
 pub(crate) fn run(args: &Args) -> Exit {
     match &args.what {
+        What::Schema { kind } => crate::print_text(&format!("{:#}\n", kind.schema())),
         What::Completions { shell } => print_completions(*shell),
         What::Manual { folder } => write_manual(folder),
     }

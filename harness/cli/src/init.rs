@@ -15,6 +15,9 @@ use crate::Exit;
 /// The first scenario, which ships with Quorate.
 const FIRST: &str = "kill-one-master";
 
+/// The topology that the user makes look like their cluster.
+const TOPOLOGY: &str = "failover/scenarios/topologies/replica.yaml";
+
 /// Where Quorate's releases are. It is empty until there is such a place.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 
@@ -36,6 +39,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "PATH_OR_URL")]
     from: Option<String>,
     /// Also write tests in Rust, which use the library in this checkout of Quorate
+    ///
+    /// After an earlier `quorate init`, this adds only the tests.
     #[arg(long, value_name = "CHECKOUT")]
     rust: Option<PathBuf>,
 }
@@ -64,23 +69,30 @@ fn file(path: &str, text: &str) -> File {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let mut files = scenarios();
+    let only_adds_rust = args.rust.is_some() && args.folder.join(TOPOLOGY).is_file();
+    let mut files = Vec::new();
+    if !only_adds_rust {
+        files.extend(scenarios());
+        files.extend(pipeline(args.ci, args.from.as_deref().unwrap_or_default()));
+    }
     if let Some(checkout) = &args.rust {
         files.extend(package(&library(checkout, &args.folder)?));
     }
-    files.extend(pipeline(args.ci, args.from.as_deref().unwrap_or_default()));
     create_all(&args.folder, &files)?;
     let mut out = output::stdout();
     for (path, _) in &files {
         let _ = writeln!(out, "{}", args.folder.join(path).display());
     }
-    let _ = write!(out, "\n{}", next_steps(args));
+    let _ = write!(out, "\n{}", next_steps(args, only_adds_rust));
     Ok(ExitCode::SUCCESS)
 }
 
-fn next_steps(args: &Args) -> String {
+fn next_steps(args: &Args, only_adds_rust: bool) -> String {
     let failover = args.folder.join("failover").display().to_string();
     let enter = shlex::try_join(["cd", &failover]).unwrap_or_default();
+    if only_adds_rust {
+        return format!("Next steps:\n  {enter}\n  cargo nextest run\n");
+    }
     let mut text = format!(
         "Next steps:\n  {enter}\n  quorate doctor scenarios/{FIRST}.yaml\n  quorate run scenarios/{FIRST}.yaml\n"
     );
@@ -97,16 +109,13 @@ fn next_steps(args: &Args) -> String {
 fn scenarios() -> Vec<File> {
     let first = Shipped::all().filter(|scenario| scenario.name == FIRST);
     let first = first.map(|scenario| {
-        // The user describes the cluster in `topologies/cluster.yaml`. The spaces keep the
+        // The user describes the cluster in `topologies/replica.yaml`. The spaces keep the
         // comments aligned.
-        let text = scenario.text().replace("stacked-3", "cluster  ");
+        let text = scenario.text().replace("stacked-3", "replica  ");
         file(&format!("failover/scenarios/{FIRST}.yaml"), &text)
     });
     let others = [
-        file(
-            "failover/scenarios/topologies/cluster.yaml",
-            include_str!("init/topology.yaml"),
-        ),
+        file(TOPOLOGY, include_str!("init/topology.yaml")),
         file("failover/README.md", include_str!("init/README.md")),
     ];
     first.chain(others).collect()
@@ -149,7 +158,7 @@ fn package(library: &Path) -> Vec<File> {
     let manifest =
         include_str!("init/Cargo.toml.txt").replace("LIBRARY", &quoted(&library.to_string_lossy()));
     let tests =
-        include_str!("../example.rs").replace("stacked-3", "scenarios/topologies/cluster.yaml");
+        include_str!("../example.rs").replace("stacked-3", "scenarios/topologies/replica.yaml");
     vec![
         file("failover/Cargo.toml", &manifest),
         file("failover/tests/failover.rs", &tests),

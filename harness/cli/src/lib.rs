@@ -34,16 +34,15 @@ mod fetch;
 mod generate;
 mod init;
 mod logs;
-mod ls;
+mod machines;
 mod plan;
+mod renamed;
 mod report;
 mod retention;
 mod run;
 mod runs;
 mod scenarios;
 mod schema;
-mod schemas;
-mod series;
 mod serve;
 mod setup;
 mod software;
@@ -71,20 +70,16 @@ enum Command {
     Serve(serve::Args),
     Runs(runs::Args),
     Report(report::Args),
-    Series(series::Args),
     Logs(logs::Args),
-    Baseline(baseline::Args),
     Compare(compare::Args),
     Attach(attach::Args),
     Init(init::Args),
     Validate(validate::Args),
-    Plan(plan::Args),
-    Schema(schema::Args),
+    Plan(Box<plan::Args>),
     Setup(setup::Args),
     Doctor(doctor::Args),
     Fetch(fetch::Args),
     Generate(generate::Args),
-    Ls(ls::Args),
     Clean(clean::Args),
 }
 
@@ -117,7 +112,10 @@ pub fn main() -> ExitCode {
             .with_writer(output::stderr)
             .init();
     }
-    let cli = Cli::parse();
+    let cli = match Cli::try_parse() {
+        Ok(cli) => cli,
+        Err(error) => return renamed::explain(&error).map_or_else(|| error.exit(), fail),
+    };
     if let Err(problem) = quorate_model::slowness::check() {
         return fail(problem);
     }
@@ -129,20 +127,16 @@ pub fn main() -> ExitCode {
         Command::Serve(args) => block_on(serve::run(args)),
         Command::Runs(args) => runs::run(&args),
         Command::Report(args) => report::run(&args),
-        Command::Series(args) => series::run(&args),
         Command::Logs(args) => logs::run(&args),
-        Command::Baseline(args) => baseline::run(&args),
         Command::Compare(args) => compare::run(&args),
         Command::Attach(args) => block_on(attach::run(args)),
         Command::Init(args) => init::run(&args),
         Command::Validate(args) => validate::run(&args),
-        Command::Plan(args) => block_on(plan::run(args)),
-        Command::Schema(args) => schema::run(&args),
+        Command::Plan(args) => block_on(plan::run(*args)),
         Command::Setup(args) => block_on(setup::run(args)),
         Command::Doctor(args) => block_on(doctor::run(args)),
         Command::Fetch(args) => block_on(fetch::run(args)),
         Command::Generate(args) => generate::run(&args),
-        Command::Ls(args) => block_on(ls::run(args)),
         Command::Clean(args) => block_on(clean::run(args)),
     };
     exit.unwrap_or_else(fail)

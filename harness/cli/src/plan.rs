@@ -1,53 +1,91 @@
 //! `quorate plan`: shows what a run would do.
 
+use std::error::Error;
 use std::io::Write;
-use std::path::PathBuf;
+use std::iter::repeat_n;
 use std::process::ExitCode;
 
-use ipnet::Ipv4Net;
-use quorate_cluster::topology::LoadOptions;
 use quorate_engine::plan::outline::Outline;
+use quorate_engine::scenario::{Action, Scenario, Shipped, Step};
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::{network, providers};
 use quorate_model::event::Verdict;
 use quorate_model::output;
+use quorate_model::text::format_duration;
 use quorate_runner::support::unsupported;
 use tokio_util::sync::CancellationToken;
 
-use crate::Exit;
-use crate::run::load;
+use crate::{Exit, run};
 
-/// Show what a run would do
+/// Show what a run would do, and how long it takes
+///
+/// This takes the same options as `quorate run`.
 #[derive(Debug, clap::Args)]
+#[group(skip)]
+#[command(after_long_help = "", mut_arg("json", |arg| arg.help(JSON)))]
 pub(crate) struct Args {
-    /// Name from `quorate scenarios`, or file
-    #[arg(value_name = "SCENARIO")]
-    scenario: PathBuf,
-    /// Plan for your own cluster, described in this file (see `quorate attach`)
-    #[arg(long, value_name = "FILE")]
-    cluster: Option<PathBuf>,
-    /// Use this network for the machines, such as 172.27.12.0/24
-    #[arg(long, value_name = "CIDR", value_parser = crate::network)]
-    network: Option<Ipv4Net>,
-    /// Also check whether this provider supports every step: docker, libvirt or virtualbox
-    #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", value_parser = crate::provider)]
-    provider: Option<String>,
-    /// Print JSON, which `quorate schema plan` describes
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    run: run::Args,
 }
 
-pub(crate) async fn run(args: Args) -> Exit {
-    let options = LoadOptions {
-        network: args.network,
-        cluster: args.cluster,
-        ..LoadOptions::default()
-    };
-    let Some(mut scenario) = load(&args.scenario, &options) else {
+const JSON: &str = "Print JSON, which `quorate generate schema plan` describes";
+
+pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
+    args.common.software.sources()?;
+    let Some(scenarios) = args.scenarios().await? else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    let machines = providers::by_name(args.provider.as_deref().unwrap_or("docker"))?;
-    let is_chosen = args.provider.is_some() || scenario.topology.attachment().is_some();
+    for scenario in &scenarios {
+        let outline = outline(scenario.clone(), args.common.provider.as_deref()).await?;
+        crate::print(&outline, args.common.json)?;
+        if !args.common.json {
+            writeln!(output::stdout())?;
+        }
+    }
+    if args.common.json {
+        return Ok(ExitCode::SUCCESS);
+    }
+    crate::print_text(&duration(&scenarios, args.count))
+}
+
+/// How long the runs take, as a line of text.
+fn duration(scenarios: &[Scenario], count: Option<usize>) -> String {
+    let runs = scenarios
+        .iter()
+        .flat_map(|it| repeat_n(it, count.unwrap_or(1)));
+    let subject = match runs.clone().count() {
+        1 => "One run takes".to_owned(),
+        runs => format!("{runs} runs take"),
+    };
+    if let Some(minutes) = runs.clone().map(measured_minutes).sum::<Option<u32>>() {
+        return format!("{subject} about {minutes} min on two cores.\n");
+    }
+    let steps = runs.flat_map(|it| &it.steps);
+    let holds = steps
+        .clone()
+        .filter(|it| matches!(it.action, Action::Hold { .. }));
+    format!(
+        "{subject} at least {} and at most {} for the steps. Building a cluster of containers adds about a minute.\n",
+        format_duration(holds.map(Step::deadline).sum()),
+        format_duration(steps.map(Step::deadline).sum()),
+    )
+}
+
+fn measured_minutes(scenario: &Scenario) -> Option<u32> {
+    Some(
+        Shipped::all()
+            .find(|it| it.text() == scenario.text)?
+            .minutes,
+    )
+}
+
+/// The plan of one scenario. Fails if the chosen provider or cluster cannot take its steps.
+async fn outline(
+    mut scenario: Scenario,
+    provider: Option<&str>,
+) -> Result<Outline, Box<dyn Error>> {
+    let machines = providers::by_name(provider.unwrap_or("docker"))?;
+    let is_chosen = provider.is_some() || scenario.topology.attachment().is_some();
     match unsupported(
         &scenario,
         Some(machines.as_ref()),
@@ -75,5 +113,5 @@ pub(crate) async fn run(args: Args) -> Exit {
             .await
             .map_err(|error| error.to_string())?;
     }
-    crate::print(&outline, args.json)
+    Ok(outline)
 }

@@ -36,7 +36,7 @@ Examples:
   quorate run kill-master2                                     # cut the power to a master
   quorate run --keep kill-master2                              # keep the machines, to look around
   quorate run -n 10 kill-master2                               # how often does it fail?
-  quorate run --suite --topology cluster.yaml                  # what should I fix first?
+  quorate run --suite --topology topology.yaml                 # what should I fix first?
   quorate run stop-etcd --vary load-balancer.check=tcp,readyz  # which is better?
 
 Exit codes:
@@ -61,8 +61,8 @@ pub(crate) struct Args {
     /// Default: once. With --baseline, as often as it takes to detect a regression. With variants,
     /// until the answer is clear.
     #[arg(short = 'n', long, value_name = "N", alias = "repeat", value_parser = count, help_heading = SERIES)]
-    count: Option<usize>,
-    /// Compare the runs with this baseline, which `quorate baseline` creates
+    pub(super) count: Option<usize>,
+    /// Compare the runs with this baseline, which `quorate compare --save` creates
     #[arg(long, value_name = "FILE", conflicts_with = "partition", help_heading = SERIES)]
     baseline: Option<PathBuf>,
     /// Compare variants that differ in one value of the topology, such as load-balancer.fall=3,1
@@ -111,7 +111,7 @@ pub(crate) struct Args {
     to: Option<KubernetesVersion>,
 
     #[command(flatten)]
-    common: driver::Args,
+    pub(super) common: driver::Args,
 }
 
 /// A cluster that scenarios run on.
@@ -121,6 +121,34 @@ struct Variant {
 }
 
 impl Args {
+    /// Fills in what `--suite` and `--to` stand for.
+    fn complete(&mut self) -> Result<(), Problem> {
+        if self.suite {
+            self.scenarios = Shipped::all()
+                .filter(|scenario| scenario.in_suite)
+                .map(Shipped::path)
+                .collect();
+        }
+        if self.scenarios.is_empty() {
+            let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
+            return Err(Problem::new("which scenario?", fix));
+        }
+        let version = &mut self.common.software.kubernetes_version;
+        *version = self.to.take().or(version.take());
+        Ok(())
+    }
+
+    /// Each scenario on each variant. `None` after printing the errors in their files.
+    pub(super) async fn scenarios(&mut self) -> Result<Option<Vec<Scenario>>, Box<dyn Error>> {
+        self.complete()?;
+        let mut all = Vec::new();
+        for variant in self.variants()? {
+            let (files, _) = fitting(self, &variant.load).await?;
+            all.extend(files.iter().map(|file| load(file, &variant.load)));
+        }
+        Ok(all.into_iter().collect())
+    }
+
     /// The clusters that the command line names. Usually there is one.
     fn variants(&self) -> Result<Vec<Variant>, Problem> {
         let load = |topology: Option<&PathBuf>| LoadOptions {
@@ -164,12 +192,12 @@ impl Args {
         Ok(named)
     }
 
-    fn options(&self, load: &LoadOptions, ending: Ending) -> Options {
-        Options {
+    fn options(&self, load: &LoadOptions, ending: Ending) -> Result<Options, Problem> {
+        Ok(Options {
             reuse: self.reuse,
             seed: self.seed,
-            ..self.common.options(load, ending)
-        }
+            ..self.common.options(load, ending)?
+        })
     }
 }
 
@@ -207,18 +235,7 @@ fn count(text: &str) -> Result<usize, &'static str> {
 }
 
 pub(crate) async fn run(mut args: Args) -> Exit {
-    if args.suite {
-        args.scenarios = Shipped::all()
-            .filter(|scenario| scenario.in_suite)
-            .map(Shipped::path)
-            .collect();
-    }
-    if args.scenarios.is_empty() {
-        let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
-        return Err(Problem::new("which scenario?", fix).into());
-    }
-    let version = &mut args.common.software.kubernetes_version;
-    *version = args.to.take().or(version.take());
+    args.complete()?;
     let variants = args.variants()?;
     args.common.clean_up().await?;
     match &variants[..] {
@@ -263,7 +280,7 @@ async fn run_list(args: &Args, options: &LoadOptions) -> Exit {
     let plan = Plan {
         goal: Goal::List(runs.iter().map(|it| it.name.clone()).collect()),
         partition,
-        options: args.common.written(options),
+        options: args.common.written(options)?,
         fingerprint: Plan::fingerprint(&scenarios),
         skipped,
     };
@@ -282,7 +299,7 @@ async fn run_list(args: &Args, options: &LoadOptions) -> Exit {
         } else {
             Ending::Remove
         };
-        Ok((runs[index].clone(), args.options(options, ending)))
+        Ok((runs[index].clone(), args.options(options, ending)?))
     };
     args.common.drive(series, prepare).await
 }
@@ -308,7 +325,7 @@ async fn run_variants(args: &Args, variants: &[Variant]) -> Exit {
             count: args.count,
         }),
         partition: args.common.partition.unwrap_or_default(),
-        options: written.flatten().collect(),
+        options: written.collect::<Result<Vec<_>, _>>()?.concat(),
         fingerprint: Plan::fingerprint(&scenarios),
         skipped: Vec::new(),
     };
@@ -318,7 +335,7 @@ async fn run_variants(args: &Args, variants: &[Variant]) -> Exit {
         let &Task::Variant(index) = task else {
             return Err("bug: the task is not a variant".into());
         };
-        let options = args.options(&variants[index].load, Ending::Remove);
+        let options = args.options(&variants[index].load, Ending::Remove)?;
         Ok((scenarios[index].clone(), options))
     };
     args.common.drive(series, prepare).await

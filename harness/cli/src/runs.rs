@@ -12,15 +12,21 @@ use quorate_reports::report::Summary;
 
 use crate::{Exit, which};
 
-/// List past runs
+/// List past runs, or the machines and faults that runs still have
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// List at most this many runs, newest first
     #[arg(short = 'n', long, value_name = "N", default_value_t = 20)]
     limit: usize,
+    /// List machines and active faults instead, including those that runs left behind
+    #[arg(long, conflicts_with = "limit")]
+    machines: bool,
 }
 
-pub(crate) fn run(Args { limit }: &Args) -> Exit {
+pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
+    if *machines {
+        return crate::block_on(crate::machines::list());
+    }
     let runs = which::all()?;
     let mut out = output::stdout();
     if runs.is_empty() {

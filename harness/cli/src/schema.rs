@@ -1,16 +1,93 @@
-//! `quorate schema`: prints the JSON Schemas of all file and output formats.
+//! The JSON Schemas of the files that Quorate reads, and of its output for programs.
 
-use crate::Exit;
-use crate::schemas::Kind;
+use clap::ValueEnum;
+use quorate_cluster::topology::attached::CLUSTER;
+use quorate_cluster::topology::schema as topology_schema;
+use quorate_engine::plan::outline::Outline;
+use quorate_engine::scenario::SCENARIO;
+use quorate_machines::machine::doctor::Examination;
+use quorate_reports::compare::baseline::Baseline;
+use quorate_reports::report::Summary;
+use quorate_reports::report::json::Report;
+use schemars::JsonSchema;
+use schemars::generate::SchemaSettings;
+use serde_json::{Value as Json, json};
 
-/// Print the JSON Schema of a file format
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    /// Format
-    #[arg(value_enum, default_value = "scenario")]
-    kind: Kind,
+/// What has a schema.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Kind {
+    Scenario,
+    Topology,
+    Cluster,
+    Report,
+    Baseline,
+    /// report.json of a series of runs
+    Series,
+    /// Output of `quorate doctor --json`
+    Doctor,
+    /// Output of `quorate plan --json`
+    Plan,
 }
 
-pub(crate) fn run(args: &Args) -> Exit {
-    crate::print_text(&format!("{:#}\n", args.kind.schema()))
+impl Kind {
+    pub(crate) fn schema(self) -> Json {
+        let mut schema = match self {
+            Self::Scenario => SCENARIO.schema(),
+            Self::Topology => topology_schema(),
+            Self::Cluster => CLUSTER.schema(),
+            Self::Report => derived::<Report<Summary>>(),
+            Self::Baseline => derived::<Baseline>(),
+            Self::Series => derived::<quorate_reports::series::Page>(),
+            Self::Doctor => derived::<Examination>(),
+            Self::Plan => derived::<Outline>(),
+        };
+        schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
+        schema["title"] = ("Quorate ".to_owned() + &format!("{self:?}").to_lowercase()).into();
+        schema
+    }
+}
+
+fn derived<T: JsonSchema>() -> Json {
+    SchemaSettings::draft2020_12()
+        .into_generator()
+        .into_root_schema_for::<T>()
+        .to_value()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    /// Asserts that a file of this repository has this text, or writes it if `UPDATE_DOCS` is set.
+    fn assert_current(file: &str, text: &str) {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../..")
+            .join(file);
+        if std::env::var_os("UPDATE_DOCS").is_some() {
+            return std::fs::write(path, text).unwrap();
+        }
+        let is_current = std::fs::read_to_string(path).is_ok_and(|there| there == text);
+        assert!(
+            is_current,
+            "{file} is out of date: run this test with UPDATE_DOCS=1"
+        );
+    }
+
+    #[test]
+    fn checked_in_schemas_are_current() {
+        for kind in Kind::value_variants() {
+            let folder = if matches!(kind, Kind::Scenario | Kind::Topology | Kind::Cluster) {
+                "scenarios"
+            } else {
+                "docs"
+            };
+            let name = kind.to_possible_value().unwrap();
+            assert_current(
+                &format!("{folder}/schema/{}.json", name.get_name()),
+                &format!("{:#}\n", kind.schema()),
+            );
+        }
+    }
 }

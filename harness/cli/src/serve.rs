@@ -36,7 +36,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         .ok_or_else(|| {
             Problem::new(
                 "there are no kept machines to serve",
-                "`quorate run --keep SCENARIO` keeps those of a run; `quorate ls` lists them",
+                "`quorate run --keep SCENARIO` keeps those of a run; `quorate runs --machines` lists them",
             )
         })?;
     let mut signals = Signals::listen()?;

@@ -2,7 +2,8 @@
 
 use ipnet::Ipv4Net;
 use quorate_cluster::topology::LoadOptions;
-use quorate_machines::artifact::{SoftwareSource, Sources};
+use quorate_machines::artifact::Sources;
+use quorate_model::problem::Problem;
 use quorate_model::{KubernetesVersion, NetworkPlugin};
 
 #[derive(Debug, clap::Args)]
@@ -29,81 +30,19 @@ pub(super) struct SoftwareArgs {
         value_name = "PLUGIN"
     )]
     pub(super) network_plugin: Option<NetworkPlugin>,
-    #[command(flatten)]
-    sources: SourceOptions,
-}
-
-#[derive(Debug, clap::Args)]
-struct SourceOptions {
-    /// Get Kubernetes from here: cache, upstream, mirror:URL, folder:PATH, conda-forge or debian
+    /// Get software from here, such as kubernetes=upstream or etcd=cache,debian
     ///
-    /// Separate several sources with commas. Quorate uses the first one that has the version.
-    #[arg(
-        long,
-        env = "QUORATE_KUBERNETES_FROM",
-        value_delimiter = ',',
-        value_name = "SOURCE",
-        hide_short_help = true
-    )]
-    kubernetes_from: Vec<SoftwareSource>,
-    /// Get etcd from here, in the format of --kubernetes-from
-    #[arg(
-        long,
-        env = "QUORATE_ETCD_FROM",
-        value_delimiter = ',',
-        value_name = "SOURCE",
-        hide_short_help = true
-    )]
-    etcd_from: Vec<SoftwareSource>,
-    /// Get containerd, the container runtime, from here, in the format of --kubernetes-from
-    #[arg(
-        long,
-        env = "QUORATE_CONTAINERD_FROM",
-        value_delimiter = ',',
-        value_name = "SOURCE",
-        hide_short_help = true
-    )]
-    containerd_from: Vec<SoftwareSource>,
-    /// Get CoreDNS, the DNS of clusters, from here, in the format of --kubernetes-from
-    #[arg(
-        long,
-        env = "QUORATE_COREDNS_FROM",
-        value_delimiter = ',',
-        value_name = "SOURCE",
-        hide_short_help = true
-    )]
-    coredns_from: Vec<SoftwareSource>,
-    /// Get crictl from here, in the format of --kubernetes-from. `debian` means a stand-in
-    #[arg(
-        long,
-        env = "QUORATE_CRICTL_FROM",
-        value_delimiter = ',',
-        value_name = "SOURCE",
-        hide_short_help = true
-    )]
-    crictl_from: Vec<SoftwareSource>,
-    /// Get Calico from here, in the format of --kubernetes-from
-    #[arg(
-        long,
-        env = "QUORATE_CALICO_FROM",
-        value_delimiter = ',',
-        value_name = "SOURCE",
-        hide_short_help = true
-    )]
-    calico_from: Vec<SoftwareSource>,
+    /// NAME is kubernetes, etcd, containerd, coredns, crictl or calico. A SOURCE is cache, upstream,
+    /// mirror:URL, folder:PATH, conda-forge or debian. Quorate uses the first one that has the
+    /// version. The variable QUORATE_SOURCE sets the default.
+    #[arg(long, value_name = "NAME=SOURCE,…", hide_short_help = true)]
+    source: Vec<String>,
 }
 
 impl SoftwareArgs {
     /// Where to get the software.
-    pub(super) fn sources(&self) -> Sources {
-        Sources {
-            kubernetes_from: self.sources.kubernetes_from.clone(),
-            etcd_from: self.sources.etcd_from.clone(),
-            containerd_from: self.sources.containerd_from.clone(),
-            coredns_from: self.sources.coredns_from.clone(),
-            crictl_from: self.sources.crictl_from.clone(),
-            calico_from: self.sources.calico_from.clone(),
-        }
+    pub(super) fn sources(&self) -> Result<Sources, Problem> {
+        Sources::chosen(&self.source)
     }
 
     /// The options for loading a scenario or topology. `network` replaces the one in the topology.
@@ -119,12 +58,8 @@ impl SoftwareArgs {
     }
 
     /// Each option with its value, if it has one.
-    pub(super) fn written(&self) -> Vec<(&'static str, Option<String>)> {
-        let joined = |sources: &[SoftwareSource]| {
-            let names: Vec<String> = sources.iter().map(ToString::to_string).collect();
-            Some(names.join(",")).filter(|names| !names.is_empty())
-        };
-        vec![
+    pub(super) fn written(&self) -> Result<Vec<(&'static str, Option<String>)>, Problem> {
+        let mut options = vec![
             (
                 "--kubernetes-version",
                 self.kubernetes_version.as_ref().map(ToString::to_string),
@@ -133,12 +68,9 @@ impl SoftwareArgs {
                 "--network-plugin",
                 self.network_plugin.as_ref().map(ToString::to_string),
             ),
-            ("--kubernetes-from", joined(&self.sources.kubernetes_from)),
-            ("--etcd-from", joined(&self.sources.etcd_from)),
-            ("--containerd-from", joined(&self.sources.containerd_from)),
-            ("--coredns-from", joined(&self.sources.coredns_from)),
-            ("--crictl-from", joined(&self.sources.crictl_from)),
-            ("--calico-from", joined(&self.sources.calico_from)),
-        ]
+        ];
+        let sources = self.sources()?.into_options();
+        options.extend(sources.into_iter().map(|it| ("--source", Some(it))));
+        Ok(options)
     }
 }

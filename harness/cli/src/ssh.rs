@@ -29,7 +29,7 @@ pub(crate) fn run(args: &Args) -> Exit {
         Some(run) => run == folder.run(),
         None => !folder.logins().is_empty(),
     };
-    // `quorate ls` reports runs that cannot be read.
+    // `quorate runs --machines` reports runs that cannot be read.
     let has_machines = |folder: &Folder| folder.owner().is_ok_and(|owner| owner != Owner::Nothing);
     let mut folders = Folder::all()?.into_iter().rev();
     let folder = folders
@@ -37,7 +37,7 @@ pub(crate) fn run(args: &Args) -> Exit {
         .ok_or_else(|| {
             Problem::new(
                 "there are no machines to log in to",
-                "`quorate run --keep SCENARIO` keeps those of a run; `quorate ls` lists them",
+                "`quorate run --keep SCENARIO` keeps those of a run; `quorate runs --machines` lists them",
             )
         })?;
     let config = folder

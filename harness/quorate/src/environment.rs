@@ -34,18 +34,10 @@ impl Environment {
             cluster: variable("QUORATE_CLUSTER")?,
             ..LoadOptions::default()
         };
-        let sources = Sources {
-            kubernetes_from: list("QUORATE_KUBERNETES_FROM")?,
-            etcd_from: list("QUORATE_ETCD_FROM")?,
-            containerd_from: list("QUORATE_CONTAINERD_FROM")?,
-            coredns_from: list("QUORATE_COREDNS_FROM")?,
-            crictl_from: list("QUORATE_CRICTL_FROM")?,
-            calico_from: list("QUORATE_CALICO_FROM")?,
-        };
         let options = Options {
             provider: variable("QUORATE_PROVIDER")?,
             vm_box: variable("QUORATE_BOX")?,
-            sources,
+            sources: Sources::chosen(&[]).map_err(Error::broken)?,
             seed: variable("QUORATE_SEED")?,
             ..Options::default()
         };
@@ -65,12 +57,6 @@ impl Environment {
 
 fn variable<T: FromStr<Err: Display>>(name: &str) -> Result<Option<T>> {
     parsed(name, str::parse)
-}
-
-/// The values of a variable that separates them with commas.
-fn list<T: FromStr<Err: Display>>(name: &str) -> Result<Vec<T>> {
-    let values = parsed(name, |text| text.split(',').map(str::parse).collect())?;
-    Ok(values.unwrap_or_default())
 }
 
 /// The value of a variable, unless it is empty or not set.

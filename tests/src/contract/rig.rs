@@ -44,7 +44,7 @@ pub(super) struct Rig {
     /// Stops everything.
     pub(super) cancel: CancellationToken,
     topology: Topology,
-    /// If the test is killed, `quorate ls` and `quorate clean` find the machines by this run.
+    /// If the test is killed, `quorate runs --machines` and `quorate clean` find the machines by this run.
     run: Folder,
     _alive: Alive,
     _reservation: Option<Reservation>,

@@ -1,7 +1,7 @@
 //! Tests clusters with Calico: `QUORATE_KUBERNETES_VERSION=1.36 cargo nextest run --profile calico`
 //!
 //! Calico needs a recent Kubernetes. If the download sites are not reachable, set
-//! `QUORATE_KUBERNETES_FROM`, `QUORATE_ETCD_FROM` and `QUORATE_CALICO_FROM`.
+//! `QUORATE_SOURCE`.
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture, workspace};

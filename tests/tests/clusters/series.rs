@@ -10,7 +10,12 @@ const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
 /// The page of the newest series.
 fn page(bench: &Bench) -> Value {
-    serde_json::from_slice(&bench.quorate(&["series", "--format", "json"]).stdout).unwrap()
+    serde_json::from_slice(
+        &bench
+            .quorate(&["report", "--series", "--format", "json"])
+            .stdout,
+    )
+    .unwrap()
 }
 
 /// The name and the result of each run, the worst first.

@@ -527,7 +527,7 @@ fn open_series(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
     let plan = json!({ "goal": goal, "partition": partition, "options": [], "fingerprint": "", "skipped": [] });
     let ledger = json!({ "plan": plan, "seed": 1, "runs": runs });
     std::fs::write(series.join("series.json"), ledger.to_string()).unwrap();
-    let write = duct::cmd!(quorate(), "series", &series, "--out", &series);
+    let write = duct::cmd!(quorate(), "report", "--series", &series, "--out", &series);
     write.stdout_null().run().unwrap();
     let mut browser = Browser::start();
     for screen in [NARROW_PHONE, PHONE, DESKTOP] {

@@ -77,7 +77,7 @@ impl State {
     }
 
     fn baseline(&self, runs: &[String]) -> PathBuf {
-        let args: Vec<&str> = ["baseline", "b.yaml"]
+        let args: Vec<&str> = ["compare", "--save", "b.yaml"]
             .into_iter()
             .chain(runs.iter().map(String::as_str))
             .collect();
@@ -139,7 +139,7 @@ fn runs_that_cannot_be_compared_exit_with_two_and_a_reason() {
         ),
         (vec!["compare", &before[0], "zz"], "no run `zz`"),
         (
-            vec!["baseline", "c.yaml", &before[0], &other[0]],
+            vec!["compare", "--save", "c.yaml", &before[0], &other[0]],
             "scenario: kill → other",
         ),
     ] {

@@ -442,7 +442,7 @@ async fn doctor_finds_what_docker_needs() {
             fake.remove("proc/cgroups");
             fake.file("sys/fs/cgroup/cgroup.controllers", "cpuset cpu io pids\n");
         }),
-        ("memory", limited, "`quorate ls`", &|fake| {
+        ("memory", limited, "`quorate runs --machines`", &|fake| {
             fake.file("proc/meminfo", "MemAvailable: 4194304 kB\n");
         }),
         ("fill-disk", limited, "module loop", &|fake| {
@@ -574,7 +574,7 @@ fn the_exit_code_says_whether_a_run_can_start() {
     let output = quorate(&fake, &["doctor", "--json"]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let schema = quorate(&fake, &["schema", "doctor"]).stdout;
+    let schema = quorate(&fake, &["generate", "schema", "doctor"]).stdout;
     let mut schemas = boon::Schemas::new();
     let mut compiler = boon::Compiler::new();
     compiler

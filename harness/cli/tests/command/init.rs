@@ -68,7 +68,7 @@ fn all_created_files_are_listed_and_valid() {
     );
     let scenarios = [
         "failover/scenarios/kill-one-master.yaml",
-        "failover/scenarios/topologies/cluster.yaml",
+        "failover/scenarios/topologies/replica.yaml",
     ];
     let checked = quorate(repository.path(), &["validate", scenarios[0], scenarios[1]]);
     assert!(
@@ -247,4 +247,23 @@ fn nothing_is_left_if_a_folder_cannot_be_created() {
     assert_eq!(output.status.code(), Some(2), "{printed}");
     assert!(printed.contains("so nothing was written"), "{printed}");
     assert_eq!(files(repository.path()).len(), 1);
+}
+
+#[test]
+fn rust_tests_can_be_added_later_but_only_once() {
+    let repository = init(&[]);
+    let topology = repository
+        .path()
+        .join("failover/scenarios/topologies/replica.yaml");
+    std::fs::write(&topology, "mine").unwrap();
+    let checkout = checkout();
+    for code in [0, 2] {
+        let output = quorate(
+            repository.path(),
+            &["init", "--rust", checkout.to_str().unwrap()],
+        );
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+    }
+    assert!(repository.path().join("failover/Cargo.toml").is_file());
+    assert_eq!(std::fs::read_to_string(topology).unwrap(), "mine");
 }

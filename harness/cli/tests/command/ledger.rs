@@ -1,4 +1,4 @@
-//! Tests `quorate ls` and `quorate clean` with the ledgers of runs that have no machines.
+//! Tests `quorate runs --machines` and `quorate clean` with the ledgers of runs that have no machines.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
@@ -54,7 +54,7 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     std::fs::create_dir(&sockets).unwrap();
     std::fs::write(runs.join("notes.txt"), "a stray file").unwrap();
 
-    let (code, output) = quorate(state.path(), &["ls"]);
+    let (code, output) = quorate(state.path(), &["runs", "--machines"]);
     assert_eq!(code, Some(2), "{output}");
     for part in [
         "0-damaged  unknown ",
@@ -83,7 +83,7 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     assert_eq!(code, Some(2), "{output}");
     assert!(output.contains("run `quorate clean` there"), "{output}");
     std::fs::remove_dir_all(runs.join("0-damaged")).unwrap();
-    let (code, output) = quorate(state.path(), &["ls"]);
+    let (code, output) = quorate(state.path(), &["runs", "--machines"]);
     assert_eq!(code, Some(0), "{output}");
     assert!(
         output.contains("1-away") && !output.contains(own),

@@ -243,7 +243,13 @@ fn series_that_cannot_work_are_refused_before_anything_runs() {
         ("run stop-etcd --partition 2/2", "has no runs"),
         ("run --suite --resume", "no series to resume"),
         ("explore dns-lost", "has no invariants"),
-        ("series", "no series yet"),
+        ("report --series", "no series yet"),
+        ("series", "write `quorate report --series`"),
+        (
+            "run single --etcd-from cache",
+            "write `--source etcd=SOURCE`",
+        ),
+        ("run single --source cache", "write `kubernetes=upstream`"),
     ] {
         let printed = error(&folder, &args.split(' ').collect::<Vec<_>>());
         assert!(printed.contains(expected), "{args}: {printed}");

@@ -137,7 +137,7 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         .read("vagrant", problems, path)
         .unwrap_or(folder.clone());
     let machines = fields.read("machines", problems, |n, p| {
-        machine::decode(n, network, true, scope, p)
+        machine::decode(n, network, None, true, scope, p)
     });
     let handles = fields.read("machines", problems, decode_handles);
     if scope.knows_roles() && scope.of(&[Role::Master]).is_empty() {

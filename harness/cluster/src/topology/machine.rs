@@ -33,19 +33,26 @@ const ROLE_KEY: Field = Field::required(
     "Role of the machine; `control-plane` is another word for `master`",
     || ROLE.schema(),
 );
-const IP_KEY: Field = Field::required(
-    "ip: 172.27.11.50",
-    "Address on the private network",
-    network::address_schema,
-);
 
 pub(super) static MACHINE: Table = Table {
     what: "a machine",
     fields: &[
         ROLE_KEY,
-        IP_KEY,
-        Field::required("memory: 2GiB", "Memory", size::schema),
-        Field::required("cpus: 2", "Number of CPUs", || number_schema(1, 256)),
+        Field::optional(
+            "ip: 172.27.11.50",
+            "Address on the private network. Default: the lowest free one",
+            network::address_schema,
+        ),
+        Field::optional(
+            "memory: 2GiB",
+            "Memory. Default: 256MiB for a balancer, 1GiB for etcd, and 2GiB for a node",
+            size::schema,
+        ),
+        Field::optional(
+            "cpus: 2",
+            "Number of CPUs. Default: 1 for a balancer or etcd, and 2 for a node",
+            || number_schema(1, 256),
+        ),
         Field::optional(
             "labels: { topology.kubernetes.io/zone: a }",
             "Labels of the node",
@@ -64,7 +71,11 @@ pub(super) static ATTACHED: Table = Table {
     what: "a machine",
     fields: &[
         ROLE_KEY,
-        IP_KEY,
+        Field::required(
+            "ip: 172.27.11.50",
+            "Address on the private network",
+            network::address_schema,
+        ),
         Field::optional(
             "vagrant: master1",
             "Vagrant's name of the machine",
@@ -114,18 +125,26 @@ pub(super) fn schema(extending: bool) -> Json {
 pub(super) fn decode(
     node: &Node,
     net: Option<Ipv4Net>,
+    virtual_address: Option<Ipv4Addr>,
     complete: bool,
     scope: &mut Scope,
     problems: &mut Problems,
 ) -> Option<IndexMap<MachineName, Machine>> {
     let Some(entries) = node.entries() else {
         node.expected("a mapping of names to machines", problems)
-            .fix("write `master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 }`");
+            .fix("write `master1: { role: master }`");
         return None;
     };
     at_most(node, MOST_MACHINES, "machines", problems)?;
     scope.complete = complete;
     let mut machines: IndexMap<MachineName, Machine> = IndexMap::new();
+    let written = entries
+        .iter()
+        .filter_map(|it| it.value.get("ip")?.scalar()?.parse().ok());
+    let taken: Vec<Ipv4Addr> = written.chain(virtual_address).collect();
+    // The host has the first address.
+    let hosts = net.iter().flat_map(Ipv4Net::hosts).skip(1);
+    let mut free = hosts.filter(|it| !taken.contains(it));
     for MapEntry { key, place, value } in entries {
         if target::is_reserved(key) {
             let problem = format!(
@@ -142,6 +161,7 @@ pub(super) fn decode(
             MachineName(key.clone()),
             value,
             net,
+            &mut free,
             complete,
             scope,
             problems,
@@ -169,6 +189,7 @@ fn decode_one(
     name: MachineName,
     node: &Node,
     net: Option<Ipv4Net>,
+    free: &mut impl Iterator<Item = Ipv4Addr>,
     complete: bool,
     scope: &mut Scope,
     problems: &mut Problems,
@@ -224,12 +245,27 @@ fn decode_one(
     });
     let labels = fields.read("labels", problems, |n, p| label::labels(n, *role, p));
     let taints = fields.read("taints", problems, |n, p| label::taints(n, *role, p));
+    let role = (*role)?;
+    let Some(ip) = ip.or_else(|| free.next()) else {
+        problems
+            .error(
+                &node.place,
+                format!("{} has no address left for {name}", net?),
+            )
+            .fix("use a larger `network`");
+        return None;
+    };
+    let (default_memory, default_cpus) = match role {
+        Role::Master | Role::Worker => (2 << 30, 2),
+        Role::Etcd => (1 << 30, 1),
+        Role::Balancer => (256 << 20, 1),
+    };
     Some(Machine {
         name,
-        role: (*role)?,
-        ip: ip?,
-        memory: memory?,
-        cpus: cpus?,
+        role,
+        ip,
+        memory: memory.unwrap_or(default_memory),
+        cpus: cpus.unwrap_or(default_cpus),
         labels: labels.unwrap_or_default(),
         taints: taints.unwrap_or_default(),
     })
@@ -279,19 +315,15 @@ pub(super) fn check_roles(
                 "keep one of them, or add `virtual-address: {address}`, which moves between them"
             ));
     }
-    for (role, number, size) in [
-        (Role::Balancer, 200, "memory: 256MiB, cpus: 1"),
-        (Role::Master, 10, "memory: 2GiB, cpus: 2"),
-    ] {
+    for role in [Role::Balancer, Role::Master] {
         // With a virtual address, the masters can be their own balancers. So can the workers.
         let is_needed =
             role == Role::Master || virtual_address.is_none() && !scope.balancers_on_workers;
         if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
-            let ip = network::address(net, number);
             let problem = format!("the topology has no {role}");
-            problems.error(&node.place, problem).fix(format!(
-                "add `{role}1: {{ role: {role}, ip: {ip}, {size} }}`"
-            ));
+            problems
+                .error(&node.place, problem)
+                .fix(format!("add `{role}1: {{ role: {role} }}`"));
         }
     }
     if let Some(members) = scope

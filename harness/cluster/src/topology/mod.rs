@@ -52,7 +52,7 @@ static TOPOLOGY: Table = Table {
             network::schema,
         ),
         Field::required(
-            "machines: { master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 } }",
+            "machines: { master1: { role: master } }",
             "Machines by name: masters, balancers, workers and etcd machines",
             || machine::schema(true),
         ),
@@ -117,7 +117,8 @@ pub fn decode(
     let on = fields.get("load-balancer").and_then(|node| node.get("on"));
     scope.balancers_on_workers = on.is_some();
     let machines = fields.read("machines", problems, |node, problems| {
-        let machines = machine::decode(node, network, complete, scope, problems);
+        let shared = virtual_address.map(|(address, _)| address);
+        let machines = machine::decode(node, network, shared, complete, scope, problems);
         machine::check_roles(
             node,
             scope,

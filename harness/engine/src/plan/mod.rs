@@ -84,7 +84,8 @@ pub(crate) fn check_next<'a>(
 }
 
 impl Step {
-    fn deadline(&self) -> Duration {
+    /// The longest that it may take.
+    pub fn deadline(&self) -> Duration {
         match &self.action {
             Action::Expect { within, .. } => *within,
             Action::Hold { time, .. } => *time,

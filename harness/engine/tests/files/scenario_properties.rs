@@ -366,3 +366,19 @@ fn a_cluster_is_reused_only_with_the_same_files_of_its_balancer() {
     assert!(quorate_runner::run::can_share_cluster(&one, &same));
     assert!(!quorate_runner::run::can_share_cluster(&one, &other));
 }
+
+#[test]
+fn a_machine_with_only_a_role_gets_an_address_that_nobody_has() {
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    let text = "extends: stacked-3-vip\nvirtual-address: 172.27.11.2\n\
+        machines: { a: { role: worker }, b: { role: worker, ip: 172.27.11.3 }, c: { role: worker } }";
+    fs::write(&file, text).unwrap();
+    let topology =
+        quorate_engine::scenario::load_topology(Some(file.path()), &LoadOptions::default())
+            .unwrap();
+    let workers = topology.of_role(quorate_model::Role::Worker);
+    let found: Vec<_> = workers
+        .map(|it| (it.ip.octets()[3], it.memory >> 30, it.cpus))
+        .collect();
+    assert_eq!(found, [(4, 2, 2), (3, 2, 2), (5, 2, 2)]);
+}

@@ -100,7 +100,7 @@ impl DefaultSources<'_> {
                 Err(ArtifactError::new(
                     format!("cannot look for Kubernetes {newest}: {error}"),
                     format!(
-                        "try again. If this host must not reach that site, set QUORATE_KUBERNETES_FROM={} to use {}",
+                        "try again. If this host must not reach that site, set QUORATE_SOURCE=kubernetes={} to use {}",
                         other.source, other.version
                     ),
                 ))
@@ -131,7 +131,7 @@ impl DefaultSources<'_> {
             if let Some(version) = downloaded(&wanted, folder, context).await? {
                 let reason = format!(
                     "downloaded earlier from {source}. To look for a newer one, run \
-                     `quorate fetch --kubernetes-from upstream`"
+                     `quorate fetch --source kubernetes=upstream`"
                 );
                 return Ok(Some(DefaultKubernetes {
                     version,

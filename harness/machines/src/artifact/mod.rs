@@ -16,6 +16,7 @@ mod programs;
 mod release;
 mod script;
 mod source;
+mod sources;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tools;
@@ -28,6 +29,7 @@ use quorate_model::event::{Artifact, What};
 use quorate_model::record::Recorder;
 use quorate_model::{CalicoRelease, ImageName, KubernetesVersion, WrittenVersions};
 use semver::Version;
+pub use sources::Sources;
 use tokio_util::sync::CancellationToken;
 
 use self::apt::Apt;
@@ -55,24 +57,6 @@ const KUBERNETES_SOURCES: &[SoftwareSource] = &[
     SoftwareSource::CondaForge,
 ];
 
-/// The sources of each component. They are tried in this order. An empty list means the default
-/// order.
-#[derive(Debug, Clone, Default)]
-pub struct Sources {
-    /// The sources of Kubernetes.
-    pub kubernetes_from: Vec<SoftwareSource>,
-    /// The sources of etcd.
-    pub etcd_from: Vec<SoftwareSource>,
-    /// The sources of containerd.
-    pub containerd_from: Vec<SoftwareSource>,
-    /// The sources of CoreDNS.
-    pub coredns_from: Vec<SoftwareSource>,
-    /// The sources of crictl. `Debian` stands for the stand-in.
-    pub crictl_from: Vec<SoftwareSource>,
-    /// The sources of Calico.
-    pub calico_from: Vec<SoftwareSource>,
-}
-
 /// The software that a cluster should have.
 #[derive(Debug, Clone, Default)]
 pub struct SoftwareRequest {
@@ -97,7 +81,7 @@ impl SoftwareRequest {
         &self,
         cancel: &CancellationToken,
     ) -> Result<Option<DefaultKubernetes>> {
-        if self.version.is_some() || !self.sources.kubernetes_from.is_empty() {
+        if self.version.is_some() || !self.sources.kubernetes.is_empty() {
             return Ok(None);
         }
         DefaultKubernetes::get(cancel).await.map(Some)
@@ -105,7 +89,7 @@ impl SoftwareRequest {
 
     /// The Kubernetes of the user's kubeadm configuration, or another patch release of it.
     async fn written_kubernetes(&self, context: &Context) -> Result<Option<Kubernetes>> {
-        let sources = &self.sources.kubernetes_from;
+        let sources = &self.sources.kubernetes;
         for version in self
             .written
             .candidates(self.version.as_ref(), self.upgrade.is_some())
@@ -153,7 +137,7 @@ impl SoftwareRequest {
             return Ok(written);
         }
         let mut version = self.version.clone();
-        let mut sources = self.sources.kubernetes_from.clone();
+        let mut sources = self.sources.kubernetes.clone();
         if let Some(default) = self.default_kubernetes(&context.cancel).await? {
             context.recorder.notice(default.to_string());
             version = Some(default.version);
@@ -182,19 +166,19 @@ impl SoftwareRequest {
             SoftwareSource::Upstream,
         ];
         let written = self.written.etcd.as_ref();
-        let etcd = programs::etcd(&kubernetes, written, &self.sources.etcd_from, context).await?;
+        let etcd = programs::etcd(&kubernetes, written, &self.sources.etcd, context).await?;
         let containerd = Needed::containerd(&kubernetes);
         let containerd = obtain(
             &containerd,
-            or_default(&self.sources.containerd_from, packaged),
+            or_default(&self.sources.containerd, packaged),
             context,
         )
         .await?;
         let coredns =
-            programs::coredns(&kubernetes, &self.sources.coredns_from, self.dns, context).await?;
-        let crictl = programs::crictl(&kubernetes, &self.sources.crictl_from, context).await?;
+            programs::coredns(&kubernetes, &self.sources.coredns, self.dns, context).await?;
+        let crictl = programs::crictl(&kubernetes, &self.sources.crictl, context).await?;
         let sources = or_default(
-            &self.sources.calico_from,
+            &self.sources.calico,
             &[SoftwareSource::Cache, SoftwareSource::Upstream],
         );
         let calico = match &self.calico {

@@ -1,6 +1,6 @@
 //! Where the software of a cluster comes from.
 //!
-//! The options `--kubernetes-from`, `--etcd-from` and so on (in `cli/software.rs`) are lists of
+//! The option `--source` gives each component a list of
 //! [`SoftwareSource`]s. [`obtain`] tries them in this order and takes the first one that has the wanted
 //! version:
 //!
@@ -141,10 +141,10 @@ pub(super) async fn try_all<C: Component>(
         };
         reasons += &format!("\n    {source}: {reason}");
     }
-    let option = format!("--{}-from", component.name().to_lowercase());
+    let option = format!("--source {}", component.name().to_lowercase());
     let problem = format!("no source has {}:{reasons}", component.wanted());
     let fix = format!(
-        "check the connection to the internet, or add a source that has it: `{option} mirror:URL`"
+        "check the connection to the internet, or add a source that has it: `{option}=mirror:URL`"
     );
     let message = Problem::new(problem, fix).into();
     Err(if is_temporary {

@@ -47,9 +47,9 @@ async fn a_cluster_gets_the_written_versions_or_says_which_ones_it_lacks() {
                 etcd: written[1].parse().ok(),
             },
             sources: Sources {
-                kubernetes_from: vec![SoftwareSource::Cache],
-                etcd_from: vec![SoftwareSource::Cache],
-                coredns_from: vec![SoftwareSource::Debian],
+                kubernetes: vec![SoftwareSource::Cache],
+                etcd: vec![SoftwareSource::Cache],
+                coredns: vec![SoftwareSource::Debian],
                 ..Sources::default()
             },
             ..SoftwareRequest::default()

@@ -56,8 +56,8 @@ impl Upgrade {
             ..request.clone()
         };
         // A folder has only one version.
-        if let [SoftwareSource::Folder(_)] = request.sources.kubernetes_from[..] {
-            request.sources.kubernetes_from.clear();
+        if let [SoftwareSource::Folder(_)] = request.sources.kubernetes[..] {
+            request.sources.kubernetes.clear();
         }
         let mut old = Software {
             kubernetes: request.kubernetes(context).await?,
@@ -66,7 +66,7 @@ impl Upgrade {
         if !self.external_etcd {
             let context = context.step("etcd");
             [old.etcd, new.etcd] =
-                context.end(etcd(&old, &new, &request.sources.etcd_from, &context).await)?;
+                context.end(etcd(&old, &new, &request.sources.etcd, &context).await)?;
         }
         Ok([old, new])
     }

@@ -203,10 +203,10 @@ impl Provider for Docker {
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
         let [containers, networks] = objects();
         containers.remove(prefix).await?;
-        // Otherwise, `quorate ls` could ask for a restore that is about to happen.
+        // Otherwise, `quorate runs --machines` could ask for a restore that is about to happen.
         let lock = sysctl::lock(&CancellationToken::new()).await;
         networks.remove(prefix).await?;
-        // Removal still succeeds: the machines are gone, and `quorate ls` lists the settings.
+        // Removal still succeeds: the machines are gone, and `quorate runs --machines` lists the settings.
         if let Err(error) = async { sysctl::restore_if_unused(lock?).await }.await {
             tracing::warn!(%error, "kernel settings of this host were not restored");
         }

@@ -77,7 +77,7 @@ impl Finding {
             "earlier runs",
             Status::Limited,
             found,
-            "remove them with `quorate clean`; `quorate ls` lists them",
+            "remove them with `quorate clean`; `quorate runs --machines` lists them",
         )
     }
 

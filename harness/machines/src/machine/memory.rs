@@ -22,7 +22,7 @@ pub(super) fn findings(host: &Host, topology: &Topology, shortage: Status) -> Op
     if free >= needed {
         return Some(Finding::ok(part, found));
     }
-    let fix = "stop other programs, remove other clusters (`quorate ls` lists them), or reduce `memory` in the topology";
+    let fix = "stop other programs, remove other clusters (`quorate runs --machines` lists them), or reduce `memory` in the topology";
     Some(Finding::new(part, shortage, found, fix))
 }
 

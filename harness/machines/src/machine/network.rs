@@ -108,7 +108,7 @@ fn is_free(routes: &[HostRoute], network: Ipv4Net) -> Finding {
             let found = format!(
                 "{network} is in use on this host: there is a route to {dst} through {dev}"
             );
-            let fix = "remove the cluster that uses it (`quorate ls` lists all clusters), choose another network with `--network`, or \
+            let fix = "remove the cluster that uses it (`quorate runs --machines` lists all clusters), choose another network with `--network`, or \
                        name none: Quorate then takes a free one";
             Finding::new(PART, Status::Conflict, found, fix)
         }

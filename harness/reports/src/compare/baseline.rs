@@ -20,7 +20,7 @@ use crate::report::Summary;
 pub const FORMAT: u32 = 1;
 
 const HEAD: &str = "# Numbers of earlier runs, for `quorate compare` and `quorate run --baseline`.\n\
-                    # You may edit `allow` and `worse`: `quorate baseline` keeps them.\n";
+                    # You may edit `allow` and `worse`: `quorate compare --save` keeps them.\n";
 
 /// A baseline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -196,7 +196,7 @@ impl Baseline {
 }
 
 fn unusable(path: &Path, problem: &str) -> String {
-    let fix = "check the file, or create a baseline with `quorate baseline FILE RUN…`";
+    let fix = "check the file, or create a baseline with `quorate compare --save FILE RUN…`";
     Problem::new(
         format!("cannot use the baseline {}: {problem}", path.display()),
         fix,

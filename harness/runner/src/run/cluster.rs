@@ -27,7 +27,7 @@ pub struct Cluster {
     pub(super) _alive: Alive,
 }
 
-/// How many times to try to lock a run, and the pause in between. `quorate ls` and `quorate clean`
+/// How many times to try to lock a run, and the pause in between. `quorate runs --machines` and `quorate clean`
 /// lock runs briefly.
 const ATTEMPTS: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(100);
@@ -40,7 +40,7 @@ impl Cluster {
         wanted: &str,
         network: Option<Ipv4Net>,
     ) -> Result<Option<Self>, StoreError> {
-        // `quorate ls` reports ledgers that cannot be read. They do not keep other clusters from
+        // `quorate runs --machines` reports ledgers that cannot be read. They do not keep other clusters from
         // being used.
         let left = |folder: &Folder| match folder.ledger().ok()?.pop()? {
             Entry::Left {

@@ -176,7 +176,7 @@ impl Folder {
             created.map_err(StoreError::file(&path))?;
         }
         let lock = folder.lock_file()?;
-        // `quorate ls` may hold the lock for a moment.
+        // `quorate runs --machines` may hold the lock for a moment.
         lock.lock().map_err(StoreError::file(&folder.path))?;
         Ok((folder, Alive { _lock: lock }))
     }
@@ -382,7 +382,7 @@ impl Folder {
         let ledger = match self.ledger() {
             Err(StoreError::OtherHost { host, .. }) => {
                 return Ok(vec![format!(
-                    "on host {host}: use `quorate ls` and `quorate clean` there"
+                    "on host {host}: use `quorate runs --machines` and `quorate clean` there"
                 )]);
             }
             ledger => ledger?,
@@ -442,7 +442,7 @@ impl Folder {
     /// Deletes the run's folder if the run has ended and left nothing behind. Returns whether the
     /// folder was deleted.
     pub(super) fn delete(&self) -> Result<bool, StoreError> {
-        // `quorate ls` reports runs that cannot be locked, and damaged ledgers.
+        // `quorate runs --machines` reports runs that cannot be locked, and damaged ledgers.
         let Ok(Some(_lock)) = self.hold() else {
             return Ok(false);
         };

@@ -180,7 +180,8 @@ impl Series {
         let mut page = Page::of(&self.ledger.plan, &self.done, folder);
         let partition = self.ledger.plan.partition;
         if partition != Partition::default() {
-            let note = format!("This is part {partition}. `quorate series` merges the parts.");
+            let note =
+                format!("This is part {partition}. `quorate report --series` merges the parts.");
             page.notes.insert(0, note);
         }
         Page::forget_findings(folder)?;
@@ -276,7 +277,7 @@ impl Series {
             if !page.figures.is_empty() {
                 let runs = Baseline::of(self.summaries())?.runs.join(" ");
                 lines.push(format!(
-                    "to save these runs as a baseline: quorate baseline FILE {runs}"
+                    "to save these runs as a baseline: quorate compare --save FILE {runs}"
                 ));
             }
         }

@@ -1,6 +1,9 @@
 //! `quorate report`: shows the report of a run, computed from its events.
 
+mod series;
+
 use std::io::Write;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use quorate_model::history::log;
@@ -10,13 +13,32 @@ use quorate_reports::report::{Summary, html, json, junit, markdown, text};
 
 use crate::{Exit, which};
 
-/// Show the report of a run
+/// Show the report of a run, or the page of a series of runs
 #[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Examples:
+  quorate report                                   # the newest run
+  quorate report --series                          # the newest series
+  quorate report --series artifacts/ --out merged  # all series and runs below a folder")]
 pub(crate) struct Args {
     /// Run: its id or the beginning of it, `last`, the name of its scenario, its folder, or its
     /// events.jsonl
     #[arg(default_value = "last")]
     run: String,
+    /// Show these series on one page: ids or their beginnings, or folders with series or runs
+    ///
+    /// A series is what one `quorate explore` does, or one `quorate run` with several runs. Default:
+    /// the newest.
+    #[arg(long, num_args = 0.., default_missing_value = "last", conflicts_with = "run")]
+    series: Vec<String>,
+    /// Also write the page of the series into this folder, as HTML, Markdown and JSON
+    #[arg(
+        long,
+        value_name = "FOLDER",
+        requires = "series",
+        conflicts_with = "run"
+    )]
+    out: Option<PathBuf>,
     /// Print the report in this format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -33,7 +55,7 @@ enum Format {
     /// For the summary page of a CI job
     #[value(alias = "md")]
     Markdown,
-    /// For programs; `quorate schema report` describes it
+    /// For programs; `quorate generate schema` describes it
     Json,
     /// For CI systems, with one test case per step
     Junit,
@@ -43,10 +65,14 @@ enum Format {
 
 /// The exit code does not depend on the verdict of the run.
 pub(crate) fn run(args: &Args) -> Exit {
+    let format = if args.json { Format::Json } else { args.format };
+    if !args.series.is_empty() {
+        return series::show(&args.series, format, args.out.as_deref());
+    }
     let folder = which::find(&args.run)?;
     let log = log::read(&folder.join(EVENTS))?;
     let mut out = output::stdout();
-    match if args.json { Format::Json } else { args.format } {
+    match format {
         Format::Json => json::write(&Summary::of(&log.events), &mut out)?,
         Format::Junit => junit::write(&[(&Summary::of(&log.events), &folder)], &mut out)?,
         Format::Html => out.write_all(html::html(&log)?.as_bytes())?,

@@ -1,4 +1,4 @@
-//! `quorate ls`: lists the machines that runs use or left behind.
+//! `quorate runs --machines`: lists the machines that runs use or left behind.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -10,12 +10,8 @@ use quorate_runner::run::store::{Folder, Owner};
 
 use crate::Exit;
 
-/// List machines and active faults, including those that runs left behind
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
-
 /// Lists all runs with machines. Errors of one run do not hide the others.
-pub(crate) async fn run(_args: Args) -> Exit {
+pub(crate) async fn list() -> Exit {
     let mut out = output::stdout();
     let mut empty = true;
     let mut code = ExitCode::SUCCESS;

@@ -1,0 +1,29 @@
+//! Commands and options that no longer exist, and what to write instead.
+
+use clap::error::ContextKind;
+use quorate_model::problem::Problem;
+
+/// A better error than that of clap, if the command line has such a word.
+pub(crate) fn explain(error: &clap::Error) -> Option<Problem> {
+    let word = error
+        .get(ContextKind::InvalidSubcommand)
+        .or(error.get(ContextKind::InvalidArg))?
+        .to_string();
+    let replacement = match word.as_str() {
+        "baseline" => "quorate compare --save FILE RUN…",
+        "ls" => "quorate runs --machines",
+        "schema" => "quorate generate schema",
+        "series" => "quorate report --series",
+        "--kubernetes-from" => "--source kubernetes=SOURCE",
+        "--etcd-from" => "--source etcd=SOURCE",
+        "--containerd-from" => "--source containerd=SOURCE",
+        "--coredns-from" => "--source coredns=SOURCE",
+        "--crictl-from" => "--source crictl=SOURCE",
+        "--calico-from" => "--source calico=SOURCE",
+        _ => return None,
+    };
+    Some(Problem::new(
+        format!("`{word}` no longer exists"),
+        format!("write `{replacement}`"),
+    ))
+}

@@ -1,0 +1,122 @@
+//! `--source` and `QUORATE_SOURCE`: the sources that the user has chosen for each component.
+
+use quorate_model::problem::Problem;
+
+use super::source::SoftwareSource;
+
+const VARIABLE: &str = "QUORATE_SOURCE";
+
+/// The sources of each component. They are tried in this order. An empty list means the default
+/// order.
+#[derive(Debug, Clone, Default)]
+pub struct Sources {
+    /// The sources of Kubernetes.
+    pub kubernetes: Vec<SoftwareSource>,
+    /// The sources of etcd.
+    pub etcd: Vec<SoftwareSource>,
+    /// The sources of containerd.
+    pub containerd: Vec<SoftwareSource>,
+    /// The sources of CoreDNS.
+    pub coredns: Vec<SoftwareSource>,
+    /// The sources of crictl. `Debian` stands for the stand-in.
+    pub crictl: Vec<SoftwareSource>,
+    /// The sources of Calico.
+    pub calico: Vec<SoftwareSource>,
+}
+
+impl Sources {
+    /// What the variable says. `options` win for the components that they name.
+    pub fn chosen(options: &[String]) -> Result<Self, Problem> {
+        let mut sources = Self::default();
+        for (name, _) in sources.components() {
+            let removed = format!("QUORATE_{}_FROM", name.to_uppercase());
+            if std::env::var_os(&removed).is_some_and(|it| !it.is_empty()) {
+                let fix = format!("unset it, and set `{VARIABLE}={name}=SOURCE`");
+                return Err(Problem::new(format!("{removed} no longer exists"), fix));
+            }
+        }
+        sources
+            .replace(&std::env::var(VARIABLE).unwrap_or_default())
+            .map_err(|it| Problem::new(format!("{VARIABLE}: {}", it.what), it.fix))?;
+        for option in options {
+            sources.replace(option)?;
+        }
+        Ok(sources)
+    }
+
+    /// The values of `--source` that choose these sources.
+    pub fn into_options(mut self) -> Vec<String> {
+        let mut options = Vec::new();
+        for (name, sources) in self.components() {
+            if !sources.is_empty() {
+                let sources: Vec<_> = sources.iter().map(ToString::to_string).collect();
+                options.push(format!("{name}={}", sources.join(",")));
+            }
+        }
+        options
+    }
+
+    /// Replaces the sources of each component in a text such as `kubernetes=cache,upstream,etcd=debian`.
+    fn replace(&mut self, text: &str) -> Result<(), Problem> {
+        let mut component = "";
+        for mut item in text.split_terminator(',') {
+            // A path or an address may contain `=` too.
+            if let Some((name, source)) = item.split_once('=').filter(|it| !it.0.contains(':')) {
+                (component, item) = (name, source);
+                self.of(component)?.clear();
+            }
+            self.of(component)?.push(item.parse()?);
+        }
+        Ok(())
+    }
+
+    fn of(&mut self, component: &str) -> Result<&mut Vec<SoftwareSource>, Problem> {
+        let names = self.components().map(|(name, _)| name).join(", ");
+        let found = self
+            .components()
+            .into_iter()
+            .find(|(name, _)| *name == component);
+        found.map(|(_, sources)| sources).ok_or_else(|| {
+            Problem::new(
+                format!("a source must begin with one of these names: {names}"),
+                "for example, write `kubernetes=upstream`",
+            )
+        })
+    }
+
+    fn components(&mut self) -> [(&'static str, &mut Vec<SoftwareSource>); 6] {
+        [
+            ("kubernetes", &mut self.kubernetes),
+            ("etcd", &mut self.etcd),
+            ("containerd", &mut self.containerd),
+            ("coredns", &mut self.coredns),
+            ("crictl", &mut self.crictl),
+            ("calico", &mut self.calico),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_choice_replaces_only_the_components_that_it_names() {
+        let mut sources = Sources::default();
+        sources
+            .replace("kubernetes=cache,folder:/a=b,etcd=debian")
+            .unwrap();
+        sources.replace("etcd=upstream").unwrap();
+        assert_eq!(
+            sources.into_options(),
+            ["kubernetes=cache,folder:/a=b", "etcd=upstream"]
+        );
+    }
+
+    #[test]
+    fn a_choice_needs_a_component_and_a_source() {
+        for text in ["upstream", "etc=cache", "etcd=", "etcd=nowhere"] {
+            assert!(Sources::default().replace(text).is_err(), "{text}");
+        }
+    }
+}
