@@ -12,6 +12,20 @@ use serde_json::Value as Json;
 
 use super::{SCENARIOS, Shipped};
 
+/// The pages with tables of keys, each with the headings that tables on other pages link to.
+const PAGES: [(&str, &[&str]); 8] = [
+    ("scenario", &[]),
+    ("steps", &["steps", "run"]),
+    ("targets", &["targets"]),
+    ("checks", &["checks"]),
+    (
+        "invariants",
+        &["invariants", "applications", "connections-that-stay-open"],
+    ),
+    ("topology", &["topology", "machines", "workload"]),
+    ("cluster-file", &[]),
+    ("judging", &[]),
+];
 const END: &str = "<!-- end -->";
 
 /// The mappings whose keys make up one table.
@@ -181,10 +195,15 @@ fn value(key: &str, schema: &Json) -> String {
 
 fn keys(table: &str) -> String {
     let mappings = mappings(table);
-    let rows: String = mappings
+    let mut rows: String = mappings
         .iter()
         .map(|mapping| rows(mapping, mappings.len() > 1))
         .collect();
+    for (page, headings) in PAGES {
+        for heading in headings {
+            rows = rows.replace(&format!("(#{heading})"), &format!("({page}.md#{heading})"));
+        }
+    }
     format!("| key | value | meaning |\n|---|---|---|\n{rows}")
 }
 
@@ -253,10 +272,9 @@ fn filled(page: &str, start: &str, table: fn(&str) -> String) -> String {
 
 #[test]
 fn the_reference_of_scenario_files_is_current() {
-    assert_current("reference/scenario.md", "<!-- keys: ", keys);
-    assert_current("reference/judging.md", "<!-- keys: ", |table| {
-        keys(table).replace("](#", "](scenario.md#")
-    });
+    for (page, _) in PAGES {
+        assert_current(&format!("reference/{page}.md"), "<!-- keys: ", keys);
+    }
 }
 
 #[test]
