@@ -2,8 +2,8 @@
 
 use std::error::Error;
 use std::io::Write;
-use std::iter::repeat_n;
 use std::process::ExitCode;
+use std::rc::Rc;
 
 use quorate_engine::plan::outline::Outline;
 use quorate_engine::scenario::{Action, Scenario, Shipped, Step};
@@ -12,9 +12,11 @@ use quorate_machines::machine::{network, providers};
 use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_model::text::format_duration;
+use quorate_reports::series::Goal;
 use quorate_runner::support::unsupported;
 use tokio_util::sync::CancellationToken;
 
+use crate::run::Work;
 use crate::{Exit, run};
 
 /// Show what a run would do, and how long it takes
@@ -28,44 +30,55 @@ pub(crate) struct Args {
     run: run::Args,
 }
 
-const JSON: &str = "Print JSON, which `quorate generate schema plan` describes";
+const JSON: &str = "Print one JSON document for each scenario or variant, which `quorate generate schema plan` describes";
 
 pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
-    args.common.software.sources()?;
-    let Some(scenarios) = args.scenarios().await? else {
+    let Some(work) = args.work().await? else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    for scenario in &scenarios {
-        let outline = outline(scenario.clone(), args.common.provider.as_deref()).await?;
-        crate::print(&outline, args.common.json)?;
-        if !args.common.json {
-            writeln!(output::stdout())?;
-        }
+    let mut scenarios: Vec<_> = work.runs.iter().map(|(scenario, _)| scenario).collect();
+    scenarios.dedup_by(|a, b| Rc::ptr_eq(a, b));
+    for (index, scenario) in scenarios.into_iter().enumerate() {
+        let outline = outline(Scenario::clone(scenario), args.common.provider.as_deref()).await?;
+        match &work.plan.goal {
+            _ if args.common.json => crate::print(&outline, true),
+            Goal::Variants(it) => crate::print_text(&format!("{}: {outline}\n", it.names[index])),
+            _ => crate::print_text(&format!("{outline}\n")),
+        }?;
     }
     if args.common.json {
         return Ok(ExitCode::SUCCESS);
     }
-    crate::print_text(&duration(&scenarios, args.count))
+    crate::print_text(&duration(&work))
 }
 
 /// How long the runs take, as a line of text.
-fn duration(scenarios: &[Scenario], count: Option<usize>) -> String {
-    let runs = scenarios
+fn duration(work: &Work) -> String {
+    let (Some(count), None) = (work.plan.runs(), work.limit) else {
+        let limit = format_duration(work.limit.unwrap_or_default());
+        return format!("The variants run in turn. No run begins after {limit}.\n");
+    };
+    let runs = work
+        .runs
         .iter()
-        .flat_map(|it| repeat_n(it, count.unwrap_or(1)));
-    let subject = match runs.clone().count() {
+        .cycle()
+        .take(count)
+        .map(|(scenario, _)| &**scenario);
+    let subject = match count {
         1 => "One run takes".to_owned(),
-        runs => format!("{runs} runs take"),
+        _ => format!("{count} runs take"),
     };
     if let Some(minutes) = runs.clone().map(measured_minutes).sum::<Option<u32>>() {
-        return format!("{subject} about {minutes} min on two cores.\n");
+        return format!(
+            "{subject} about {minutes} min, as measured on two cores with containers and the default settings.\n"
+        );
     }
     let steps = runs.flat_map(|it| &it.steps);
     let holds = steps
         .clone()
         .filter(|it| matches!(it.action, Action::Hold { .. }));
     format!(
-        "{subject} at least {} and at most {} for the steps. Building a cluster of containers adds about a minute.\n",
+        "{subject} at least {} and at most {} for the steps, plus the time to get a healthy cluster.\n",
         format_duration(holds.map(Step::deadline).sum()),
         format_duration(steps.map(Step::deadline).sum()),
     )

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::rc::Rc;
 use std::time::Duration;
 
 use quorate_cluster::topology::{LoadOptions, Override};
@@ -61,7 +62,7 @@ pub(crate) struct Args {
     /// Default: once. With --baseline, as often as it takes to detect a regression. With variants,
     /// until the answer is clear.
     #[arg(short = 'n', long, value_name = "N", alias = "repeat", value_parser = count, help_heading = SERIES)]
-    pub(super) count: Option<usize>,
+    count: Option<usize>,
     /// Compare the runs with this baseline, which `quorate compare --save` creates
     #[arg(long, value_name = "FILE", conflicts_with = "partition", help_heading = SERIES)]
     baseline: Option<PathBuf>,
@@ -114,6 +115,16 @@ pub(crate) struct Args {
     pub(super) common: driver::Args,
 }
 
+/// What `quorate run` does, and what `quorate plan` shows.
+pub(super) struct Work {
+    pub(super) plan: Plan,
+    /// The run for each entry of the plan's list, or for each of its variants.
+    pub(super) runs: Vec<(Rc<Scenario>, Options)>,
+    /// No run begins after this time.
+    pub(super) limit: Option<Duration>,
+    reference: Reference,
+}
+
 /// A cluster that scenarios run on.
 struct Variant {
     name: String,
@@ -138,15 +149,13 @@ impl Args {
         Ok(())
     }
 
-    /// Each scenario on each variant. `None` after printing the errors in their files.
-    pub(super) async fn scenarios(&mut self) -> Result<Option<Vec<Scenario>>, Box<dyn Error>> {
+    /// The runs that the command line asks for. `None` after printing the errors in their files.
+    pub(super) async fn work(&mut self) -> Result<Option<Work>, Box<dyn Error>> {
         self.complete()?;
-        let mut all = Vec::new();
-        for variant in self.variants()? {
-            let (files, _) = fitting(self, &variant.load).await?;
-            all.extend(files.iter().map(|file| load(file, &variant.load)));
+        match &self.variants()?[..] {
+            [only] => list(self, &only.load).await,
+            variants => comparison(self, variants),
         }
-        Ok(all.into_iter().collect())
     }
 
     /// The clusters that the command line names. Usually there is one.
@@ -235,26 +244,34 @@ fn count(text: &str) -> Result<usize, &'static str> {
 }
 
 pub(crate) async fn run(mut args: Args) -> Exit {
-    args.complete()?;
-    let variants = args.variants()?;
     args.common.clean_up().await?;
-    match &variants[..] {
-        [only] => run_list(&args, &only.load).await,
-        variants => run_variants(&args, variants).await,
-    }
+    let Some(work) = args.work().await? else {
+        return Ok(ExitCode::from(Verdict::Broken.exit_code()));
+    };
+    work.runs[0].0.may_break_cluster()?;
+    let mut series = args.common.open(work.plan, None)?;
+    series.reference = work.reference;
+    series.limit = work.limit;
+    let prepare = |task: &Task| {
+        let (Task::Listed(index) | Task::Variant(index)) = task else {
+            return Err("bug: the task is not in the plan".into());
+        };
+        let (scenario, options) = &work.runs[*index];
+        Ok((Scenario::clone(scenario), options.clone()))
+    };
+    args.common.drive(series, prepare).await
 }
 
-/// Runs the scenarios in order, and passes the cluster on to the next run where possible.
-async fn run_list(args: &Args, options: &LoadOptions) -> Exit {
+/// The scenarios in order. Each passes its cluster on to the next where possible.
+async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dyn Error>> {
     if args.limit.is_some() {
         let fix = "leave it out, or name variants with `--vary`";
         return Err(Problem::new("`--for` only limits a comparison of variants", fix).into());
     }
     let (files, skipped) = fitting(args, options).await?;
     let Some(scenarios) = load_all(files.iter().map(|file| (file, options))) else {
-        return Ok(ExitCode::from(Verdict::Broken.exit_code()));
+        return Ok(None);
     };
-    scenarios[0].may_break_cluster()?;
     if scenarios.len() > 1 && (args.keep || args.baseline.is_some()) {
         return Err(Problem::new(
             "`--keep` and `--baseline` work with one scenario only",
@@ -269,43 +286,47 @@ async fn run_list(args: &Args, options: &LoadOptions) -> Exit {
         None => reference.default_count()?,
     };
     let partition = args.common.partition.unwrap_or_default();
-    let scenarios = group_by_cluster(scenarios);
+    let scenarios: Vec<_> = group_by_cluster(scenarios)
+        .into_iter()
+        .map(Rc::new)
+        .collect();
     let all = scenarios.iter().flat_map(|it| vec![it; count]).enumerate();
     let own = all.filter(|(index, _)| partition.includes(*index));
-    let runs: Vec<&Scenario> = own.map(|(_, scenario)| scenario).collect();
-    if runs.is_empty() {
+    let own: Vec<_> = own.map(|(_, scenario)| scenario).collect();
+    if own.is_empty() {
         let problem = format!("part {partition} has no runs");
         return Err(Problem::new(problem, "use fewer parts than runs").into());
     }
     let plan = Plan {
-        goal: Goal::List(runs.iter().map(|it| it.name.clone()).collect()),
+        goal: Goal::List(own.iter().map(|it| it.name.clone()).collect()),
         partition,
         options: args.common.written(options)?,
-        fingerprint: Plan::fingerprint(&scenarios),
+        fingerprint: Plan::fingerprint(scenarios.iter().map(Rc::as_ref)),
         skipped,
     };
-    let mut series = args.common.open(plan, None)?;
-    series.reference = reference;
     let share = args.reuse || scenarios.len() > 1 && !args.fresh;
-    let prepare = |task: &Task| {
-        let &Task::Listed(index) = task else {
-            return Err("bug: the task is not in the list".into());
-        };
-        let next = runs.get(index + 1);
+    let mut runs = Vec::new();
+    for (index, scenario) in own.iter().enumerate() {
+        let next = own.get(index + 1);
         let ending = if args.keep {
             Ending::Keep
-        } else if share && next.map_or(args.reuse, |next| can_share_cluster(runs[index], next)) {
+        } else if share && next.map_or(args.reuse, |next| can_share_cluster(scenario, next)) {
             Ending::Leave
         } else {
             Ending::Remove
         };
-        Ok((runs[index].clone(), args.options(options, ending)?))
-    };
-    args.common.drive(series, prepare).await
+        runs.push((Rc::clone(scenario), args.options(options, ending)?));
+    }
+    Ok(Some(Work {
+        plan,
+        runs,
+        limit: None,
+        reference,
+    }))
 }
 
-/// Runs one scenario on each variant in turn, every time on a new cluster.
-async fn run_variants(args: &Args, variants: &[Variant]) -> Exit {
+/// One scenario on each variant in turn, every time on a new cluster.
+fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Work>, Box<dyn Error>> {
     let is_plain = !args.keep && !args.reuse && args.baseline.is_none();
     let ([file], true) = (&args.scenarios[..], is_plain) else {
         return Err(Problem::new(
@@ -315,7 +336,7 @@ async fn run_variants(args: &Args, variants: &[Variant]) -> Exit {
         .into());
     };
     let Some(scenarios) = load_all(variants.iter().map(|it| (file, &it.load))) else {
-        return Ok(ExitCode::from(Verdict::Broken.exit_code()));
+        return Ok(None);
     };
     let written = variants.iter().map(|it| args.common.written(&it.load));
     let plan = Plan {
@@ -329,16 +350,19 @@ async fn run_variants(args: &Args, variants: &[Variant]) -> Exit {
         fingerprint: Plan::fingerprint(&scenarios),
         skipped: Vec::new(),
     };
-    let mut series = args.common.open(plan, None)?;
-    series.limit = args.limit.or(args.count.is_none().then_some(COMPARISON));
-    let prepare = |task: &Task| {
-        let &Task::Variant(index) = task else {
-            return Err("bug: the task is not a variant".into());
-        };
-        let options = args.options(&variants[index].load, Ending::Remove)?;
-        Ok((scenarios[index].clone(), options))
-    };
-    args.common.drive(series, prepare).await
+    let mut runs = Vec::new();
+    for (scenario, variant) in scenarios.into_iter().zip(variants) {
+        runs.push((
+            Rc::new(scenario),
+            args.options(&variant.load, Ending::Remove)?,
+        ));
+    }
+    Ok(Some(Work {
+        plan,
+        runs,
+        limit: args.limit.or(args.count.is_none().then_some(COMPARISON)),
+        reference: Reference::default(),
+    }))
 }
 
 /// Loads all files before giving up, to report all problems at once.

@@ -1,4 +1,4 @@
-//! Rust tests that end in all possible ways. `tests/library.rs` starts them, each in a process of
+//! Rust tests that end in all possible ways. `clusters/library.rs` starts them, each in a process of
 //! its own, with the arguments of `quorate run`. The "scenario" is the name of the test.
 
 #![allow(clippy::print_stderr)]

@@ -1,4 +1,4 @@
-//! Tests the commands `baseline`, `compare`, `clean` and `report` with stored runs.
+//! Tests the commands `compare`, `clean` and `report` with stored runs.
 
 use std::path::{Path, PathBuf};
 use std::process::Output;

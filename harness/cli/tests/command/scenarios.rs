@@ -238,6 +238,7 @@ fn series_that_cannot_work_are_refused_before_anything_runs() {
             "run stop-etcd --kubernetes 1.34 --vary kubernetes.version=1.33,1.34",
             "overrides `kubernetes.version`",
         ),
+        ("plan --suite --for 10m", "only limits a comparison"),
         ("run --suite --for 10m", "only limits a comparison"),
         ("run --suite --partition 3/2", "such as `1/3`"),
         ("run stop-etcd --partition 2/2", "has no runs"),

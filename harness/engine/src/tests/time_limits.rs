@@ -96,8 +96,7 @@ fn a_cluster_that_somebody_else_built_gets_less_time_only_before_the_first_step(
 
 #[test]
 fn a_slow_host_gets_more_time_for_everything() {
-    // A process reads its slowness once, so this test and its twin in `check` run again in one of
-    // their own.
+    // A process reads its slowness once, so this test runs again in one of its own.
     if slowness() != 3 {
         let output = duct::cmd!(
             std::env::current_exe().unwrap(),
@@ -107,7 +106,7 @@ fn a_slow_host_gets_more_time_for_everything() {
         .unchecked()
         .read()
         .unwrap();
-        assert!(output.contains(" 2 passed"), "{output}");
+        assert!(output.contains(" 1 passed"), "{output}");
         return;
     }
     let passes = |always: &str, step: &str, timeline: &Timeline| {

@@ -88,6 +88,12 @@ impl Known {
                 self.add_spellings(line);
             }
         }
+        // Programs print parts of a file such as `.pgpass`, and escape these characters in many ways.
+        for word in value.split(|c: char| c.is_whitespace() || "\"'&,:;<=>".contains(c)) {
+            if looks_generated(word) {
+                self.add_spellings(word);
+            }
+        }
         if let Ok(Ok(decoded)) = STANDARD.decode(value).map(String::from_utf8)
             && !decoded.is_empty()
         {
@@ -109,6 +115,12 @@ impl Known {
         ]);
         self.spellings
             .extend((0..3).map(|offset| in_base64(value, offset)));
+        // `base64` wraps its lines. All but the last have the shape of a key.
+        let encoded = in_base64(value, 0);
+        let last_line = &encoded[encoded.len() / 76 * 76..];
+        if last_line.len() >= 8 {
+            self.spellings.insert(last_line.to_owned());
+        }
         self.searcher = None;
     }
 
@@ -134,6 +146,16 @@ fn is_ordinary(value: &str) -> bool {
         || value == "cluster.local"
         || value.parse::<std::net::IpAddr>().is_ok();
     is_of_cluster || value.len() < 6 || value.len() <= 12 && WORD.is_match(value)
+}
+
+/// Whether a word is more like a password than like a name, a path or a setting.
+fn looks_generated(word: &str) -> bool {
+    let shortest = if word.contains(char::is_uppercase) {
+        10
+    } else {
+        24
+    };
+    word.len() >= shortest && word.contains(char::is_numeric) && !word.contains(['.', '/'])
 }
 
 /// The characters that stand for a value in the base64 of any text that has it at this offset.

@@ -6,9 +6,11 @@ use std::sync::LazyLock;
 use regex::bytes::{Regex, RegexBuilder};
 
 /// How the name of a secret ends.
-const NAME: &str = r"(?:(?i:passw(?:or)?d|pass_?phrase|[_.-](?:pass|pwd?)|token|secret|credentials?|(?:api|access|secret|private|certificate|encryption|license)[_-]?key|key-data)|(?:PASSWORD|SECRET_KEY)_[A-Z_]+|\bPASS)";
+const NAME: &str = r"(?:(?i:passw(?:or)?d|pass_?phrase|[_.-](?:pass|pwd?)|token|secret|credentials?|(?:api|access|secret|private|certificate|encryption|license)[_-]?key|key-data|key_base|;pwd)|(?:PASSWORD|SECRET_KEY|TOKEN)_[A-Z_]+|(?:\b|DB)PASS|CLI_AUTH)";
 /// A value in quotes, or else a word.
 const VALUE: &str = r#"(?:\\"([^"\n]+?)\\"|"((?:[^"\\\n]|\\.)+)"|'([^'\n]+)'|([^\s"'`\\{\[|<>=&](?:(?:[^\s"'`<]|<\w)*[^\s"'`<,;}\]\\])?))"#;
+/// The other arguments of a command, which may go on in the next line.
+const ARGUMENTS: &str = r"(?:.|\\\n)*?\s";
 
 /// Each group is a secret. The first pattern that matches counts, so one without a group is an
 /// exception.
@@ -18,18 +20,26 @@ const SHAPES: &[&str] = &[
     // Prose, such as `cannot get token: connection refused`.
     r" [a-z]+ (?:token|secret|credentials): [A-Z]?[a-z]+ ",
     // Files, variables and options.
-    r#"<NAME>(?:\\?["']|\x1b\[0m)?(?:=|[ \t]+=[ \t]+|:[ \t]+)<VALUE>"#,
+    r#"<NAME>(?:\\?["']|\x1b\[0m)?(?:=|[ \t]+=>?[ \t]+|:[ \t]+)<VALUE>"#,
     r#"<NAME>\\?":<VALUE>"#,
     r#"<NAME>"?,?\s*"?value"?: ?<VALUE>"#,
     r"(?i:password):<VALUE>",
     r"--(?:[\w-]*<NAME>|pass|requirepass|masterauth)[ \t]+<VALUE>",
+    r#"--(?:password|token)"?(?:, *|\n +(?:- )?)<VALUE>"#,
+    r"--from-literal[= ][\w.-]+=<VALUE>",
+    r"-pass(?:in|out)? pass:<VALUE>",
+    r"<NAME>(?:>([^<\n]+)</|: [|>][-+]?\n +(\S.*))",
+    // SQL, and the addresses of Go's driver for MySQL.
+    r"(?i:password|identified by) '([^'\n]+)'",
+    r#":([^\s:@"']+)@tcp\("#,
     // HTTP.
-    r#"://[^\s/:@"']*:([^\s/"']+|[^\s\d"'][^\s@"']*)@|https?://([^\s/:@"']+)@"#,
+    r#"://[^\s/:@"']*:([^\s/"']+|\d*[^\s\d/"',;)][^\s@"']*|/[^\s@"']*)@|https?://([^\s/:@"']+)@"#,
     r#"[?&](?i:[\w-]*sig(?:nature)?|key)=([^\s&"'`]+)"#,
     r#"(?i:authorization)[\\"':= ]+\w+\\? ([\w.~+/=-]{6,})|Bearer\\? ([\w.~+/=-]{8,})"#,
-    // HAProxy, nginx, keepalived and Redis.
+    r"Authorization: ([\w.~+/=-]{12,})",
+    // HAProxy, nginx, keepalived, Redis and `.netrc`.
     r"stats[ \t]+auth[ \t]+[^\s:]+:<VALUE>",
-    r"(?:auth_pass|insecure-password|requirepass|masterauth|user[ \t]+\S+[ \t]+password)[ \t]+<VALUE>",
+    r"(?:auth_pass|insecure-password|requirepass|masterauth|(?:user|login)[ \t]+\S+[ \t]+password)[ \t]+<VALUE>",
     r"(?:header|hdr|setenv|set)[ \t]+\S*(?:<NAME>|(?i:auth|key|cookie))[ \t]+<VALUE>",
     // Private keys: whole, line by line, and in base64.
     r"PRIVATE KEY-----([A-Za-z0-9\s+/=\\]+)-----END",
@@ -43,21 +53,27 @@ const SHAPES: &[&str] = &[
     r"\b((?:gh[pousr]_|github_pat_|glpat-|xox[abprs]-|hv[sb]\.|AKIA)[\w-]{16,})",
 ];
 
-/// Programs with a short option for a password. These are searched for separately, because they skip
-/// other arguments.
-const COMMANDS: &[&str] = &[
-    r"ipmitool(?:.|\\\n)*?\s-P[ \t]*<VALUE>",
-    r"(?:sshpass|ipmipower|racadm|redfishtool|fence_\w+|(?:docker|registry) login)\b.*?\s-p[ \t]*<VALUE>",
-    r"(?:redis|valkey)-cli.*?\s-a[ \t]+<VALUE>",
-    r#"(?:curl|etcdctl).*?\s(?:-\w*u|--user)[ =]?["']?[^\s:"']+:<VALUE>"#,
-    r"mysql.*?\s-p<VALUE>",
+/// These are searched for separately, because they may overlap with other shapes.
+const OVERLAPPING: &[&str] = &[
+    // The default of a variable, and a password of several words.
+    r"\$\{\w*<NAME>:?[-=]([^}\n]+)\}",
+    r"(?m:^ *pass(?:word|phrase): +(\w[\w-]*(?: [\w-]+)+)$)",
+    // Programs with a short option for a password.
+    r"ipmitool<ARGUMENTS>-P[ \t]*<VALUE>",
+    r"(?:sshpass|mongosh|ipmipower|racadm|redfishtool|fence_\w+|(?:docker|registry) login)\b<ARGUMENTS>-p[ \t]*<VALUE>",
+    r"(?:redis|valkey)-cli<ARGUMENTS>-a[ \t]+<VALUE>",
+    r#"(?:curl|etcdctl)<ARGUMENTS>(?:-\w*u|--user)[ =]?["']?[^\s:"']+:<VALUE>"#,
+    r"(?:mysql|mariadb)<ARGUMENTS>-p<VALUE>",
 ];
 
 /// Values that only say where a secret is, or whether there is one.
 const PLACEHOLDER: &str = r"^(?:true|false|null|--.*|\$[{(].*|\$[A-Z_]+|\$[a-z_]+|\{\{.*|\(secret\).*|/(?:etc|run|var)/.*)$";
 
 fn compile(pattern: &str) -> Regex {
-    let pattern = pattern.replace("<NAME>", NAME).replace("<VALUE>", VALUE);
+    let pattern = pattern
+        .replace("<NAME>", NAME)
+        .replace("<VALUE>", VALUE)
+        .replace("<ARGUMENTS>", ARGUMENTS);
     let regex = RegexBuilder::new(&pattern).unicode(false).build();
     regex.expect("the pattern is valid")
 }
@@ -65,7 +81,7 @@ fn compile(pattern: &str) -> Regex {
 /// Where a text has secrets.
 pub(super) fn find(text: &str) -> Vec<Range<usize>> {
     static ALL: LazyLock<[Regex; 2]> =
-        LazyLock::new(|| [SHAPES, COMMANDS].map(|it| compile(&it.join("|"))));
+        LazyLock::new(|| [SHAPES, OVERLAPPING].map(|it| compile(&it.join("|"))));
     static IGNORED: LazyLock<Regex> = LazyLock::new(|| compile(PLACEHOLDER));
     ALL.iter()
         .flat_map(|it| it.captures_iter(text.as_bytes()))

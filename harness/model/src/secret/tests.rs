@@ -25,6 +25,15 @@ fn a_secret_is_found_by_the_words_around_it() {
         "  auth_pass §",
         "proxy_set_header X-Api-Key §;",
         "{ off: ipmitool -H bmc -U admin -P § chassis power off, on: ipmitool -P'§' power on }",
+        "CREATE ROLE app PASSWORD '§'; CREATE USER app IDENTIFIED BY '§';",
+        "<password>§</password> 'password' => '§'",
+        "machine db login app password §",
+        "password: >-\n  §\n",
+        "PGPASSWORD=${PGPASSWORD:-§}",
+        "app:§@tcp(db:3306) Uid=app;Pwd=§; DBPASS=§ REDISCLI_AUTH=§ GITHUB_TOKEN_RO=§",
+        "args: [--password, §]",
+        "kubectl create secret generic a --from-literal=b=§",
+        "docker login \\\n  -p §",
         "curl -sku root:§ https://bmc/redfish",
     ] {
         for secret in ["calvin", "Tr0ub4dor!ä"] {
@@ -37,6 +46,8 @@ fn a_secret_is_found_by_the_words_around_it() {
 fn tokens_and_keys_are_found_by_their_shape() {
     for (text, masked) in [
         ("with abcdef.0123456789abcdef", "with abcdef.(secret)"),
+        ("password: correct horse\n", "password: (secret)\n"),
+        ("redis://a:7x/y@db", "redis://a:(secret)@db"),
         ("a eyJhbGciOiJSUzI1.eyJpc3MiOiJr.c2ln b", "a (secret) b"),
         (
             "Authorization: Basic YTpiYw==",
@@ -107,4 +118,10 @@ fn a_name_is_no_secret_even_if_a_chart_gets_it() {
     names.into_iter().for_each(remember);
     make_public("master7");
     assert_eq!(names.map(mask), names);
+}
+
+#[test]
+fn a_password_within_a_secret_file_is_masked_alone() {
+    remember("postgres-0:5432:shop:app:Xk29dLq0wZ");
+    assert_eq!(mask("Xk29dLq0wZ for postgres-0"), "(secret) for postgres-0");
 }

@@ -17,6 +17,7 @@ use quorate_cluster::topology::attached;
 use quorate_machines::access::Access;
 use quorate_machines::machine::attached::Attached;
 use quorate_machines::machine::{Fleet, vagrant};
+use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::{Attachment, Login, MachineName, State, Topology, Verb};
@@ -208,8 +209,7 @@ impl<'a> Restoration<'a> {
     /// Returns a sentence for each object that has to stay.
     async fn remove_workload(&self) -> Result<Vec<String>, Error> {
         let client = self.client().await?;
-        let last_event = self.folder.path().join(EVENTS).metadata()?.modified()?;
-        let ended = Timestamp::try_from(last_event)?;
+        let ended = self.end_of_run()?;
         let ended = foreign::cluster_time(&client, ended).await.unwrap_or(ended);
         let objects = owned_objects(&self.ledger);
         let obstacle = RefCell::new(String::new());
@@ -219,6 +219,15 @@ impl<'a> Restoration<'a> {
         Ok(timeout(owned::LIMIT, removed)
             .await
             .map_err(|_| obstacle.take())?)
+    }
+
+    /// The time of the last event. If the log is damaged, the time of its file has to do.
+    fn end_of_run(&self) -> Result<Timestamp, Error> {
+        let path = self.folder.path().join(EVENTS);
+        match log::read(&path).ok().and_then(|mut log| log.events.pop()) {
+            Some(last) => Ok(last.wall),
+            None => Ok(path.metadata()?.modified()?.try_into()?),
+        }
     }
 
     async fn client(&self) -> Result<Client, Error> {

@@ -148,9 +148,9 @@ fn help_and_documentation_name_the_default_versions() {
         "{newest}. If that cannot be downloaded, you get {conda}, and as a last resort 1.20.2."
     );
     for (file, expected) in [
-        ("../cli/src/cli/software.rs", &short),
-        ("../cli/src/cli/init/topology.yaml", &short),
-        ("../engine/src/scenario/kubernetes.rs", &short),
+        ("../cli/src/software.rs", &short),
+        ("../cli/src/init/topology.yaml", &short),
+        ("../cluster/src/topology/kubernetes.rs", &short),
         ("../../README.md", &long),
         ("../../docs/how-to/choose-a-kubernetes-version.md", &long),
     ] {

@@ -115,7 +115,21 @@ fn the_cluster_is_to_blame_for_too_few_latencies_only_if_requests_failed() {
 
 #[test]
 fn a_slow_host_gets_more_time_until_an_answer_is_old() {
-    let time = 10.0 * f64::from(slowness());
+    // A process reads its slowness once.
+    if slowness() != 3 {
+        let again = duct::cmd!(
+            std::env::current_exe().unwrap(),
+            "a_slow_host_gets_more_time"
+        );
+        return assert!(
+            again
+                .env("QUORATE_SLOWNESS", "3")
+                .read()
+                .unwrap()
+                .contains(" 1 passed")
+        );
+    }
+    let time = 30.0;
     let story = Story::default()
         .samples(99..100, true)
         .samples(100..105, false)
