@@ -215,7 +215,7 @@ fn a_step_that_cannot_work_breaks_the_test_and_injects_nothing() {
         1
     );
     let unknown = async |test: &Code| test.take(Written::here(Fault::kill("master9"))).await;
-    assert_verdict(unknown, &[], Broken, "engine/tests/rust.rs:");
+    assert_verdict(unknown, &[], Broken, "engine/src/tests/rust.rs:");
 }
 
 #[test]
