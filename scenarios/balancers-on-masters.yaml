@@ -14,8 +14,8 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - stop-service: { service: kube-apiserver, on: vip-holder }
   - hold: 30s
-  - start-service: { service: kube-apiserver, on: chosen }
-  - expect: { api: reachable, on: masters, within: 2m }
+  - restore: chosen
+  - expect: { api: { is: reachable, on: masters }, within: 2m }
   - kill: vip-holder
   - expect: { virtual-address: held, within: 25s }
   - expect: { writes: acknowledged, within: 30s }

@@ -14,11 +14,11 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - stop-service: { service: kube-controller-manager, on: controller-manager-leader }
   - expect: { controllers: working, within: 1m }
-  - start-service: { service: kube-controller-manager, on: chosen }
+  - restore: chosen
   - stop-service: { service: kube-scheduler, on: scheduler-leader }
   - expect: { lease: kube-scheduler, is: moved, within: 1m }
-  - start-service: { service: kube-scheduler, on: chosen }
+  - restore: chosen
   - stop-service: { service: kube-apiserver, on: one-master }
   - hold: { etcd: healthy, for: 20s }
-  - start-service: { service: kube-apiserver, on: chosen }
+  - restore: chosen
   - expect: { nodes: ready, within: 2m }

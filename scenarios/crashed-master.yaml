@@ -12,6 +12,6 @@ always:
 steps:
   - expect: { nodes: ready, within: 5m }
   - crash: one-master
-  - expect: { api: reachable, on: chosen, within: 5m }
+  - expect: { api: { is: reachable, on: chosen }, within: 5m }
   - expect: { etcd: healthy, within: 2m }
   - expect: { nodes: ready, within: 3m }

@@ -22,7 +22,7 @@ steps:
         images tag "$new" "$new-intact"
         images tag --force "$(images list --quiet | grep /pause: | tail -n 1)" "$new"
   - upgrade: { on: master1, fails-with: kubeadm has tried to recover everything }
-  - expect: { api: reachable, on: masters, within: 2m }
+  - expect: { api: { is: reachable, on: masters }, within: 2m }
   - expect: { etcd: healthy, members: 3, within: 1m }
   - run:
       on: master1

@@ -16,6 +16,6 @@ steps:
   - pause: etcd-leader
   - expect: { node: chosen, is: not-ready, within: 2m }
   - hold: 30s
-  - resume: chosen
+  - restore: chosen
   - expect: { nodes: ready, within: 2m }
   - expect: { etcd: healthy, within: 1m }

@@ -15,10 +15,10 @@ steps:
   - stop-service: { service: kubelet, on: one-master }
   - expect: { node: chosen, is: not-ready, within: 90s }
   - hold: { etcd: healthy, for: 10s }
-  - start-service: { service: kubelet, on: chosen }
+  - restore: chosen
   - expect: { nodes: ready, within: 1m }
   - stop-service: { service: containerd, on: one-master }
   - expect: { node: chosen, is: not-ready, within: 90s }
   - hold: { etcd: healthy, for: 10s }
-  - start-service: { service: containerd, on: chosen }
+  - restore: chosen
   - expect: { nodes: ready, within: 2m }

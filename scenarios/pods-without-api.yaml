@@ -15,7 +15,7 @@ steps:
   - stop-service: { service: etcd, on: masters }
   - expect: { api: unreachable, within: 1m }
   - hold: { pods: connected, of: sh-cgi, for: 1m }
-  - start-service: { service: etcd, on: masters }
+  - restore: masters
   - expect: { api: reachable, within: 5m }
   - expect: { etcd: healthy, within: 3m }
   - expect: { nodes: ready, within: 3m }

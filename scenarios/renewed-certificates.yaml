@@ -22,10 +22,10 @@ steps:
           kill -KILL "$(static_pod_pid "$name")" || true
         done
         until curl --silent --fail --insecure --output /dev/null https://127.0.0.1:6443/readyz; do sleep 1; done
-  - expect: { certificates: valid, for: 364d, within: 2m }
+  - expect: { certificates: valid, valid-for: 364d, within: 2m }
   - expire: { on: masters, certificate: apiserver }
   - expect: { api: unreachable, within: 1m }
   - run: { command: *renew, on: masters, within: 5m, repairs: masters }
-  - expect: { certificates: valid, for: 364d, within: 2m }
+  - expect: { certificates: valid, valid-for: 364d, within: 2m }
   - expect: { nodes: ready, within: 5m }
   - expect: { controllers: working, within: 5m }

@@ -75,7 +75,7 @@ steps:
       command: |
         # start the control plane
         mv ~root/manifests/*.yaml /etc/kubernetes/manifests/
-  - expect: { api: reachable, on: masters, within: 5m }
+  - expect: { api: { is: reachable, on: masters }, within: 5m }
   - expect: { writes: acknowledged, within: 1m }
   - expect: { writes: present, within: 1m }
   # Until kubelet restarts, it may run pods that are no longer in the cluster. If it restarted before the API is back, it could take

@@ -20,6 +20,6 @@ steps:
   - hold: 30s
   # From Kubernetes 1.33 on, a master without etcd is NotReady.
   - expect: { node: masters except chosen, is: ready, within: 1m }
-  - start-service: { service: etcd, on: chosen }
+  - restore: chosen
   - expect: { etcd: healthy, within: 2m }
   - expect: { nodes: ready, within: 2m }

@@ -17,4 +17,4 @@ steps:
   - stop-service: { service: haproxy, on: vip-holder }
   - expect: { api: reachable, within: 10s }
   - hold: { api: reachable, for: 10s }
-  - start-service: { service: haproxy, on: chosen }
+  - restore: chosen

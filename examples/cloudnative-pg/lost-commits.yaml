@@ -13,10 +13,10 @@ clients:
     password: { secret: db-app }
     from: workers
 always:
-  - writes: { of: db, none-lost: true, refused-absent: true, pause-below: 6m }
+  - writes: { of: db, none-lost: true, refused-absent: true, outage-below: 6m }
 steps:
   - hold: 10s
   - partition: { on: node-of cnpg.io/instanceRole=primary }
   - hold: 150s
   - restore: chosen
-  - expect: { writes: acknowledged, of: db, within: 5m }
+  - expect: { writes: { of: db, is: acknowledged }, within: 5m }

@@ -8,10 +8,10 @@ clients:
 always:
   - writes: { of: db, none-lost: true }
     known-failure: https://patroni.readthedocs.io/en/latest/replication_modes.html
-  - writes: { of: db, refused-absent: true, pause-below: 2m }
+  - writes: { of: db, refused-absent: true, outage-below: 2m }
 steps:
   - hold: 3s
   - partition: { on: node-of role=replica in pg as replica, from: node-of role=primary in pg as primary }
   - hold: 5s
   - kill: primary
-  - expect: { writes: acknowledged, of: db, within: 2m }
+  - expect: { writes: { of: db, is: acknowledged }, within: 2m }

@@ -6,7 +6,7 @@ workload: { apply: db.yaml, namespace: pg }
 clients:
   db: { postgres: "postgres://app:app@db.pg.svc/app", from: master1 }
 always:
-  - writes: { of: db, none-lost: true, refused-absent: true, pause-below: 2m }
+  - writes: { of: db, none-lost: true, refused-absent: true, outage-below: 2m }
 steps:
   - run:
       command: kubectl --namespace pg exec db-0 -- patronictl edit-config --force --set synchronous_mode=true
@@ -15,7 +15,7 @@ steps:
   - partition: { on: node-of role=replica in pg as replica, from: node-of role=primary in pg as primary }
   - hold: 5s
   - kill: primary
-  - expect: { writes: acknowledged, of: db, within: 2m }
+  - expect: { writes: { of: db, is: acknowledged }, within: 2m }
   - restore: replica
   - start: primary
   - expect: { statefulset: pg/db, pods: 2, within: 2m }

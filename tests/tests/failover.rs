@@ -5,15 +5,15 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
-use quorate::{Check, Cluster, Fault, Invariant, Service};
+use quorate::{Check, Cluster, Fault, Requests, Service, Writes};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn the_cluster_recovers_when_a_master_loses_power() -> quorate::Result {
     quorate::test("stacked-3")
-        .always(Invariant::api_outage_below(Duration::from_secs(15)))
-        .always(Invariant::no_write_lost())
+        .always(Requests::api().outage_below(Duration::from_secs(15)))
+        .always(Writes::to_api().none_lost())
         .run(async |cluster| {
             let fault = cluster.inject(Fault::kill("master2")).await?;
             cluster
@@ -28,8 +28,8 @@ async fn the_cluster_recovers_when_a_master_loses_power() -> quorate::Result {
 #[tokio::test]
 async fn the_cluster_recovers_when_an_etcd_member_stops() -> quorate::Result {
     quorate::test("stacked-3")
-        .always(Invariant::api_outage_below(Duration::from_secs(15)))
-        .always(Invariant::no_write_lost())
+        .always(Requests::api().outage_below(Duration::from_secs(15)))
+        .always(Writes::to_api().none_lost())
         .run(async |cluster| {
             let fault = Fault::stop_service(Service::Etcd, "master2");
             let fault = cluster.inject(fault).await?;

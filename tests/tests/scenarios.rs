@@ -1,5 +1,5 @@
-//! Runs every scenario that ships with Quorate on every provider. The tests have names such as
-//! `docker::kill-master2`.
+//! Runs every scenario that ships with Quorate, and those in `tests/scenarios`, on every provider.
+//! The tests have names such as `docker::kill-master2`.
 //!
 //! If a provider does not work on this host, its tests are ignored, or fail if `QUORATE_PROVIDER`
 //! requests it. If no provider works, a test fails.
@@ -42,8 +42,9 @@ async fn main() {
 }
 
 fn scenarios() -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(workspace().join("scenarios"))
-        .unwrap()
+    let entries = ["scenarios", "tests/scenarios"]
+        .into_iter()
+        .flat_map(|folder| std::fs::read_dir(workspace().join(folder)).unwrap())
         .map(|entry| entry.unwrap().path());
     let mut files: Vec<PathBuf> = entries
         .filter(|path| path.extension().is_some_and(|end| end == "yaml"))

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{ACCEPT, HOST};
 use http::request::Builder;
-use http::{Request, Response, StatusCode, Uri};
+use http::{HeaderMap, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::client::conn::http2;
@@ -366,20 +366,56 @@ impl Connection {
         self.send(Request::post(path), body).await
     }
 
+    /// Sends a GET request with more headers, and waits only for the head of the response.
+    ///
+    /// # Errors
+    /// If there is no response.
+    pub async fn ask(&mut self, path: &str, headers: &HeaderMap) -> Result<Head, RequestError> {
+        self.begin(Request::get(path), headers, Bytes::new()).await
+    }
+
+    /// Whether it can carry another request.
+    pub async fn is_reusable(&mut self) -> bool {
+        self.sender.ready().await.is_ok()
+    }
+
     async fn send(
         &mut self,
         request: Builder,
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), RequestError> {
-        let request = request
+        self.begin(request, &HeaderMap::new(), body)
+            .await?
+            .finish()
+            .await
+    }
+
+    async fn begin(
+        &mut self,
+        request: Builder,
+        headers: &HeaderMap,
+        body: Bytes,
+    ) -> Result<Head, RequestError> {
+        let mut request = request
             .header(HOST, &self.authority)
-            .header(ACCEPT, "application/json, */*");
-        let response = self
-            .sender
-            .send_request(request.body(Full::new(body))?)
-            .await?;
-        let status = response.status();
-        Ok((status, response.into_body().collect().await?.to_bytes()))
+            .header(ACCEPT, "application/json, */*")
+            .body(Full::new(body))?;
+        request.headers_mut().extend(headers.clone());
+        Ok(Head(self.sender.send_request(request).await?))
+    }
+}
+
+/// A response whose body has not been read yet.
+pub struct Head(Response<hyper::body::Incoming>);
+
+impl Head {
+    /// Reads the body.
+    ///
+    /// # Errors
+    /// If it breaks off.
+    pub async fn finish(self) -> Result<(StatusCode, Bytes), RequestError> {
+        let status = self.0.status();
+        Ok((status, self.0.into_body().collect().await?.to_bytes()))
     }
 }
 

@@ -221,7 +221,7 @@ impl<'a> Engine<'a> {
     /// Others wait for their step: if one looks up a Service before it exists, the cluster's DNS
     /// caches the negative answer for 30 s.
     fn start_clients(&self, invariants: &[&Check]) -> Result<()> {
-        let always = invariants.iter().filter_map(|check| check.spec().app);
+        let always = invariants.iter().flat_map(|check| check.spec().apps);
         let reused = self.scenario.apps().into_iter().filter(|it| it.is_reused());
         always
             .chain(reused)
@@ -285,7 +285,7 @@ impl<'a> Engine<'a> {
         if step.fault().is_some() || step.upgrade().is_some() {
             self.await_start_up().await?;
         }
-        if let Some(app) = step.check().and_then(|check| check.spec().app) {
+        for app in step.check().into_iter().flat_map(|check| check.spec().apps) {
             self.world.use_app(app)?;
         }
         let mut machines = Vec::new();
@@ -297,9 +297,7 @@ impl<'a> Engine<'a> {
             } => self.hold(index, check, *time, span).await?,
             Action::Hold { check: None, time } => _ = self.wait(*time, |_| None::<()>).await?,
             Action::Run(procedure) => self.run_step(index, procedure, span).await?,
-            Action::Fault(Fault { verb, on }) => {
-                machines = self.inject(index, verb, on, span).await?;
-            }
+            Action::Fault(fault) => machines = self.inject(index, fault, span).await?,
         }
         self.no_breach(&self.monitor.history())?;
         if step.chooses_next_master() {
@@ -509,8 +507,10 @@ impl<'a> Engine<'a> {
     }
 
     async fn run_step(&self, index: usize, procedure: &Procedure, span: &Span) -> Result<()> {
-        let during = match &procedure.during {
-            Some(Fault { verb, on }) => Some((verb, self.inject(index, verb, on, span).await?)),
+        let revert = match &procedure.during {
+            Some(fault) => {
+                fault.revert_on(Target::Machines(self.inject(index, fault, span).await?))
+            }
             None => None,
         };
         let on = match &procedure.on {
@@ -518,10 +518,8 @@ impl<'a> Engine<'a> {
             None => None,
         };
         self.run_procedure(index, procedure, on.as_deref()).await?;
-        if let Some((verb, on)) = during {
-            let inverse = fault::inverse(verb).unwrap_or(Verb::Restore);
-            self.inject(index, &inverse, &Target::Machines(on), span)
-                .await?;
+        if let Some(revert) = revert {
+            self.inject(index, &revert, span).await?;
         }
         match &procedure.repairs {
             Some(target) => {
@@ -568,13 +566,8 @@ impl<'a> Engine<'a> {
     }
 
     /// Injects or reverts a fault, and returns the machines.
-    async fn inject(
-        &self,
-        step: usize,
-        verb: &Verb,
-        on: &Target,
-        span: &Span,
-    ) -> Result<Vec<MachineName>> {
+    async fn inject(&self, step: usize, fault: &Fault, span: &Span) -> Result<Vec<MachineName>> {
+        let Fault { verb, on, only } = fault;
         let deadline = fault::LIMIT * slowness();
         let injected = tokio::time::timeout(deadline, async {
             let mut verb = verb.clone();
@@ -591,7 +584,10 @@ impl<'a> Engine<'a> {
                 self.no_breach(&self.monitor.history())?;
             }
             self.is_injecting.set(true);
-            self.world.inject(step, &verb, &on).await?;
+            match verb {
+                Verb::Restore => self.world.restore(step, &on, only.as_deref()).await?,
+                verb => self.world.inject(step, &verb, &on).await?,
+            }
             Ok(on)
         });
         let injected = injected.await;

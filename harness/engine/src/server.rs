@@ -16,8 +16,6 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{MachineName, Target};
-use quorate_steps::fault;
-use quorate_steps::fault::Fault;
 use quorate_syntax::Scope;
 use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -246,10 +244,7 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
             .get(&of)
             .and_then(Step::fault)
             .cloned();
-        let inverse = injected.and_then(|Fault { verb, on }| {
-            let verb = fault::inverse(&verb)?;
-            Some(Fault { verb, on })
-        });
+        let inverse = injected.and_then(|fault| fault.revert_on(fault.on.clone()));
         let Some(inverse) = inverse else {
             // Such a fault was over as soon as it had happened.
             return Ok(Taken {

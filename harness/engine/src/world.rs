@@ -21,10 +21,13 @@ pub trait World {
     /// Starts the client of an application, unless it runs already.
     fn use_app(&self, app: &App) -> Result<()>;
 
-    /// Injects or reverts a fault, and proves that.
+    /// Injects a fault or starts machines, and proves that.
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()>;
 
-    /// Reverts all faults on these machines.
+    /// Ends the faults on these machines, or `only` the one with this name, and proves that.
+    async fn restore(&self, step: usize, on: &[MachineName], only: Option<&str>) -> Result<()>;
+
+    /// Reverts all faults on these machines, and says which of them had already ended.
     async fn revert(&self, on: &[MachineName]) -> Ended;
 
     /// Looks for the cause of a failure, and then reverts all faults.

@@ -1,35 +1,94 @@
-//! What the users of a cluster need from it, besides the API.
+//! The clients that a scenario adds to those of the API.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use http::Uri;
 
 use crate::MachineName;
 
-/// Something that clients of an application do. Its text identifies it in events and reports.
+/// A client. Its text identifies it in events and reports.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum App {
-    /// Requests this URL over HTTP or HTTPS, and expects a status below 400.
-    Http(String),
-    /// Connects to `HOST:PORT`.
-    Tcp(String),
-    /// Looks up the addresses of a name.
-    Lookup(String),
-    /// Uses HTTP or TCP over one connection, until that ends.
-    Reused(Box<App>),
-    /// Asks the API through the balancer, always over the same connection.
-    ReusedConnection,
-    /// Asks the API through the Service `kubernetes`, from a pod on this machine.
-    ApiFromPod(MachineName),
+    /// Sends the same request again and again.
+    Probe(Probe),
     /// Asks the API from this machine, through its own balancer.
     ApiFromWorker(MachineName),
-    /// Uses an application from a pod on this machine.
-    FromPod(Box<App>, MachineName),
     /// Writes to the application with this name, from a node or from this host.
     Client(String, Option<MachineName>),
 }
 
+/// A client that sends the same request again and again.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Probe {
+    /// What it asks.
+    pub to: Destination,
+    /// The node whose pod sends the requests, unless this host does.
+    pub from: Option<MachineName>,
+    /// Whether its requests share a connection, until that ends.
+    pub is_reused: bool,
+    /// Requests per second, if the scenario says so.
+    pub rate: Option<u32>,
+    /// The HTTP headers that it adds or replaces.
+    pub headers: BTreeMap<String, String>,
+}
+
+/// What a [`Probe`] asks.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Destination {
+    /// The API: from this host through the balancer, and from a pod through the Service `kubernetes`.
+    Api,
+    /// This URL, which must answer with a status below 400.
+    Http(String),
+    /// `HOST:PORT`, which must accept a connection.
+    Tcp(String),
+    /// The DNS, which must have an address for this name.
+    Lookup(String),
+}
+
+impl Probe {
+    /// Requests from this host, each over a new connection.
+    pub fn to(destination: Destination) -> Self {
+        Self {
+            to: destination,
+            from: None,
+            is_reused: false,
+            rate: None,
+            headers: BTreeMap::new(),
+        }
+    }
+
+    /// The same client in a pod on this node.
+    pub fn on(&self, node: MachineName) -> App {
+        App::Probe(Self {
+            from: Some(node),
+            ..self.clone()
+        })
+    }
+
+    /// The time between two requests. A reused connection hangs for many seconds or not at all, so
+    /// it needs fewer.
+    pub fn interval(&self) -> Duration {
+        let usual = if self.is_reused { 1 } else { 4 };
+        Duration::from_secs(1) / self.rate.unwrap_or(usual)
+    }
+}
+
 impl App {
+    /// The client that uses the API like a kubelet. Every run has it.
+    pub fn api_over_reused_connection() -> Self {
+        Self::Probe(Probe {
+            is_reused: true,
+            ..Probe::to(Destination::Api)
+        })
+    }
+
+    /// Whether it needs Quorate's pod on its node.
+    pub fn is_in_pod(&self) -> bool {
+        matches!(self, Self::Probe(probe) if probe.from.is_some())
+    }
+
     /// The host in its address.
     pub fn host(&self) -> String {
         self.address()
@@ -51,28 +110,24 @@ impl App {
     /// The machine that sends the requests, unless that is the host of Quorate.
     pub fn machine(&self) -> Option<&MachineName> {
         match self {
-            Self::ApiFromPod(on) | Self::ApiFromWorker(on) | Self::FromPod(_, on) => Some(on),
-            Self::Client(_, on) => on.as_ref(),
-            _ => None,
+            Self::ApiFromWorker(on) => Some(on),
+            Self::Client(_, from) | Self::Probe(Probe { from, .. }) => from.as_ref(),
         }
     }
 
     /// Whether its requests share a connection.
     pub fn is_reused(&self) -> bool {
-        match self {
-            Self::Reused(_) | Self::ReusedConnection => true,
-            Self::FromPod(app, _) => app.is_reused(),
-            _ => false,
-        }
+        matches!(self, Self::Probe(probe) if probe.is_reused)
     }
 
     /// The URL, `HOST:PORT` or name. Empty for the API, and for clients that write.
     pub fn address(&self) -> &str {
-        match self {
-            Self::Http(address) | Self::Tcp(address) | Self::Lookup(address) => address,
-            Self::ReusedConnection | Self::ApiFromPod(_) | Self::ApiFromWorker(_) => "",
-            Self::Client(..) => "",
-            Self::Reused(app) | Self::FromPod(app, _) => app.address(),
+        let Self::Probe(probe) = self else { return "" };
+        match &probe.to {
+            Destination::Api => "",
+            Destination::Http(address)
+            | Destination::Tcp(address)
+            | Destination::Lookup(address) => address,
         }
     }
 }
@@ -80,15 +135,33 @@ impl App {
 impl fmt::Display for App {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Http(address) | Self::Tcp(address) => f.pad(address),
-            Self::Lookup(name) => write!(f, "the lookup of {name}"),
-            Self::Reused(app) => write!(f, "{app} over a reused connection"),
-            Self::ReusedConnection => f.write_str("the API over a reused connection"),
-            Self::ApiFromPod(machine) => write!(f, "the API from a pod on {machine}"),
+            Self::Probe(probe) => probe.fmt(f),
             Self::ApiFromWorker(machine) => write!(f, "the API through the balancer on {machine}"),
             Self::Client(name, None) => write!(f, "the client of {name}"),
             Self::Client(name, Some(node)) => write!(f, "the client of {name} on {node}"),
-            Self::FromPod(app, machine) => write!(f, "{app} from a pod on {machine}"),
+        }
+    }
+}
+
+impl fmt::Display for Probe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.to {
+            Destination::Api => f.write_str("the API")?,
+            Destination::Http(address) | Destination::Tcp(address) => f.write_str(address)?,
+            Destination::Lookup(name) => write!(f, "the lookup of {name}")?,
+        }
+        for (name, value) in &self.headers {
+            write!(f, " ({name} {value})")?;
+        }
+        if let Some(rate) = self.rate {
+            write!(f, " ({rate} a second)")?;
+        }
+        if self.is_reused {
+            f.write_str(" over a reused connection")?;
+        }
+        match &self.from {
+            Some(node) => write!(f, " from a pod on {node}"),
+            None => Ok(()),
         }
     }
 }

@@ -27,6 +27,12 @@ named! {
     }
 }
 
+impl From<Service> for String {
+    fn from(service: Service) -> Self {
+        service.as_str().to_owned()
+    }
+}
+
 /// What runs a service on its machine, and restarts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keeper {

@@ -91,7 +91,7 @@ pub enum Verb {
         #[serde(serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
         by: SignedDuration,
     },
-    /// Reverts all active faults that no other step reverts.
+    /// As a step, ends any fault. As an event, it has ended one that no other verb reverts.
     Restore,
     /// Any other fault. Only its module in the engine understands it.
     #[serde(untagged)]

@@ -194,7 +194,10 @@ impl Cluster {
     /// [`Verdict::Failed`] if the command fails or exceeds its time limit. [`Verdict::Broken`] if it
     /// cannot be started.
     #[track_caller]
-    pub fn run(&self, procedure: Procedure) -> impl Future<Output = Result> + Send + 'static {
+    pub fn run<K: 'static>(
+        &self,
+        procedure: Procedure<K>,
+    ) -> impl Future<Output = Result> + Send + 'static {
         passed(self.take(Written::here(procedure)))
     }
 
@@ -414,10 +417,6 @@ impl Injected {
     }
 
     /// Reverts the fault, and confirms that. It does not wait until the cluster has recovered.
-    ///
-    /// This takes the step that a scenario file would have, such as `start` after `kill`. For
-    /// every fault except those of power, services and units, that is `restore`. It also ends all
-    /// other such faults on these machines, so do not revert those afterwards.
     ///
     /// For a fault that ends by itself, such as `reboot`, this does nothing.
     ///

@@ -78,7 +78,8 @@ pub use quorate_model::event::Verdict;
 pub use quorate_model::{Certificate, Service};
 pub use quorate_observe::client::{Client, Endpoint, Outcome, ReadError};
 pub use quorate_steps::written::{
-    Check, Clients, Except, Fault, Invariant, Load, Peers, Procedure, Slowdown, Target, Traffic,
+    Bandwidth, Check, Clients, Containers, Except, Fault, Invariant, Limit, Load, Peers, Procedure,
+    Rate, Requests, Share, Size, Slowdown, Target, Watch, Writes, kind,
 };
 pub use scenarios::scenario;
 #[cfg(feature = "scenarios")]

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use quorate_engine::TestRequest;
 use quorate_engine::scenario::{Declaration, Written, WrittenClients};
 use quorate_runner::run::{Link, Ready};
-use quorate_steps::written::{Clients, Fault, Invariant, Load, Procedure};
+use quorate_steps::written::{Clients, Fault, Invariant, Load, Procedure, kind};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::cluster::Cluster;
@@ -26,6 +26,7 @@ pub fn test(topology: &str) -> Test {
     let declaration = Declaration {
         topology: Written::here(topology),
         workload: Vec::new(),
+        images: Vec::new(),
         clients: Vec::new(),
         always: Vec::new(),
         announced: Vec::new(),
@@ -44,12 +45,12 @@ pub fn test(topology: &str) -> Test {
 ///
 /// ```no_run
 /// use std::time::Duration;
-/// use quorate::{Fault, Invariant, Load};
+/// use quorate::{Fault, Load, Rate, Requests};
 ///
 /// # async fn test() -> quorate::Result {
 /// quorate::test("stacked-3")
-///     .always(Invariant::api_outage_below(Duration::from_secs(15)))
-///     .load(Load::writes_per_second(200))
+///     .always(Requests::api().outage_below(Duration::from_secs(15)))
+///     .load(Load::writes(Rate::per_second(200)))
 ///     .run(async |cluster| {
 ///         cluster.inject(Fault::reboot("master2")).await?;
 ///         cluster.wait(Duration::from_secs(30)).await
@@ -67,10 +68,10 @@ pub struct Test {
 }
 
 impl Test {
-    /// Adds an invariant or a check that must hold from the first step to the end.
+    /// Adds a limit or a check that must hold from the first step to the end.
     ///
-    /// If it is about an application that the test creates, it holds from the application's first
-    /// answer. That must come before the first fault.
+    /// If it is about an application that the test creates, leave out its
+    /// [start-up](crate::Except::start_up).
     #[track_caller]
     pub fn always(mut self, invariant: impl Into<Invariant>) -> Self {
         self.declaration
@@ -89,16 +90,24 @@ impl Test {
         self
     }
 
+    /// Gives the machines an image that no registry has: its name in Docker on this host, or the
+    /// path of an archive, relative to your package.
+    #[track_caller]
+    pub fn image(mut self, image: &str) -> Self {
+        self.declaration.images.push(Written::here(image));
+        self
+    }
+
     /// Adds clients that write to an application during the whole test. They start when the
     /// [workload](Self::workload) is ready. Invariants and checks refer to them by `name`.
     ///
     /// ```no_run
-    /// use quorate::{Clients, Invariant, Target};
+    /// use quorate::{Clients, Target, Writes};
     ///
     /// let test = quorate::test("stacked-3-workers")
     ///     .workload("redis.yaml")
-    ///     .clients("cache", Clients::redis("redis://cache.default.svc").on(Target::Workers))
-    ///     .always(Invariant::no_write_lost().of("cache"));
+    ///     .clients("cache", Clients::redis("redis://cache.default.svc").from(Target::Workers))
+    ///     .always(Writes::to("cache").none_lost());
     /// ```
     #[track_caller]
     pub fn clients(mut self, name: &str, clients: Clients) -> Self {
@@ -122,7 +131,7 @@ impl Test {
     /// Announces an [upgrade](Procedure::upgrade) that you run later, so that the cluster starts
     /// with the older version.
     #[track_caller]
-    pub fn prepare_upgrade(mut self, upgrade: Procedure) -> Self {
+    pub fn prepare_upgrade(mut self, upgrade: Procedure<kind::Upgrade>) -> Self {
         self.declaration.announced.push(Written::here(upgrade));
         self
     }
@@ -130,7 +139,7 @@ impl Test {
     /// Adds a command that runs at the end, after all faults were reverted. It runs even if the
     /// test has failed or was interrupted.
     #[track_caller]
-    pub fn finally(mut self, command: Procedure) -> Self {
+    pub fn finally(mut self, command: Procedure<kind::Command>) -> Self {
         self.declaration.finally.push(Written::here(command));
         self
     }

@@ -8,9 +8,7 @@ use minijinja::context;
 use quorate_cluster::topology::manifest;
 use quorate_machines::template::render;
 use quorate_model::text::{format_duration, quoted};
-use quorate_model::{
-    DEFAULT_NAMESPACE, ImageName, MachineName, Role, Target, WorkloadPart, WorkloadSource,
-};
+use quorate_model::{DEFAULT_NAMESPACE, ImageName, WorkloadPart, WorkloadSource};
 use quorate_observe::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
 use quorate_syntax::command::Runs;
 use quorate_syntax::table::{Choice, Fields};
@@ -22,6 +20,7 @@ use redis::{ConnectionAddr, IntoConnectionInfo};
 use serde_json::{Value as Json, json};
 use tokio_postgres::config::Host;
 
+use crate::check::clients::decode_from;
 use crate::written;
 
 const MOST_APPLICATIONS: usize = 10;
@@ -53,7 +52,7 @@ const COMMON: [Field; 4] = [
         || PASSWORD.schema(),
     ),
     Field::optional(
-        "writes: 200",
+        "rate: 200",
         "The most writes that each client sends in a second. Default: 4",
         || number_schema(1, MOST_WRITES),
     ),
@@ -178,7 +177,7 @@ fn decode_one(
     let (key, fields) = CLIENTS.open(node, problems)?;
     let from = fields.read("from", problems, |n, p| decode_from(n, scope, p));
     let password = fields.read("password", problems, decode_password);
-    let rate = fields.read("writes", problems, |n, p| number(n, 1, MOST_WRITES, p));
+    let rate = fields.read("rate", problems, |n, p| number(n, 1, MOST_WRITES, p));
     let timeout = fields.read("timeout", problems, duration::decode);
     let (kind, address) = decode_kind(key, &fields, scope, problems)?;
     let spec = ClientSpec {
@@ -264,22 +263,6 @@ fn decode_address(node: &Node, problems: &mut Problems) -> Option<Address> {
             port: uri.port_u16()?,
         })
     })
-}
-
-fn decode_from(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<MachineName>> {
-    let is_node = |it: &MachineName| !matches!(scope.role(it), Some(Role::Balancer | Role::Etcd));
-    match target::decode(node, scope, problems)? {
-        Target::Machines(machines) if machines.iter().all(is_node) => Some(machines),
-        _ => {
-            problems
-                .error(
-                    &node.place,
-                    "clients need nodes that are known before the first step",
-                )
-                .fix("name masters or workers, or write `workers` or `nodes`");
-            None
-        }
-    }
 }
 
 fn decode_password(node: &Node, problems: &mut Problems) -> Option<SecretKey> {
@@ -418,7 +401,7 @@ impl written::Clients {
     ///
     /// YAML: `{ image: "kv-client:dev", address: "kv.default.svc:7000", from: workers }`
     pub fn image(image: &str, address: &str, nodes: impl Into<written::Target>) -> Self {
-        Self::of(json!({ "image": image, "address": address })).on(nodes)
+        Self::of(json!({ "image": image, "address": address })).from(nodes)
     }
 
     /// Your own [`Client`], for the application at `HOST:PORT`. It must connect to the endpoint that
@@ -437,7 +420,7 @@ impl written::Clients {
     /// Gives each of these nodes a client. By default, this host has one.
     ///
     /// YAML: `{ redis: "redis://cache.default.svc", from: workers }`
-    pub fn on(self, nodes: impl Into<written::Target>) -> Self {
+    pub fn from(self, nodes: impl Into<written::Target>) -> Self {
         self.with("from", nodes.into())
     }
 
@@ -451,9 +434,9 @@ impl written::Clients {
 
     /// Lets each client send up to this many writes a second, from 1 to 1000. The default is 4.
     ///
-    /// YAML: `{ redis: "redis://master1", writes: 200 }`
-    pub fn writes_per_second(self, writes: u32) -> Self {
-        self.with("writes", writes)
+    /// YAML: `{ redis: "redis://master1", rate: 200 }`
+    pub fn rate(self, rate: written::Rate) -> Self {
+        self.with("rate", rate)
     }
 
     /// After this time, a write counts as unknown. The default is 10 s.
@@ -469,7 +452,7 @@ mod tests {
     use std::time::Duration;
 
     use crate::written::tests::assert_documented;
-    use crate::written::{Clients, Target};
+    use crate::written::{Clients, Rate, Target};
 
     #[test]
     fn constructors_equal_their_yaml() {
@@ -479,9 +462,9 @@ mod tests {
             Clients::redis("redis://master1:30379"),
             Clients::command("cat", "master1:30700"),
             Clients::image("kv-client:dev", "kv.default.svc:7000", Target::Workers),
-            Clients::redis("redis://cache.default.svc").on(Target::Workers),
+            Clients::redis("redis://cache.default.svc").from(Target::Workers),
             redis().password_from("cache", "password"),
-            redis().writes_per_second(200),
+            redis().rate(Rate::per_second(200)),
             redis().timeout(Duration::from_secs(30)),
         ];
         assert_documented(include_str!("clients.rs"), &values);

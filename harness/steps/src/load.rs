@@ -89,16 +89,16 @@ impl written::Load {
     /// own cluster, the limit is 100.
     ///
     /// YAML: `writes: 200`
-    pub fn writes_per_second(writes: u32) -> Self {
-        Self(json!({ "writes": writes }))
+    pub fn writes(rate: written::Rate) -> Self {
+        Self(json!({ "writes": rate }))
     }
 
-    /// Fills etcd's database to this size, at most 1536 MiB. It is rounded down to whole KiB. Only
+    /// Fills etcd's database to this size, at most 1536 MiB. Only
     /// for clusters that Quorate builds.
     ///
     /// YAML: `database: 1GiB`
-    pub fn database(bytes: u64) -> Self {
-        Self(json!({ "database": format_size(bytes) }))
+    pub fn database(size: written::Size) -> Self {
+        Self(json!({ "database": size }))
     }
 
     /// Combines two loads. If both set the same thing, the second one counts.
@@ -111,15 +111,15 @@ impl written::Load {
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Load;
     use crate::written::tests::assert_documented;
+    use crate::written::{Load, Rate, Size};
 
     #[test]
     fn constructors_equal_their_yaml() {
         let values = [
-            Load::writes_per_second(200),
-            Load::database(1 << 30),
-            Load::writes_per_second(200).and(Load::database(1 << 30)),
+            Load::writes(Rate::per_second(200)),
+            Load::database(Size::gib(1)),
+            Load::writes(Rate::per_second(200)).and(Load::database(Size::gib(1))),
         ];
         assert_documented(include_str!("load.rs"), &values);
     }

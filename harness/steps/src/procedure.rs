@@ -1,5 +1,6 @@
 //! `run`: a procedure of the user's, such as a script that replaces a machine.
 
+use std::marker::PhantomData;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use quorate_syntax::{
 use serde_json::json;
 
 use crate::fault::Fault;
+use crate::written::kind;
 use crate::{fault, written};
 
 /// A command of the user's that runs while the cluster is observed.
@@ -178,17 +180,20 @@ pub(super) fn decode_common(
     }
 }
 
-impl written::Procedure {
+impl written::Procedure<kind::Command> {
     /// Runs Bash commands on this host, and fails if they fail. They stop at the first error, and
     /// have ten minutes unless you set [`within`](Self::within). `KUBECONFIG` gives them access to
     /// the cluster.
     ///
     /// YAML: `run: { command: make, within: 10m }`
     pub fn command(command: impl Into<String>) -> Self {
-        Self(json!({ "run": { "command": command.into(), "within": "10m" } }))
+        Self(
+            json!({ "run": { "command": command.into(), "within": "10m" } }),
+            PhantomData,
+        )
     }
 
-    /// Sets the time limit, from 1 ms to 24 h. Only for commands.
+    /// Sets the time limit, from 1 ms to 24 h.
     ///
     /// YAML: `run: { command: make, within: 2m }`
     pub fn within(self, limit: Duration) -> Self {
@@ -202,6 +207,31 @@ impl written::Procedure {
         self.with("on", machines.into())
     }
 
+    /// Says that the command ends the faults on these machines. It fails if one is still active
+    /// afterwards.
+    ///
+    /// YAML: `run: { command: make, within: 10m, repairs: master2 }`
+    pub fn repairs(self, machines: impl Into<written::Target>) -> Self {
+        self.with_only("repairs", machines.into())
+    }
+
+    /// Says that the command saves a snapshot of etcd.
+    ///
+    /// YAML: `run: { command: make, within: 10m, snapshot: saved }`
+    pub fn saves_snapshot(self) -> Self {
+        self.with_only("snapshot", "saved")
+    }
+
+    /// Says that the command restores the latest snapshot of etcd, so that writes to the API since
+    /// that snapshot must be gone.
+    ///
+    /// YAML: `run: { command: make, within: 10m, snapshot: restored }`
+    pub fn restores_snapshot(self) -> Self {
+        self.with_only("snapshot", "restored")
+    }
+}
+
+impl<K> written::Procedure<K> {
     /// Begins on all machines at the same time.
     ///
     /// YAML: `run: { command: make, within: 10m, at-once: true }`
@@ -224,29 +254,6 @@ impl written::Procedure {
         self.with_only("while", fault)
     }
 
-    /// Says that the command ends the faults on these machines. It fails if one is still active
-    /// afterwards. Only for commands.
-    ///
-    /// YAML: `run: { command: make, within: 10m, repairs: master2 }`
-    pub fn repairs(self, machines: impl Into<written::Target>) -> Self {
-        self.with_only("repairs", machines.into())
-    }
-
-    /// Says that the command saves a snapshot of etcd. Only for commands.
-    ///
-    /// YAML: `run: { command: make, within: 10m, snapshot: saved }`
-    pub fn saves_snapshot(self) -> Self {
-        self.with_only("snapshot", "saved")
-    }
-
-    /// Says that the command restores the latest snapshot of etcd, so that writes to the API since
-    /// that snapshot must be gone. Only for commands.
-    ///
-    /// YAML: `run: { command: make, within: 10m, snapshot: restored }`
-    pub fn restores_snapshot(self) -> Self {
-        self.with_only("snapshot", "restored")
-    }
-
     /// Sets a parameter that must not replace an earlier one, because the test would be weaker. Two
     /// values become a list, which the decoder refuses unless it is one of machines.
     fn with_only(self, key: &str, value: impl serde::Serialize) -> Self {
@@ -262,7 +269,7 @@ impl written::Procedure {
     }
 
     pub(super) fn with(self, key: &str, value: impl serde::Serialize) -> Self {
-        Self(written::with_parameter(self.0, key, value))
+        Self(written::with_parameter(self.0, key, value), PhantomData)
     }
 }
 
@@ -279,12 +286,12 @@ mod tests {
             Procedure::command("make"),
             Procedure::command("make").within(Duration::from_secs(120)),
             Procedure::command("make").on("master1"),
-            Procedure::command("make").at_once(),
-            Procedure::command("make").fails_with("no space left"),
-            Procedure::command("make").during(Fault::isolate("master3")),
             Procedure::command("make").repairs("master2"),
             Procedure::command("make").saves_snapshot(),
             Procedure::command("make").restores_snapshot(),
+            Procedure::command("make").at_once(),
+            Procedure::command("make").fails_with("no space left"),
+            Procedure::command("make").during(Fault::isolate("master3")),
         ];
         assert_documented(include_str!("procedure.rs"), &values);
     }

@@ -1,5 +1,6 @@
 //! `upgrade`: upgrades Kubernetes on some machines.
 
+use std::marker::PhantomData;
 use std::time::Duration;
 
 use quorate_cluster::topology::kubernetes;
@@ -64,17 +65,17 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
     })
 }
 
-impl written::Procedure {
+impl written::Procedure<written::kind::Upgrade> {
     /// Upgrades Kubernetes on masters or workers with kubeadm, one after the other. Upgrade the
     /// first master alone: it also changes the configuration of the whole cluster.
     ///
     /// YAML: `upgrade: { on: master1 }`
     pub fn upgrade(on: impl Into<written::Target>) -> Self {
-        Self(json!({ "upgrade": { "on": on.into() } }))
+        Self(json!({ "upgrade": { "on": on.into() } }), PhantomData)
     }
 
     /// Sets the new version of Kubernetes, such as `1.36`. It must be the same in all upgrades of a
-    /// test. Only for upgrades.
+    /// test.
     ///
     /// YAML: `upgrade: { on: master1, to: "1.34" }`
     pub fn to(self, version: impl Into<String>) -> Self {

@@ -4,21 +4,30 @@
 //! serializes as what the file would say, and the decoders of files validate it. So a value that is
 //! out of range is an error when a test uses it, not when it is created.
 //!
-//! The constructors are beside the decoders, in the file of each fault, check and step.
+//! A type has only the methods that make sense for it. The constructors are beside the decoders,
+//! in the file of each fault, check and step.
 //!
 //! The library exports all public types of this module, and the two enums that the constructors
 //! take: `Service` and `Certificate`.
 
+mod clients;
+pub mod kind;
 #[cfg(test)]
 pub(crate) mod tests;
+mod units;
+#[cfg(test)]
+mod words;
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::ops::Not;
 
+pub use clients::{Containers, Requests, Watch, Writes};
 use quorate_observe::client::Factory;
 use quorate_syntax::known_failure;
 use serde::{Serialize, Serializer};
 use serde_json::{Value as Json, json};
+pub use units::{Bandwidth, Rate, Share, Size};
 
 /// The machines that a fault, a check or a procedure is about: names, a group, or a choice.
 ///
@@ -244,12 +253,12 @@ impl<T: Into<Target>> From<T> for Peers {
 /// # mod quorate { pub use quorate_steps::written::*; pub use quorate_model::Service; }
 /// use std::time::Duration;
 ///
-/// use quorate::{Fault, Peers, Service, Slowdown, Target};
+/// use quorate::{Fault, Peers, Service, Share, Slowdown, Target};
 ///
 /// let power_cut = Fault::kill(Target::EtcdLeader);
 /// let no_etcd = Fault::stop_service(Service::Etcd, "master2");
 /// let split = Fault::partition("master1", Peers::OtherMasters);
-/// let lag = Slowdown::delay(Duration::from_millis(100)).and(Slowdown::loss(5));
+/// let lag = Slowdown::delay(Duration::from_millis(100)).and(Slowdown::loss(Share::percent(5)));
 /// let bad_network = Fault::slow(Target::Masters, lag);
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -292,22 +301,8 @@ impl Not for Check {
     }
 }
 
-/// Something that must hold from the first step to the end: a limit, or a [`Check`].
-///
-/// ```
-/// # use quorate_steps::written as quorate;
-/// use std::time::Duration;
-///
-/// use quorate::{Check, Invariant, Traffic};
-///
-/// let shop = Traffic::http("http://master1:30080/").in_pod_on("worker1");
-/// let always = [
-///     Invariant::api_outage_below(Duration::from_secs(15)),
-///     Invariant::no_write_lost(),
-///     Invariant::error_share_below(shop, 5.0),
-///     Check::node_ready("master1").into(),
-/// ];
-/// ```
+/// Something that must hold from the first step to the end. Every [`Limit`] and [`Check`] converts
+/// into it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use = "an invariant does nothing until it is added to a test"]
 pub struct Invariant(pub(crate) Json);
@@ -320,6 +315,33 @@ impl Invariant {
     pub fn known_failure(mut self, link: &str) -> Self {
         self.0[known_failure::KEY] = json!(link);
         self
+    }
+}
+
+/// A limit that must hold from the first step to the end. [`Requests`], [`Writes`], [`Watch`] and
+/// [`Containers`] create one.
+///
+/// ```
+/// # use quorate_steps::written as quorate;
+/// use quorate::Writes;
+///
+/// let open_bug = Writes::to("db").none_lost().known_failure("https://example.com/issues/1");
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(transparent, bound = "")]
+#[must_use = "a limit does nothing until it is added to a test"]
+pub struct Limit<K = kind::Clients>(pub(crate) Json, PhantomData<K>);
+
+impl<K> Limit<K> {
+    /// The same as [`Invariant::known_failure`].
+    pub fn known_failure(self, link: &str) -> Self {
+        Self(Invariant::from(self).known_failure(link).0, PhantomData)
+    }
+}
+
+impl<K> From<Limit<K>> for Invariant {
+    fn from(limit: Limit<K>) -> Self {
+        Self(limit.0)
     }
 }
 
@@ -337,21 +359,15 @@ impl From<Check> for Invariant {
 /// # use quorate_steps::written as quorate;
 /// use std::time::Duration;
 ///
-/// use quorate::{Except, Invariant};
+/// use quorate::{Except, Writes};
 ///
-/// let pauses = Invariant::write_pause_below(Duration::from_secs(30))
-///     .of("db")
+/// let pauses = Writes::to("db")
+///     .outage_below(Duration::from_secs(30))
 ///     .except(Except::cut_off().plus(Duration::from_secs(60)));
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
 pub struct Except(pub(crate) Json);
-
-/// Requests that Quorate sends all the time, so that an invariant can limit their outages and
-/// errors. See [`Invariant`] for an example.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use]
-pub struct Traffic(pub(crate) Json);
 
 /// A command of yours or an upgrade of Kubernetes. It runs while Quorate observes the cluster.
 ///
@@ -368,15 +384,16 @@ pub struct Traffic(pub(crate) Json);
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use = "a procedure does nothing until it is run"]
-pub struct Procedure(pub(crate) Json);
+#[serde(transparent, bound = "")]
+pub struct Procedure<K>(pub(crate) Json, pub(crate) PhantomData<K>);
 
 /// What keeps the cluster busy during a test. By default, a cluster is almost idle.
 ///
 /// ```
 /// # use quorate_steps::written as quorate;
-/// use quorate::Load;
+/// use quorate::{Load, Rate, Size};
 ///
-/// let busy = Load::writes_per_second(200).and(Load::database(1 << 30));
+/// let busy = Load::writes(Rate::per_second(200)).and(Load::database(Size::gib(1)));
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use]
@@ -387,12 +404,12 @@ pub struct Load(pub(crate) Json);
 ///
 /// ```
 /// # use quorate_steps::written as quorate;
-/// use quorate::{Clients, Invariant, Target};
+/// use quorate::{Clients, Target, Writes};
 ///
 /// let db = Clients::postgres("postgres://app@db-rw.default.svc/app")
 ///     .password_from("db-app", "password")
-///     .on(Target::Workers);
-/// let none_lost = Invariant::no_write_lost().of("db");
+///     .from(Target::Workers);
+/// let none_lost = Writes::to("db").none_lost();
 /// ```
 #[derive(Debug, Clone, Serialize)]
 #[serde(transparent)]

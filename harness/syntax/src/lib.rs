@@ -19,6 +19,7 @@ pub mod file;
 pub mod known_failure;
 pub mod name;
 pub mod rate;
+mod renamed;
 pub mod selector;
 pub mod share;
 pub mod size;

@@ -339,26 +339,6 @@ fn unnamed_rest(rest: Except) -> Target {
     }
 }
 
-/// Reads the name of a node.
-pub fn decode_node(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<MachineName> {
-    let name = name::decode_label(node, "a machine", problems)?;
-    let nodes = scope.of(&[Role::Master, Role::Worker]);
-    if !scope.knows_roles() || nodes.iter().any(|known| known.as_str() == name) {
-        return Some(MachineName(name));
-    }
-    let fix = format!(
-        "write one of {}",
-        listed(nodes.iter().map(MachineName::as_str))
-    );
-    problems
-        .error(
-            &node.place,
-            format!("{} is not a node of the cluster", quoted(&name)),
-        )
-        .fix(fix);
-    None
-}
-
 /// The kind of a choice and what it is about: `one-master`, or `worker-of` and `web`.
 fn part(choice: &str) -> Option<(Part, Option<&str>)> {
     if choice.contains(EXCEPT) {

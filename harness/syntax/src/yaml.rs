@@ -50,6 +50,24 @@ pub struct MapEntry {
 }
 
 impl Node {
+    /// This mapping, or else the one in which it is the value of `key`. That reads short forms,
+    /// such as `drain: worker1`.
+    #[must_use]
+    pub fn or_value_of(&self, key: &str) -> Self {
+        if self.entries().is_some() {
+            return self.clone();
+        }
+        let entry = MapEntry {
+            key: key.to_owned(),
+            place: self.place.clone(),
+            value: self.clone(),
+        };
+        Self {
+            place: self.place.clone(),
+            value: Value::Map(vec![entry]),
+        }
+    }
+
     /// Reports that this value is of the wrong kind.
     pub fn expected<'a>(&self, what: &str, problems: &'a mut Problems) -> &'a mut Diagnostic {
         problems.error(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use crate::faults::Faults;
 use crate::language::{CHECKS, text};
@@ -105,7 +105,11 @@ impl Question<'_> {
     /// None if this judge cannot tell the answers from the events.
     pub(crate) fn answers(&self, check: &Json) -> Option<Answers> {
         let (key, _) = CHECKS.into_iter().find(|it| !check[it.0].is_null())?;
-        let word = text(&check[key]);
+        let check = match key {
+            "api" | "writes" | "http" | "tcp" | "lookup" => &client_keys(key, &check[key]),
+            _ => check,
+        };
+        let word = text(&check["is"]);
         let (mut all, is_complete) = match (key, word) {
             ("not", _) => {
                 let mut answers = self.answers(&check[key])?;
@@ -117,7 +121,7 @@ impl Question<'_> {
             }
             ("api", "balanced") | ("writes", "present") => return None,
             ("api", _) if !check["on"].is_null() => (self.states(key, check)?, false),
-            ("api" | "writes" | "http" | "tcp", _) => (self.requests(key, check)?, true),
+            ("api" | "writes" | "http" | "tcp" | "lookup", _) => (self.requests(key, check)?, true),
             ("certificates" | "controllers" | "dns" | "object" | "command" | "pods", _) => {
                 (self.tests()?, true)
             }
@@ -162,10 +166,7 @@ impl Question<'_> {
 
     /// An answer for each time that a request of one of the check's clients ended.
     fn requests(&self, key: &str, check: &Json) -> Option<Vec<Answer>> {
-        let on = self.log.machines(&check["on"])?;
-        let mut clients = self.log.clients(key, check)?;
-        clients
-            .retain(|it| on.is_empty() || on.contains(&it.machine.as_deref().unwrap_or_default()));
+        let clients = self.log.clients(key, check)?;
         let requests = clients.iter().flat_map(|it| self.log.requests(&it.name));
         let mut times: Vec<_> = requests
             .map(|it| it.time.end)
@@ -176,7 +177,7 @@ impl Question<'_> {
         let answers = times.into_iter().map(|at| {
             let running = clients.iter().filter(|it| !self.faults.off(it).contain(at));
             let each: Vec<_> = running
-                .map(|it| self.answer_of(it, text(&check[key]), at))
+                .map(|it| self.answer_of(it, text(&check["is"]), at))
                 .collect();
             let value = if each.contains(&Some(false)) {
                 Some(false)
@@ -277,4 +278,18 @@ impl Question<'_> {
         }
         (!answers.is_empty()).then_some(answers)
     }
+}
+
+/// The mapping of a client's check, without short forms.
+fn client_keys(subject: &str, value: &Json) -> Json {
+    let mut keys = match subject {
+        _ if value.is_object() => value.clone(),
+        "api" | "writes" => json!({ "is": value }),
+        "lookup" => json!({ "name": value }),
+        _ => json!({ "address": value }),
+    };
+    if keys["is"].is_null() {
+        keys["is"] = json!("reachable");
+    }
+    keys
 }

@@ -7,32 +7,42 @@ use serde_json::Value as Json;
 pub const LIMITS: [(&str, &[&str]); 7] = [
     ("api", REQUEST_LIMITS),
     ("http", REQUEST_LIMITS),
-    ("tcp", &["outage-below", "error-share-below"]),
+    ("tcp", REQUEST_LIMITS),
     ("lookup", REQUEST_LIMITS),
     (
         "writes",
         &[
             "none-lost",
             "refused-absent",
-            "pause-below",
+            "outage-below",
             "latency-p99-below",
         ],
     ),
-    ("watch", &["none-missed", "none-repeated", "gap-below"]),
+    ("watch", &["none-missed", "none-repeated", "outage-below"]),
     ("containers", &["none-crashed"]),
 ];
 const REQUEST_LIMITS: &[&str] = &["outage-below", "error-share-below", "latency-p99-below"];
 
 /// The keys beside a limit that say which clients it is about.
-pub const CLIENT_KEYS: [&str; 6] = ["url", "address", "name", "of", "from", "connection"];
+pub const CLIENT_KEYS: [&str; 8] = [
+    "rate",
+    "headers",
+    "url",
+    "address",
+    "name",
+    "of",
+    "from",
+    "connection",
+];
 
 /// All checks, with the words that they take. `pods` is last, because others have such a key too.
-pub const CHECKS: [(&str, &[&str]); 19] = [
+pub const CHECKS: [(&str, &[&str]); 20] = [
     ("not", &[]),
     ("api", &["reachable", "unreachable", "balanced"]),
     ("writes", &["acknowledged", "stopped", "present"]),
     ("http", &[]),
     ("tcp", &[]),
+    ("lookup", &[]),
     ("nodes", &["ready"]),
     ("node", &[]),
     ("etcd", &["healthy", "leaderless", "alarmed"]),
@@ -59,7 +69,10 @@ pub(crate) struct Invariant<'a> {
 pub(crate) fn invariants(scenario: &Json) -> Vec<Invariant<'_>> {
     let mut all = Vec::new();
     for entry in list(&scenario["always"]) {
-        let Some((subject, keys)) = LIMITS.iter().find(|it| entry[it.0].is_object()) else {
+        let Some((subject, keys)) = LIMITS
+            .iter()
+            .find(|(subject, keys)| keys.iter().any(|key| !entry[subject][key].is_null()))
+        else {
             all.push(Invariant { entry, limit: None });
             continue;
         };

@@ -69,7 +69,11 @@ impl Limit<'_> {
     }
 
     pub(crate) fn is_about_outages(&self) -> bool {
-        matches!(self.key, "outage-below" | "pause-below" | "gap-below")
+        self.key == "outage-below"
+    }
+
+    fn is_about_outages_of(&self, subject: &str) -> bool {
+        self.is_about_outages() && self.subject == subject
     }
 
     /// None if this judge does not know the limit's clients.
@@ -103,13 +107,15 @@ impl Limit<'_> {
                 _ if is_statistic && harming.len() < MIN_REQUESTS => Some(0.0),
                 "error-share-below" => Some(error_share(&harming, &helping)),
                 "latency-p99-below" => Some(p99(&harming, helping.len())),
-                "outage-below" | "pause-below" => {
+                "outage-below" if self.subject == "watch" => {
+                    Some(self.longest(&self.gaps(&traffic)?, &traffic.left_out))
+                }
+                "outage-below" => {
                     let outages = self.outages(&traffic.requests, &self.bridges(client)?);
                     let longest = self.longest(&outages, &self.subtracted(&traffic, &clients));
                     let is_too_short = self.is_lenient && longest < MIN_OUTAGE + self.favor();
                     Some(if is_too_short { 0.0 } else { longest })
                 }
-                "gap-below" => Some(self.longest(&self.gaps(&traffic)?, &traffic.left_out)),
                 _ => self.wrong_writes(),
             };
             match own {
@@ -181,7 +187,7 @@ impl Limit<'_> {
     /// The time that is subtracted from an outage. A pause goes on while all clients are off.
     fn subtracted(&self, traffic: &Traffic, all: &[Client]) -> Periods {
         let mut counted = traffic.left_out.gaps();
-        if self.key == "pause-below" && !self.is_lenient {
+        if self.is_about_outages_of("writes") && !self.is_lenient {
             counted = counted.and(&self.all_off(all));
         }
         counted.gaps().and(&traffic.excepted)
@@ -209,7 +215,7 @@ impl Limit<'_> {
     fn bridges(&self, client: &Client) -> Option<Periods> {
         let traffic = self.opposite().traffic(client)?;
         // While all clients of an application are off, that time is not left out.
-        let may_all_be_off = self.is_lenient && self.key == "pause-below";
+        let may_all_be_off = self.is_lenient && self.is_about_outages_of("writes");
         Some(if may_all_be_off {
             traffic.excepted
         } else {
@@ -420,13 +426,15 @@ impl Limit<'_> {
         });
         let is_complete = match (self.is_about_outages(), self.is_lenient) {
             (false, _) => again.next().is_some(),
-            (true, true) => again.any(|it| it.ok) || self.key == "gap-below",
+            (true, true) => again.any(|it| it.ok) || self.is_about_outages_of("watch"),
             (true, false) => again.next_back().is_some_and(|it| it.ok),
         };
         let are_all_off = self.all_off(all).contain(FOREVER / 2.0);
         let is_left_out = match self.key {
             _ if self.is_lenient => traffic.left_out.contain(window.end),
-            "pause-below" if are_all_off => traffic.excepted.contain(FOREVER / 2.0),
+            "outage-below" if self.subject == "writes" && are_all_off => {
+                traffic.excepted.contain(FOREVER / 2.0)
+            }
             _ => traffic.left_out.contain(FOREVER / 2.0),
         };
         if is_complete || is_left_out {
@@ -438,7 +446,7 @@ impl Limit<'_> {
 
     fn was_silent(&self, client: &Client, traffic: &Traffic, all: &[Client]) -> bool {
         let window = self.window();
-        if self.key == "pause-below" {
+        if self.is_about_outages_of("writes") {
             for all_off in self.all_off(all).0.iter().filter(|it| it.touches(window)) {
                 let unseen = if self.is_lenient {
                     // A client may still succeed while its machine is going down.
@@ -491,7 +499,7 @@ impl Limit<'_> {
                 return false;
             }
             let mut hidden = vec![between_successes(traffic, gap)];
-            if self.key == "gap-below" && !self.is_lenient {
+            if self.is_about_outages_of("watch") && !self.is_lenient {
                 hidden.extend(self.gaps(traffic).unwrap_or_default());
             }
             let mut hidden = Periods::from_iter(hidden).0;

@@ -169,9 +169,11 @@ impl Log {
 
     /// The clients of a check or a limit with these keys, unless this judge does not know them.
     pub(crate) fn clients(&self, subject: &str, keys: &Json) -> Option<Vec<Client>> {
+        let from = self.machines(&keys["from"])?;
         if let Some(application) = keys["of"].as_str() {
-            let nodes = self.machines(&self.scenario["clients"][application]["from"])?;
-            let host = nodes.is_empty().then_some(None);
+            let mut nodes = self.machines(&self.scenario["clients"][application]["from"])?;
+            let host = (nodes.is_empty() && from.is_empty()).then_some(None);
+            nodes.retain(|it| from.is_empty() || from.contains(it));
             let clients = nodes.into_iter().map(Some).chain(host).map(|node| Client {
                 name: writer_name(application, node),
                 machine: node.map(str::to_owned),
@@ -185,19 +187,30 @@ impl Log {
             "api" => API.to_owned(),
             "writes" | "watch" => WRITER.to_owned(),
             "lookup" => format!("the lookup of {}", text(&keys["name"])),
-            _ => [subject, "url", "address"]
-                .map(|key| text(&keys[key]))
-                .concat(),
+            _ => ["url", "address"].map(|key| text(&keys[key])).concat(),
         };
+        for (header, value) in keys["headers"].as_object().into_iter().flatten() {
+            name += &format!(" ({header} {})", text(value));
+        }
+        if let Some(rate) = keys["rate"].as_u64() {
+            name += &format!(" ({rate} a second)");
+        }
         if keys["connection"] == "reused" {
             name += " over a reused connection";
         }
-        let machine = self.machines(&keys["from"])?.pop().map(str::to_owned);
-        if let Some(machine) = &machine {
-            name += &format!(" from a pod on {machine}");
-        }
-        let is_known = self.clock == Clock::Simulated || self.requests.contains_key(&name);
-        is_known.then(|| vec![Client { name, machine }])
+        let in_pods = from.iter().map(|node| Client {
+            name: format!("{name} from a pod on {node}"),
+            machine: Some((*node).to_owned()),
+        });
+        let host = from.is_empty().then(|| Client {
+            name: name.clone(),
+            machine: None,
+        });
+        let clients: Vec<_> = in_pods.chain(host).collect();
+        let are_known = clients
+            .iter()
+            .all(|it| self.requests.contains_key(&it.name));
+        (self.clock == Clock::Simulated || are_known).then_some(clients)
     }
 }
 

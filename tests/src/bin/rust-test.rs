@@ -9,14 +9,14 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{ObjectMeta, PostParams};
-use quorate::{Check, Cluster, Fault, Invariant, Target};
+use quorate::{Check, Cluster, Fault, Target, Writes};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let name = std::env::args().nth(2).unwrap_or_default();
-    let test = quorate::test("stacked-3").always(Invariant::no_write_lost());
+    let test = quorate::test("stacked-3").always(Writes::to_api().none_lost());
     let ended = test.run(async |cluster| {
         create_the_only_config_map(&cluster).await?;
         let fault = cluster

@@ -59,16 +59,6 @@ fn longest_outage(url: &str, stopped: &AtomicBool) -> RangeInclusive<f64> {
     least.as_secs_f64()..=most.as_secs_f64()
 }
 
-#[test]
-fn an_application_with_pods_on_two_workers_survives_when_one_dies() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture("app-on-workers.yaml"), &DOCKER);
-    run.assert(Verdict::Passed).assert_clean(&bench);
-    let summary = run.summary();
-    // Until Kubernetes notices, half of the requests go to pods that are gone.
-    let app = &summary.apps[0].requests;
-    assert!(app.failed > 20 && app.longest_outage < 10.0, "{app:?}");
-}
 
 #[test]
 fn outages_are_reported_as_users_outside_and_in_pods_see_them() {

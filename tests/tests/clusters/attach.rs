@@ -790,7 +790,7 @@ mod full {
         ],
         [
             "expire: { on: one-master, certificate: apiserver }",
-            "stop-unit: { on: one-master, unit: kubelet }",
+            "stop-service: { on: one-master, service: kubelet }",
         ],
         [
             "change-address: one-master",

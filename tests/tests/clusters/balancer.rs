@@ -105,7 +105,7 @@ fn two_balancers(bench: &Bench, name: &str) -> Finished {
 #[test]
 fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason() {
     let bench = Bench::new(QUORATE);
-    let run = two_balancers(&bench, "unwatched.conf");
+    let run = run(&bench, "unwatched.yaml");
     run.assert(Verdict::Failed).assert_clean(&bench);
     run.assert_cause("stop-service haproxy");
     let reason = "kept the virtual address, because keepalived does not watch the balancer";
@@ -122,6 +122,15 @@ mod full {
         two_balancers(&bench, "mistaken.conf")
             .assert(Verdict::Broken)
             .assert_reason(&["keepalived.conf:5)", "VRID '300' not valid"])
+            .assert_clean(&bench);
+    }
+
+    #[test]
+    fn a_script_that_needs_another_host_breaks_the_run() {
+        let bench = Bench::new(QUORATE);
+        two_balancers(&bench, "foreign-host.conf")
+            .assert(Verdict::Broken)
+            .assert_reason(&["fails although nothing is broken", "theirs.invalid"])
             .assert_clean(&bench);
     }
 

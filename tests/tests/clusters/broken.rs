@@ -94,7 +94,7 @@ fn a_chosen_network_in_use_is_reported_and_not_removed() {
 fn runs_that_start_at_the_same_time_use_different_networks() {
     let bench = Bench::new(QUORATE);
     let start = || {
-        let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+        let mut run = bench.start(&fixture("hold-single.yaml"), &["--provider", "docker"]);
         run.folder();
         run
     };
@@ -124,7 +124,7 @@ fn runs_that_start_at_the_same_time_use_different_networks() {
 #[test]
 fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept() {
     let bench = Bench::new(QUORATE);
-    let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+    let mut run = bench.start(&fixture("hold-single.yaml"), &["--provider", "docker"]);
     run.wait_for_start("initialize the cluster");
     let master = format!("{}-master1", run.label());
     duct::cmd!("docker", "exec", "-i", master, "bash", "-s")
@@ -204,7 +204,7 @@ fn a_full_disk_ends_the_run_but_machines_are_still_removed() {
     let bench = Bench::new(QUORATE);
     let disk = SmallDisk::mount(8);
     let bench = bench.state_in(disk.folder());
-    let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+    let mut run = bench.start(&fixture("hold-single.yaml"), &["--provider", "docker"]);
     let label = label(&run.folder());
     run.wait_for_event("a machine started", |what| {
         matches!(what, What::Machine { .. })

@@ -4,7 +4,7 @@ mod full {
     use std::time::Duration;
 
     use quorate::{
-        Check, Client, Clients, Endpoint, Fault, Invariant, Outcome, ReadError, Target, Verdict,
+        Client, Clients, Endpoint, Fault, Outcome, ReadError, Target, Verdict, Writes,
     };
     use quorate_scenarios::registry::image;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -51,15 +51,15 @@ mod full {
         std::fs::write(&topology, "extends: single\nimages: [./busybox.tar]").unwrap();
 
         let clients = Clients::new("redis.default.svc:6379", Redis)
-            .on(Target::Nodes)
+            .from(Target::Nodes)
             .password_from("redis", "password");
         let ended = quorate::test(topology.to_str().unwrap())
             .workload("fixtures/clients/redis.yaml")
             .clients("db", clients)
-            .always(Invariant::no_write_lost().of("db"))
+            .always(Writes::to("db").none_lost())
             .run(async |cluster| {
                 cluster.inject(Fault::kill_pod("app=redis")).await?;
-                let writes = Check::writes_acknowledged().of("db");
+                let writes = Writes::to("db").acknowledged();
                 cluster.expect(writes, Duration::from_secs(60)).await
             });
         let error = ended.await.unwrap_err();

@@ -15,6 +15,11 @@ fn assert_fails(file: &str, reason: &[&str]) -> Finished {
 }
 
 #[test]
+fn the_remaining_faults_begin_and_end_and_a_master_without_a_pod_is_named() {
+    assert_fails("faults/remaining.yaml", &["step 24", "master3 has no such pod"]);
+}
+
+#[test]
 fn pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it() {
     let run = assert_fails(
         "faults/pods.yaml",

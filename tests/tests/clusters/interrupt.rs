@@ -17,7 +17,7 @@ const SSH_TIMEOUT: Duration = Duration::from_secs(75);
 /// Starts a run, waits until `reach_phase` returns, and sends the signal.
 fn assert_interrupted(signal: Signal, reach_phase: impl FnOnce(&mut Running<'_>)) {
     let bench = Bench::new(QUORATE);
-    let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+    let mut run = bench.start(&fixture("hold-single.yaml"), &["--provider", "docker"]);
     reach_phase(&mut run);
     run.signal(signal);
     let run = run.finish();

@@ -29,57 +29,27 @@ fn the_users_own_checks_pass_until_an_open_connection_hangs() {
     );
 }
 
-#[test]
-fn a_master_without_a_daemonset_pod_is_named() {
-    let run = assert_fails(
-        "daemonset-leaves-one-out.yaml",
-        &["step 2", "master3 has no such pod"],
-    );
-    assert!(
-        !run.reason().contains("master1") && !run.reason().contains("master2"),
-        "{}",
-        run.details()
-    );
-}
 
 #[test]
-fn with_a_stopped_balancer_the_api_does_not_answer() {
-    assert_fails(
-        "balancer-stopped.yaml",
-        &[
-            "step 3",
-            "the API does not answer through the balancer",
-            "efused",
-        ],
-    );
+fn with_a_stopped_balancer_and_after_other_failures_on_one_cluster_each_reason_is_named() {
+    let bench = Bench::new(QUORATE);
+    let cases: [(&str, &[&str]); 4] = [
+        ("leader-in-spite-of-all.yaml", &["step 1", "the etcd member on master1 leads"]),
+        ("balancer-stopped.yaml", &["step 3", "the API does not answer through the balancer", "efused"]),
+        ("watch-cut-for-long.yaml", &["the watch through the balancer delivered nothing for", "(limit 5s)"]),
+        ("procedure-fails.yaml", &["step 5 (line 15, ", "there is no member master9"]),
+    ];
+    let files = cases.map(|(file, _)| fixture(file));
+    let others = files[1..].iter().map(|it| it.to_str().unwrap());
+    let first = bench.run(&files[0], &others.chain(DOCKER).collect::<Vec<_>>());
+    assert_eq!(bench.runs().len(), cases.len(), "{}", first.details());
+    for (folder, (_, reason)) in bench.runs().iter().zip(cases) {
+        first.other_run(folder).assert(Verdict::Failed).assert_reason(reason).assert_clean(&bench);
+    }
 }
 
-#[test]
-fn the_longest_gap_of_a_watch_is_reported() {
-    assert_fails(
-        "watch-cut-for-long.yaml",
-        &[
-            "the watch through the balancer delivered nothing for",
-            "(limit 5s)",
-        ],
-    );
-}
 
-#[test]
-fn an_unexpected_etcd_leader_is_named() {
-    assert_fails(
-        "leader-in-spite-of-all.yaml",
-        &["step 1", "the etcd member on master1 leads"],
-    );
-}
 
-#[test]
-fn the_last_output_of_a_failed_procedure_is_the_reason() {
-    assert_fails(
-        "procedure-fails.yaml",
-        &["step 5 (line 15, ", "there is no member master9"],
-    );
-}
 
 #[test]
 fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault() {
@@ -89,6 +59,10 @@ fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault() {
     ];
     let run = assert_fails("half-of-the-pods.yaml", &reason);
     run.assert_reason(&["(2 of 4 pods of deployment/web are on worker1)"]);
+    // The pods on the other worker keep answering.
+    let apps = run.summary().apps;
+    let web = apps.iter().find(|it| it.name == "http://master1:30081/");
+    assert!(web.unwrap().requests.longest_outage < 10.0, "{apps:?}");
 }
 
 #[test]

@@ -185,7 +185,7 @@ fn steps_invariants_and_machines_are_limited() {
 #[test]
 fn active_faults_are_limited() {
     let steps = numbered(1000, |at| {
-        format!("- stop-unit: {{ on: workers, unit: u{at} }}\n")
+        format!("- stop-service: {{ on: workers, service: u{at} }}\n")
     });
     assert_refused(
         &format!("{}steps:\n{steps}", with_workers(200)),

@@ -47,7 +47,7 @@ fn a_supported_fault_is_planned_with_the_step_that_reverts_it() {
         (
             "kubespray",
             "stop-service: { service: etcd, on: m2 }",
-            "reverted by `start-service`",
+            "reverted by `restore`",
         ),
         (
             "k3s",

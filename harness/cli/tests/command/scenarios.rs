@@ -11,20 +11,15 @@ use tempfile::TempDir;
 use crate::common;
 
 /// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.
-const NOT_PORTABLE: [&str; 15] = [
+const NOT_PORTABLE: [&str; 10] = [
     "balancers-on-masters",
     "external-etcd",
     "failed-upgrade",
     "kill-master2",
-    "kill-positions",
     "local-balancers",
     "pods-without-api",
-    "readyz",
-    "reboot-positions",
-    "services",
     "single",
     "split-balancers",
-    "stop-positions",
     "two-balancers",
     "worker-lost",
 ];

@@ -211,18 +211,6 @@ fn what_cannot_work_is_refused_at_its_line() {
             "/opt/ha/other.sh",
             "no script `other.sh`",
         ),
-        (
-            K,
-            "/opt/ha/check.sh",
-            "killall -0 haproxy",
-            "haproxy does not run",
-        ),
-        (
-            K,
-            "/opt/ha/check.sh",
-            "curl https://lb.example.com:8443",
-            "one of your machines",
-        ),
         (K, "advert_int 1", "advert_int ${PAUSE}", "`${PAUSE}`"),
         (
             K,
@@ -252,41 +240,12 @@ fn what_cannot_work_is_refused_at_its_line() {
             "#!/usr/bin/python3",
             "only scripts for `sh`",
         ),
-        (S, "exit 0", "nc -z theirs 8443", "one of your machines"),
         (
             S,
             "exit 0",
-            "curl -k theirs:8443/healthz",
-            "one of your machines",
+            "curl localhost:{{ port }}",
+            "the value of `port`",
         ),
-        (
-            S,
-            "exit 0",
-            "nc -z -w 2 localhost 8405 2> /dev/null",
-            "nothing listens on port 8405",
-        ),
-        (S, "exit 0", "kubectl get nodes", "cannot use `kubectl`"),
-        (S, "exit 0", "HOST=api.example.com", "one of your machines"),
-        (
-            S,
-            "exit 0",
-            "curl http://[fd00::1]:8443",
-            "one of your machines",
-        ),
-        (S, "exit 0", "echo down | mail root", "cannot use `mail`"),
-        (
-            S,
-            "exit 0",
-            "curl localhost:9000",
-            "nothing listens on port 9000",
-        ),
-        (
-            S,
-            "exit 0",
-            "curl https://localhost:${API_PORT}",
-            "`API_PORT`",
-        ),
-        (S, "exit 0", "pgrep kube-apiserver", "does not run"),
     ] {
         let originals = [(N, NGINX), (K, KEEPALIVED), (S, CHECK)];
         let texts = originals.map(|(it, text)| match it == name {
@@ -302,33 +261,6 @@ fn what_cannot_work_is_refused_at_its_line() {
             line.text().contains(new) && problem.what.contains(reason),
             "{new}: {place}: {problem}"
         );
-    }
-}
-
-#[test]
-fn a_name_in_a_variable_is_refused_if_the_script_uses_it_as_a_host() {
-    let with_argument = KEEPALIVED.replace("check.sh", "check.sh theirs");
-    let refused = |script: &str| {
-        let files = [("keepalived.conf", &*with_argument), ("check.sh", script)];
-        let refusal = with_files("stacked-3-vip", &files).err();
-        refusal.map(|it| it.place.text().to_owned())
-    };
-    for script in [
-        "HOST=theirs\ncurl -k https://$HOST:6443/healthz",
-        "export HOST=\"theirs\"\nnc -z \"${HOST}\" 6443",
-        "A='theirs'\nB=$A:6443\ncurl -k \"$B\"",
-        "curl -k https://${HOST:-theirs}:6443",
-        "for it in localhost theirs; do nc -z $it 6443; done",
-        "HOST=$1\nnc -z $HOST 6443",
-    ] {
-        assert_eq!(refused(script).as_deref(), Some("theirs"), "{script}");
-    }
-    for script in [
-        "HOST=localhost\nS=https\nM=GET\ncurl -X $M $S://$HOST:6443",
-        "URL=https://10.20.0.100:6443\nOUT=out\ncurl -k $URL > $OUT",
-        "NAME=haproxy\npgrep $NAME || echo $1",
-    ] {
-        assert_eq!(refused(script), None, "{script}");
     }
 }
 

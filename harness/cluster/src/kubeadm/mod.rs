@@ -12,6 +12,5 @@ pub(crate) mod join;
 mod rehearsal;
 pub(crate) mod settings;
 pub(crate) mod shortcuts;
-mod static_pods;
 
 pub use rehearsal::rehearse;

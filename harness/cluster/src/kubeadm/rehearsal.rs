@@ -21,7 +21,7 @@ use quorate_model::{Kubeadm, Program, Release, Role, WrittenSetting};
 use serde_json::Value as Json;
 use tempfile::TempDir;
 
-use super::{documents, static_pods};
+use super::documents;
 use crate::provisioner::{Result, save};
 
 /// The programs, and the arguments with which they stop in time. Nothing can be in `/dev/null/`.
@@ -131,46 +131,6 @@ async fn rehearse_with(user: &Kubeadm, programs: &Programs) -> Result {
             let problem = format!("{place}: {program} {version} refuses this: {complaint}");
             let fix = "correct or remove the setting, or choose the release that it was written \
                        for with `kubernetes.version`";
-            return Err(Problem::new(problem, fix).into());
-        }
-    }
-    if user.patches.is_empty() {
-        return Ok(());
-    }
-    let unpatched = Kubeadm {
-        patches: Vec::new(),
-        ..user.clone()
-    };
-    let unpatched = Stage::new(
-        bin,
-        folder.path().join("unpatched"),
-        &own,
-        &unpatched,
-        release,
-    )?;
-    check_patches(&unpatched, &with).await
-}
-
-/// Fails if a patch may keep a static pod from starting. `patched` has had its dry runs.
-async fn check_patches(unpatched: &Stage<'_>, patched: &Stage<'_>) -> Result {
-    for (program, arguments) in CALLS.iter().filter(|it| it.1.contains("--dry-run")) {
-        unpatched
-            .complaint(*program, arguments, Role::Master)
-            .await?;
-    }
-    for program in static_pods::PROGRAMS {
-        let before = static_pods::read(&unpatched.folder, program)?;
-        let after = static_pods::read(&patched.folder, program)?;
-        let Some(Problem { what, fix }) = before
-            .zip(after)
-            .and_then(|(before, after)| static_pods::harm(program, &before, &after))
-        else {
-            continue;
-        };
-        let patches = patched.user.patches.iter();
-        let patches = patches.filter(|it| it.path.starts_with(program.as_str()));
-        if let Some(field) = closest(patches.flat_map(|it| &it.fields), &what) {
-            let problem = format!("{}: {program} may not start: {what}", field.place);
             return Err(Problem::new(problem, fix).into());
         }
     }

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{select_ok, try_join_all};
 use minijinja::context;
 use quorate_machines::template::render;
 use quorate_model::{Machine, Service};
@@ -55,14 +55,44 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
         return Ok(());
     }
     confine(provisioner, machine, "keepalived").await?;
-    let verb = if proxy.is_some() { "start" } else { "check" };
-    keepalived(provisioner, machine, verb).await
+    if has_own_keepalived(provisioner) {
+        keepalived(provisioner, machine, "check-confinement").await?;
+    }
+    if proxy.is_none() {
+        return keepalived(provisioner, machine, "check").await;
+    }
+    keepalived(provisioner, machine, "start").await?;
+    keepalived(provisioner, machine, "await-proxy").await
+}
+
+fn has_own_keepalived(provisioner: &Provisioner) -> bool {
+    !provisioner.recipe.load_balancer.keepalived.is_empty()
+}
+
+/// Fails if the user's check scripts succeed on no balancer of the finished cluster. They would
+/// never move the virtual address, but not because of a fault.
+pub(super) async fn try_scripts(provisioner: &Provisioner) -> Result {
+    if !has_own_keepalived(provisioner) {
+        return Ok(());
+    }
+    let balancers = provisioner.topology.balancers();
+    let each = balancers.map(|it| Box::pin(keepalived(provisioner, it, "try-scripts")));
+    provisioner
+        .step("try the scripts of keepalived", None, DEADLINE, |_| {
+            select_ok(each)
+        })
+        .await
+        .map(drop)
 }
 
 async fn keepalived(provisioner: &Provisioner, machine: &Machine, verb: &str) -> Result {
     let prefix = provisioner.topology.network.prefix_len();
     let address = format!("{}/{prefix}", provisioner.api_address().ip());
-    let args = [verb, &address, &machine.ip.to_string()];
+    let port = provisioner.api_address().port().to_string();
+    let patience = (provisioner.fleet.timeout(DEADLINE) / 2)
+        .as_secs()
+        .to_string();
+    let args = [verb, &address, &machine.ip.to_string(), &port, &patience];
     let script = include_str!("keepalived.sh");
     provisioner
         .script(machine, "keepalived", script, &args)

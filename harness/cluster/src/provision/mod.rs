@@ -42,6 +42,7 @@ impl Provisioner {
         try_join(network::connect(self), join).await?;
         labels::apply(self).await?;
         balancer::hand_over(self).await?;
+        balancer::try_scripts(self).await?;
         software::stage(self).await
     }
 }

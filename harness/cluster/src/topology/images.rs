@@ -1,4 +1,4 @@
-//! `images` in a topology: images that no registry has.
+//! `images` in a topology or a scenario: images that no registry has.
 
 use std::path::Path;
 
@@ -15,11 +15,13 @@ use super::options::LoadOptions;
 /// How the names of archives end. Compressed ones are refused with a fix.
 const ARCHIVES: [&str; 6] = [".tar", ".tgz", ".tar.gz", ".tar.xz", ".tar.zst", ".oci"];
 
-pub(super) fn schema() -> Json {
+/// The schema of `images`.
+pub fn schema() -> Json {
     json!({ "type": "array", "items": text_schema() })
 }
 
-pub(super) fn decode(
+/// Reads `images`.
+pub fn decode(
     node: &Node,
     options: &LoadOptions,
     problems: &mut Problems,

@@ -2,7 +2,7 @@
 
 pub mod attached;
 mod folder;
-mod images;
+pub mod images;
 pub mod kind;
 mod kube_vip;
 pub mod kubernetes;

@@ -11,7 +11,11 @@ isolate: etcd-leader; restore: chosen
 partition: { on: master1 }; block: { on: master1, ports: [6443] }; restore: machines
 isolate: minority; restore: masters
 wipe: master2; restore: [master2, master3]; wipe: master3
-isolate: master1; pause: master1; resume: master1; restore: master1; kill: master1
+isolate: master1; pause: master1; restore: { on: master1, only: pause }; restore: master1; kill: master1
+drain: master1; stop-service: { service: cron, on: master1 }; kill: master1; pause: master2; restore: masters; kill: masters
+stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; restore: master1; wipe: master1
+slow: { on: master1, rate: 1mbit }; run: { command: sleep 1, within: 1m, while: { isolate: master1 } }; restore: master1
+kill-service: { service: cron, on: master1 }; restart-service: { service: cron.service, on: master1 }
 slow: { on: master1, rate: 1mbit }; isolate: master1
 stop-service: { service: kubelet, on: master1 }; kill-service: { service: etcd, on: master1 }
 stop-service: { service: kubelet, on: master1 }; restart-service: { service: etcd, on: master2 }
@@ -25,9 +29,9 @@ kill: one-master; kill: one-master; kill: one-master; start: chosen
 external-etcd | kill-service: { service: etcd, on: etcd-leader }; kill: chosen
 external-etcd | kill: one-master; expect: { node: chosen, is: not-ready, within: 1m }
 kill: etcd-leader; expect: { node: chosen, is: not-ready, within: 90s }; start: chosen
-stop-service: { service: etcd, on: minority }; start-service: { service: etcd, on: chosen }
-stop-unit: { on: balancer, unit: cron }; stop-unit: { on: balancer, unit: ssh }; start-unit: { on: balancer, unit: cron }
-stop-unit: { on: master1, unit: cron }; reboot: master1; stop-unit: { on: master1, unit: cron }
+stop-service: { service: etcd, on: minority }; restore: chosen
+stop-service: { on: balancer, service: cron }; stop-service: { on: balancer, service: ssh }; restore: balancer
+stop-service: { on: master1, service: cron }; reboot: master1; stop-service: { on: master1, service: cron }
 stacked-3-workers | kill: worker-of sh-cgi; start: chosen; kill: worker-of kube-system/coredns as lost; start: lost
 run: { command: sleep 1, within: 1m, while: { isolate: master2 } }; kill: master2
 expire: { on: master2, certificate: apiserver }; restore: master2
@@ -37,7 +41,7 @@ partition: { on: not-etcd-leader, from: etcd-leader }; restore: chosen
 run: { command: sleep 1, within: 1m, on: one-master as sick }; reboot: sick
 stacked-3-workers | kill: one-worker as lost; wipe: one-master; start: lost
 stacked-3-workers | upgrade: next-master; upgrade: [master2, worker1]
-pause: one-master; hold: { not: { nodes: ready }, for: 10s }; resume: chosen
+pause: one-master; hold: { not: { nodes: ready }, for: 10s }; restore: chosen
 run: { command: sleep 1, within: 1m, snapshot: saved }; run: { command: sleep 1, within: 1m, snapshot: restored }
 ";
 
@@ -46,12 +50,12 @@ run: { command: sleep 1, within: 1m, snapshot: saved }; run: { command: sleep 1,
 const BAD: &str = "
 upgrade: [master1, balancer] => 0: balancer does not run Kubernetes => name masters and workers
 drain: master1; drain: masters => 1: cannot `drain master1` while `drain` is active there => write `- restore: master1`
-drain: master1; kill: master1; restore: master1 => 2: master1 has been off since line 5 => write `- start: master1`
+drain: master1; kill: master1; restore: { on: master1, only: drain } => 2: master1 has been off since line 5 => write `- start: master1`
 kill-pod: app=db; restore: chosen => 1: there is no fault on node-of => remove
 fault: { name: a, on: master1, inject: a, verify: a, revert: a }; fault: { name: a, on: masters, inject: b, verify: b, revert: b } => 1: cannot `fault a on master1` while `fault a` is active => write `- restore: master1`
-restore: master1 => 0: there is no fault on master1 that `restore` can revert => remove
-stop-service: { service: kubelet, on: master1 }; start: master1 => 1: master1 is not off => write `- start-service: { service: kubelet
-kill: master1; restore: masters => 1: there is no fault on master1, master2, master3 that `restore` can revert => write `- start: master1` instead
+restore: master1 => 0: there is no fault on master1 => remove
+stop-service: { service: kubelet, on: master1 }; start: master1 => 1: master1 is not off => write `- restore: master1`
+isolate: master1; pause: master1; restore: { on: master1, only: slow } => 2: there is no fault `slow` on master1 => write `- restore: { on: master1, only: pause }`
 isolate: master1; restore: master2 => 1: there is no fault on master2 => write `- restore: master1` instead
 isolate: master1; isolate: masters => 1: cannot `isolate master1` while `isolate` is active there, since line 4 => write
 isolate: master1; partition: { on: master1 } => 1: cannot `partition master1 from all others` while `isolate` is active => write
@@ -64,12 +68,12 @@ wipe: majority => 0: etcd would lose its quorum: 2 of 3 => wipe fewer
 wipe: masters => 0: etcd would lose its quorum: 3 of 3 => wipe fewer
 kill: master1; wipe: master2 => 1: etcd would lose its quorum: 2 of 3 => wipe fewer
 isolate: one-master; wipe: one-master => 1: etcd would lose its quorum: 2 of 3 => wipe fewer
-pause: master1; isolate: master1 => 1: master1 has been paused since line 4 => write `- resume: master1`
-stop-service: { service: kubelet, on: master1 }; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `stop-service kubelet` is active there, since line 4 => write `- start-service: { service: kubelet, on: master1 }`
+pause: master1; isolate: master1 => 1: master1 has been paused since line 4 => write `- restore: master1`
+stop-service: { service: kubelet, on: master1 }; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `stop-service kubelet` is active there, since line 4 => write `- restore: master1`
 stop-service: { service: kubelet, on: master1 }; restart-service: { service: kube-scheduler, on: masters } => 1: cannot `restart-service kube-scheduler on master1` => write
-stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; start-service: { service: etcd, on: master1 } => 2: cannot `start-service etcd on master1` while `stop-service kubelet` => write
+stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; restore: { on: master1, only: etcd } => 2: cannot `restore etcd on master1` while `stop-service kubelet` => write
 stop-service: { service: containerd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while `stop-service containerd` is active => write
-wipe: master1; stop-service: { service: kubelet, on: master1 }; restore: master1 => 2: `restore` cannot revert `wipe` while `stop-service kubelet on master1` is active, since line 5 => write
+wipe: master1; stop-service: { service: kubelet, on: master1 }; restore: { on: master1, only: wipe } => 2: `restore` cannot revert `wipe` while `stop-service kubelet on master1` is active, since line 5 => write
 fill-etcd: master1; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `fill-etcd` is active => write
 partition: { on: master1, from: others }; wipe: master1 => 1: cannot `wipe master1` while `partition` is active => write
 stop-service: { service: etcd, on: master1 }; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk master1 to 1MiB/s` while `stop-service etcd` is active there => write
@@ -82,13 +86,13 @@ eat-memory: { on: master1, leave: 64MiB }; kill: master1 => 1: cannot `kill mast
 eat-memory: { on: master1, leave: 64MiB }; fill-etcd: master1 => 1: cannot `fill-etcd master1` while `eat-memory` is active => write
 eat-memory: { on: master1, leave: 64MiB }; expire: { on: master1, certificate: apiserver } => 1: cannot `expire apiserver on master1` while `eat-memory` is active => write
 slow-disk: { on: master1, rate: 1MiB }; eat-memory: { on: master1, leave: 64MiB } => 1: cannot `eat-memory master1 leaving 64MiB` while `slow-disk` is active => write
-stop-service: { service: kubelet, on: master1 }; reboot: master1; start-service: { service: kubelet, on: master1 } => 2: kubelet on master1 is not stopped => remove
+stop-service: { service: kubelet, on: master1 }; reboot: master1; restore: master1 => 2: there is no fault on master1 => remove
 kill: masters; kill: one-master => 1: cannot choose `one-master`: 3 of 3 masters => revert
 kill: majority; kill: majority => 1: cannot choose `majority`: 2 of 3 masters => revert
 kill: one-master; start: master1 => 1: master1 is not off => write `- start: chosen` instead
 external-etcd | kill: one-master; wipe: chosen => 1: `chosen` is one of the masters, chosen by `one-master` => name the machines
 external-etcd | kill: etcd-leader; expect: { node: chosen, is: not-ready, within: 1m } => 1: `chosen` is one of the etcd machines => name
-external-etcd | pause: etcd-leader; expect: { api: reachable, on: chosen, within: 1m } => 1: `chosen` is one of the etcd machines => name
+external-etcd | pause: etcd-leader; expect: { api: { is: reachable, on: chosen }, within: 1m } => 1: `chosen` is one of the etcd machines => name
 external-etcd | isolate: etcd-leader; restart-service: { service: kube-apiserver, on: chosen } => 1: `chosen` is one of the etcd machines => name
 expect: { not: { lease: kube-scheduler, is: moved }, within: 60s } => 0: the lease of kube-scheduler cannot have moved => add a fault
 kill: master2; kill: master2; start: [master1, master2] => 1: master2 has been off since line 4 => write
@@ -96,14 +100,10 @@ kill: master2; stop: masters => 1: master2 has been off since line 4 => write
 stop: master2; pause: master2 => 1: master2 has been off since line 4 => write
 pause: master2; kill: master2 => 1: master2 has been paused since line 4 => write
 start: master2 => 0: master2 is not off => remove
-pause: master2; start: master2 => 1: master2 is not off => write `- resume: master2`
+pause: master2; start: master2 => 1: master2 is not off => write `- restore: master2`
 kill: master2; start: masters => 1: master1 is not off => write `- start: master2` instead
 kill: master2; start: master2; start: master2 => 2: master2 is not off => remove
-resume: master2 => 0: master2 is not paused => remove
-start-service: { service: kubelet, on: master1 } => 0: kubelet on master1 is not stopped => remove
-start-unit: { on: master1, unit: cron } => 0: cron on master1 is not stopped => remove
-stop-unit: { on: master1, unit: cron }; stop-unit: { on: masters, unit: cron } => 1: cannot `stop-unit cron on master1` while `stop-unit cron` is active there, since line 4 => write `- start-unit: { on: master1, unit: cron }`
-slow: { on: master1, rate: 1mbit }; run: { command: sleep 1, within: 1m, while: { isolate: master1 } } => 1: the end of this step would also revert `slow` on master1, from line 4 => write `- restore: master1` before
+stop-service: { on: master1, service: cron }; stop-service: { on: masters, service: cron } => 1: cannot `stop-service cron on master1` while `stop-service cron` is active there, since line 4 => write `- restore: master1`
 run: { command: sleep 1, within: 1m, on: chosen } => 0: no earlier step has chosen machines => choose them
 run: { command: sleep 1, within: 1m, snapshot: restored } => 0: no earlier step saves the snapshot of etcd => add `snapshot: saved`
 partition: { on: master1, from: chosen } => 0: no earlier step has chosen machines => choose them
@@ -113,14 +113,14 @@ kill: vip-holder => 0: the cluster has no virtual address => use the topology `s
 expect: { virtual-address: held, within: 1m } => 0: the cluster has no virtual address => use the topology
 kill: worker-of sh-cgi => 0: `worker-of` selects no machine out of 0 workers => use a topology
 isolate: master1; run: { command: sleep 1, within: 1m, while: { isolate: masters } } => 1: cannot `isolate master1` while `isolate` is active => write
-stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on: masters } => 1: cannot `kill-service etcd on master1` while `stop-service etcd` is active there => write `- start-service
+stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on: masters } => 1: cannot `kill-service etcd on master1` while `stop-service etcd` is active there => write `- restore
 kill: master1; stop-service: { service: etcd, on: master1 } => 1: master1 has been off since line 4 => write
 start: chosen => 0: no earlier step has chosen machines => choose them
 expect: { node: chosen, is: ready, within: 1m } => 0: no earlier step has chosen machines => choose them
 kill: one-master; start: one-master => 1: `start` cannot choose machines => write `- start: chosen` instead
 kill: one-master; kill: chosen => 1: one-master from line 4 has been off since line 4 => write `- start: chosen`
 kill: one-master; kill: one-master; start: chosen; start: chosen => 3: one-master from line 5 is not off => write `- start: victim` (with `one-master as victim` on line 4) instead
-pause: etcd-leader; start: chosen => 1: etcd-leader from line 4 is not off => write `- resume: chosen`
+pause: etcd-leader; start: chosen => 1: etcd-leader from line 4 is not off => write `- restore: chosen`
 start: first; kill: one-master as first => 0: no earlier step chooses machines as `first` => move this step
 kill: one-master as first; start: first; start: first => 2: one-master from line 4 is not off => remove
 kill: one-master as first; kill: one-master as second; start: second; kill: first => 3: one-master from line 4 has been off => write `- start: first`
@@ -132,13 +132,13 @@ const IMPOSSIBLE: &str = "
 kill: master2; expect: { nodes: ready, within: 5m } => 1: this check will fail: `kill master2` on line 4 is still active => write `- start: master2` before this step, or check the other nodes with `node`
 kill: master2; hold: 5s; hold: { node: master2, is: ready, for: 5m } => 2: this check will fail => write `- start: master2` before this step
 isolate: master2; expect: { daemonset: sh-cgi, pods: one-per-master, within: 5m } => 1: this check will fail: `isolate master2` on line 4 is still active => write `- restore: master2`
-stop-service: { service: kubelet, on: master1 }; expect: { nodes: ready, within: 5m } => 1: this check will fail: `stop-service kubelet on master1` => write `- start-service: { service: kubelet, on: master1 }`
+stop-service: { service: kubelet, on: master1 }; expect: { nodes: ready, within: 5m } => 1: this check will fail: `stop-service kubelet on master1` => write `- restore: master1`
 isolate: etcd-leader; expect: { etcd: healthy, members: 2, within: 5m } => 1: this check will fail: `isolate etcd-leader` on line 4 => write `- restore: chosen`
-pause: one-master; kill: one-master; expect: { api: balanced, within: 5m } => 2: this check will fail: `pause one-master` on line 4 => write `- resume: victim` (with `one-master as victim` on line 4) and `- start: chosen` before this step
-stop: minority as first; expect: { api: reachable, on: first, within: 5m } => 1: this check will fail: `stop minority` => write `- start: first`
+pause: one-master; kill: one-master; expect: { api: balanced, within: 5m } => 2: this check will fail: `pause one-master` on line 4 => write `- restore: victim` (with `one-master as victim` on line 4) and `- start: chosen` before this step
+stop: minority as first; expect: { api: { is: reachable, on: first }, within: 5m } => 1: this check will fail: `stop minority` => write `- start: first`
 kill: master2; expect: { certificates: valid, within: 5m } => 1: this check will fail: `kill master2` on line 4 is still active => write `- start: master2`
 wipe: master1; expect: { etcd: healthy, within: 5m } => 1: this check will fail: `wipe master1` => write `- restore: master1`
-stop-service: { service: haproxy, on: balancer }; expect: { writes: acknowledged, within: 5m } => 1: this check will fail => write `- start-service
+stop-service: { service: haproxy, on: balancer }; expect: { writes: acknowledged, within: 5m } => 1: this check will fail => write `- restore
 { extends: stacked-3, load-balancer: { balance: source } } | expect: { api: balanced, within: 5m } => 0: this check will fail: with `source`, all requests => check the masters
 external-etcd | kill: one-master; expect: { nodes: ready, within: 5m } => 1: this check will fail: `kill one-master` => write `- start: chosen`
 kill: master1; kill: master2; expect: { nodes: ready, within: 5m } => 2: this check will fail: `kill master1` on line 4 and `kill master2` on line 5 are still active => write `- start: master1` and `- start: master2` before this step
@@ -149,7 +149,7 @@ kill: majority; expect: { api: reachable, within: 5m } => 1: this check will fai
 const POSSIBLE: &str = "
 kill: master2; expect: { not: { nodes: ready }, within: 5m }
 kill: master2; expect: { node: master2, is: not-ready, within: 5m }; expect: { node: master1, is: ready, within: 5m }
-kill: master2; expect: { api: balanced, on: [master1, master3], within: 5m }; hold: { api: reachable, for: 5m }
+kill: master2; expect: { api: { is: balanced, on: [master1, master3] }, within: 5m }; hold: { api: reachable, for: 5m }
 kill: master2; start: master2; expect: { nodes: ready, within: 5m }; expect: { api: balanced, within: 5m }
 kill: balancer; hold: { etcd: healthy, for: 5m }
 pause: one-master; expect: { node: master1, is: ready, within: 5m }

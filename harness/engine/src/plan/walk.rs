@@ -6,6 +6,7 @@ use std::fmt;
 
 use quorate_cluster::balancer::Balancer;
 use quorate_model::problem::Problem;
+use quorate_model::text::quoted;
 use quorate_model::{Except, MachineName, Of, Part, Peers, Role, Service, Target, Topology, Verb};
 use quorate_steps::check::{
     Always, ApiIs, Check, CheckSpec, HolderChanged, LeaseMoved, NodesAre, PodsConnected,
@@ -135,7 +136,7 @@ impl<'a> Walk<'a> {
                     Ok(())
                 }
             }
-            Action::Fault(Fault { verb, on }) => {
+            Action::Fault(fault @ Fault { on, .. }) => {
                 let may_share = |other: &Target| match (other, on) {
                     (Target::Machines(others), Target::Machines(on)) => {
                         on.iter().any(|name| others.contains(name))
@@ -143,7 +144,7 @@ impl<'a> Walk<'a> {
                     _ => true,
                 };
                 let is_known = !self.refused.iter().any(may_share);
-                let result = self.act(verb, on, step.line()).map(drop);
+                let result = self.act(fault, step.line()).map(drop);
                 if result.is_err() {
                     self.refused.push(on.clone());
                 }
@@ -167,23 +168,9 @@ impl<'a> Walk<'a> {
             }
             _ => {}
         }
-        if let Some(Fault { verb, on }) = &procedure.during {
-            let subjects = self.act(verb, on, line)?;
-            self.active
-                .0
-                .retain(|(on, fault)| fault != verb || !subjects.contains(on));
-            let inverse = fault::inverse(verb);
-            let ends_too = |(on, other): &&PlannedFault| {
-                subjects.contains(on) && fault::inverse(other) == inverse
-            };
-            if let Some(other) = self.active.0.iter().find(ends_too) {
-                let name = other.1.as_str();
-                let on = &other.0;
-                let line = self.line(other);
-                let problem = format!(
-                    "the end of this step would also revert `{name}` on {on}, from line {line}"
-                );
-                return invalid(problem, self.revert_first(&[other]));
+        if let Some(fault) = &procedure.during {
+            for subject in self.act(fault, line)? {
+                self.active.remove(&subject, &fault.verb);
             }
         }
         if let Some(on) = &procedure.on {
@@ -450,7 +437,7 @@ impl<'a> Walk<'a> {
     pub fn machines(&mut self, step: &Step) -> Vec<MachineName> {
         let fault = step
             .fault()
-            .map(|Fault { verb, on }| self.subjects(verb, on, step.line()));
+            .map(|Fault { verb, on, .. }| self.subjects(verb, on, step.line()));
         if let Action::Run(Procedure { on: Some(on), .. }) = &step.action {
             // Later steps may act on the same machines.
             _ = self.choose(on, step.line());
@@ -462,13 +449,14 @@ impl<'a> Walk<'a> {
     }
 
     /// Injects a fault or reverts one, and returns what it acts on.
-    fn act(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
+    fn act(&mut self, fault: &Fault, line: u32) -> Result<Vec<Subject>, Problem> {
+        let Fault { verb, on, only } = fault;
         let subjects = self.subjects(verb, on, line)?;
         if verb.spec().acts_on.is_some_and(Service::is_balancer) {
             self.has_proxy()?;
         }
         if *verb == Verb::Restore {
-            self.restore(&subjects)?;
+            self.restore(&subjects, only.as_deref())?;
             return Ok(subjects);
         }
         if *verb == Verb::Wipe {
@@ -724,11 +712,7 @@ impl<'a> Walk<'a> {
         if verb.reverts()
             && !active.any(|(_, active)| fault::inverse(active).as_ref() == Some(verb))
         {
-            let problem = match (verb.spec().subject, verb) {
-                (Some(name), _) => format!("{name} on {subject} is not stopped"),
-                (None, Verb::Resume) => format!("{subject} is not paused"),
-                (None, _) => format!("{subject} is not off"),
-            };
+            let problem = format!("{subject} is not off");
             return invalid(problem, self.instead(verb, std::slice::from_ref(subject)));
         }
         Ok(())
@@ -753,42 +737,50 @@ impl<'a> Walk<'a> {
         invalid(problem, self.revert_first(&[fault]))
     }
 
-    /// Reverts all faults on these machines that `restore` can revert. Some of the machines may
-    /// have no fault.
-    fn restore(&mut self, subjects: &[Subject]) -> Result<(), Problem> {
-        let ends = |(subject, verb): &PlannedFault| {
-            fault::inverse(verb) == Some(Verb::Restore) && Self::includes(subjects, subject)
-        };
-        let (restored, rest): (Vec<_>, Vec<_>) = self.active.0.iter().cloned().partition(ends);
-        self.active.0 = rest;
-        if restored.is_empty() {
-            let names = subjects
-                .iter()
-                .map(ToString::to_string)
-                .collect::<Vec<_>>()
-                .join(", ");
-            let problem = format!("there is no fault on {names} that `restore` can revert");
+    /// Ends the faults on these machines. Some of them may have none.
+    fn restore(&mut self, subjects: &[Subject], only: Option<&str>) -> Result<(), Problem> {
+        let faulty = self.active.0.iter().map(|(subject, _)| subject.clone());
+        let faulty: Vec<_> = faulty.filter(|it| Self::includes(subjects, it)).collect();
+        let faults = self.active.restored_by(&faulty, only);
+        if faults.is_empty() {
+            let names: Vec<_> = subjects.iter().map(ToString::to_string).collect();
+            let name = only
+                .map(|it| format!(" {}", quoted(it)))
+                .unwrap_or_default();
+            let problem = format!("there is no fault{name} on {}", names.join(", "));
             return invalid(problem, self.instead(&Verb::Restore, subjects));
         }
-        subjects
-            .iter()
-            .try_for_each(|subject| self.is_running(subject))?;
-        for (subject, verb) in &restored {
-            let needed = verb.spec().needs_to_restore;
-            let is_stopped = |(on, other): &&PlannedFault| {
-                on == subject
-                    && matches!(other, Verb::StopService { service } if needed.contains(service))
-            };
-            if let Some(other) = self.active.0.iter().find(is_stopped) {
-                let fault = verb.as_str();
-                let stop = fault::describe(&other.1, subject);
-                let line = self.line(other);
-                let problem = format!(
-                    "`restore` cannot revert `{fault}` while `{stop}` is active, since line {line}"
-                );
-                return invalid(problem, self.revert_first(&[other]));
-            }
+        for (fault, on) in &faults {
+            on.iter().try_for_each(|subject| self.end(fault, subject))?;
         }
+        Ok(())
+    }
+
+    /// Ends one fault, unless a boot has done so. Fails if another fault prevents that.
+    fn end(&mut self, fault: &Verb, subject: &Subject) -> Result<(), Problem> {
+        if !self.active.has(subject, fault) {
+            return Ok(());
+        }
+        if let Some(inverse) = fault::inverse(fault).filter(|it| *it != Verb::Restore) {
+            self.allows(&inverse, subject)?;
+            self.active.revert(subject, &inverse);
+            return Ok(());
+        }
+        self.is_running(subject)?;
+        let needed = fault.spec().needs_to_restore;
+        let stopped = self.active.0.iter().find(|(on, other)| {
+            on == subject && other.service().is_some_and(|it| needed.contains(&it))
+        });
+        if let Some(other) = stopped {
+            let problem = format!(
+                "`restore` cannot revert `{}` while `{}` is active, since line {}",
+                fault.as_str(),
+                fault::describe(&other.1, subject),
+                self.line(other)
+            );
+            return invalid(problem, self.revert_first(&[other]));
+        }
+        self.active.remove(subject, fault);
         Ok(())
     }
 
@@ -810,11 +802,9 @@ impl<'a> Walk<'a> {
             .filter(|(subject, _)| subjects.contains(subject))
             .collect();
         let fault = here.iter().find(|(_, verb)| verb.halts()).or(here.last());
-        let elsewhere = self
-            .active
-            .0
-            .iter()
-            .filter(|(_, fault)| fault::inverse(fault).as_ref() == Some(verb));
+        let elsewhere = self.active.0.iter().filter(|(_, fault)| {
+            *verb == Verb::Restore || fault::inverse(fault).as_ref() == Some(verb)
+        });
         match fault
             .map_or_else(|| elsewhere.collect(), |fault| vec![*fault])
             .as_slice()
@@ -852,13 +842,14 @@ impl<'a> Walk<'a> {
                     "victim"
                 }
             };
-            let inverse = fault::inverse(verb).unwrap_or(Verb::Restore);
-            let value = match (&inverse, inverse.service()) {
-                (Verb::StartUnit { unit }, _) => format!("{{ on: {on}, unit: {unit} }}"),
-                (_, Some(service)) => format!("{{ service: {service}, on: {on} }}"),
-                _ => on.to_owned(),
-            };
-            format!("`- {}: {value}`{naming}", inverse.as_str())
+            if verb.powers_off() {
+                format!("`- start: {on}`{naming}")
+            } else if self.active.on(subject).count() == 1 {
+                format!("`- restore: {on}`{naming}")
+            } else {
+                let only = fault::short_name(verb);
+                format!("`- restore: {{ on: {on}, only: {only} }}`{naming}")
+            }
         };
         let mut steps: Vec<String> = faults.iter().map(undo).collect();
         steps.dedup();

@@ -33,6 +33,8 @@ pub struct Declaration {
     pub topology: Written,
     /// The paths of the parts of its workload.
     pub workload: Vec<Written>,
+    /// Its images that no registry has.
+    pub images: Vec<Written>,
     /// The clients of each application, with its name.
     pub clients: Vec<WrittenClients>,
     /// Its invariants.
@@ -102,6 +104,9 @@ impl Declaration {
         if !self.workload.is_empty() {
             entries.push(entry("workload", list(&self.workload)));
         }
+        if !self.images.is_empty() {
+            entries.push(entry("images", list(&self.images)));
+        }
         if !self.clients.is_empty() {
             let each = self
                 .clients
@@ -141,7 +146,6 @@ impl Written {
     /// The step `hold` with a check.
     #[track_caller]
     pub fn hold(check: Check, time: Duration) -> Self {
-        // A check can have a `for` of its own. It stays, so that the step is refused, not weakened.
         let time = json!({ "for": format_duration(time) });
         Self::here(json!({ "hold": merged(time, json_of(check)) }))
     }

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_cluster::topology::{LoadOptions, attached, library, overrides, workload};
+use quorate_cluster::topology::{LoadOptions, attached, images, library, overrides, workload};
 use quorate_cluster::{foreign, topology};
 use quorate_model::source::{Place, Source};
 use quorate_model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, relocate};
@@ -45,6 +45,11 @@ pub static SCENARIO: Table = Table {
             "workload: shop.yaml",
             "What to install before the first step and remove at the end, on your own cluster too: manifests, Kustomize folders and Helm charts",
             workload::schema,
+        ),
+        Field::optional(
+            "images: [shop:dev]",
+            "Images that no registry has, besides those of the topology: names in Docker on this host, or paths of archives",
+            images::schema,
         ),
         Field::optional(
             "clients: { db: { postgres: \"postgres://app@db-rw.default.svc/app\", from: workers } }",
@@ -215,6 +220,10 @@ pub(super) fn decode_scenario(
             check_size(wanted, found, &node.place, problems)?;
         }
         topology = found;
+    }
+    let images = fields.read("images", problems, |n, p| images::decode(n, options, p));
+    if let Some(Origin::Built(recipe)) = topology.as_mut().map(|it| &mut it.origin) {
+        recipe.images.extend(images.unwrap_or_default());
     }
     let own = fields.read("workload", problems, |node, problems| {
         workload::decode_own(node, &scope, problems)

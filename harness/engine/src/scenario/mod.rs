@@ -162,18 +162,18 @@ impl Scenario {
             || self
                 .apps()
                 .iter()
-                .any(|app| matches!(app, App::FromPod(..)) && is_name(&app.host()))
+                .any(|app| app.is_in_pod() && !app.address().is_empty() && is_name(&app.host()))
     }
 
     /// The applications that limits and checks are about, without duplicates.
     pub fn apps(&self) -> BTreeSet<&App> {
-        let checked = self.checks().filter_map(|(_, check)| check.spec().app);
+        let checked = self.checks().flat_map(|(_, check)| check.spec().apps);
         self.limited_apps().chain(checked).collect()
     }
 
     /// The applications that limits are about. Their clients start with the observers.
     pub(crate) fn limited_apps(&self) -> impl Iterator<Item = &App> {
-        self.always.iter().filter_map(|it| it.invariant.app())
+        self.always.iter().flat_map(|it| it.invariant.apps())
     }
 
     /// Whether a step may run a command of the user's, or upgrades Kubernetes.

@@ -59,7 +59,6 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
                 "kill-etcd-leader",
                 "Does the API survive when the etcd leader dies?"
             ),
-            scenario!(7, "kill-positions", "Does it matter which master dies?"),
             scenario!(
                 4,
                 "five-masters",
@@ -133,21 +132,6 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
             )
             .in_suite(),
             scenario!(
-                3,
-                "reboot-positions",
-                "Does it matter which master I reboot?"
-            ),
-            scenario!(
-                6,
-                "stop-positions",
-                "Does it matter which master I shut down?"
-            ),
-            scenario!(
-                4,
-                "power",
-                "Can I shut down, pause or reboot a master during the day?"
-            ),
-            scenario!(
                 14,
                 "upgrade",
                 "What does a Kubernetes upgrade cost my users?"
@@ -180,11 +164,6 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
         &[
             scenario!(
                 3,
-                "services",
-                "Does every service recover by itself when it crashes?"
-            ),
-            scenario!(
-                3,
                 "control-plane-stopped",
                 "Does another master take over when a control plane component stops?"
             )
@@ -197,20 +176,10 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
             .in_suite(),
             scenario!(
                 2,
-                "kubelet-and-etcd",
-                "Does a master recover when kubelet and etcd crash together?"
-            ),
-            scenario!(
-                2,
                 "stop-etcd",
                 "Does the API survive when one etcd member stops?"
             )
             .in_suite(),
-            scenario!(
-                4,
-                "readyz",
-                "Does every request succeed if the balancer checks `/readyz`?"
-            ),
             scenario!(
                 4,
                 "pods-without-api",
@@ -242,11 +211,6 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
                 3,
                 "split-balancers",
                 "Does the API survive when two balancers cannot hear each other?"
-            ),
-            scenario!(
-                3,
-                "leader-lost-after-heal",
-                "Does etcd elect a leader quickly after a partition?"
             ),
         ],
     ),

@@ -20,9 +20,9 @@ const PAGES: [(&str, &[&str]); 8] = [
     ("checks", &["checks"]),
     (
         "invariants",
-        &["invariants", "applications", "connections-that-stay-open"],
+        &["invariants", "clients", "connections-that-stay-open"],
     ),
-    ("topology", &["topology", "machines", "workload"]),
+    ("topology", &["topology", "machines", "workload", "images"]),
     ("cluster-file", &[]),
     ("judging", &[]),
 ];
@@ -133,7 +133,7 @@ fn value(key: &str, schema: &Json) -> String {
         .find(|(part, kind, _)| schema[part] == kind[part])
     {
         (*name).to_owned()
-    } else if key == "labels" {
+    } else if key == "labels" || key == "headers" {
         "mapping".to_owned()
     } else if key == "clients" {
         "[mapping](clients.md)".to_owned()
@@ -182,6 +182,9 @@ fn value(key: &str, schema: &Json) -> String {
             "pod-subnet" => "such as `10.244.0.0/16`",
             "ip" => "such as `172.27.11.10`",
             "upgrade" => "[target](#targets) or [mapping](#upgrade)",
+            "restore" => "[target](#targets) or [mapping](#restore)",
+            "api" | "writes" => "word or [mapping](#clients)",
+            "http" | "tcp" | "lookup" => "text or [mapping](#clients)",
             "drain" => "[target](#targets) or [mapping](#drain)",
             "delete-pod" | "kill-pod" => "labels or [mapping](#pod-faults)",
             "version" | "to" => "such as `1.36`",

@@ -47,7 +47,7 @@ fn a_step_acts_on_the_machines_that_run_something_or_on_the_others() {
             "worker1 worker1",
         ),
         (
-            "kill: node-of role=primary as a; pause: workers except a; resume: workers except a; start: chosen",
+            "kill: node-of role=primary as a; pause: workers except a; restore: workers except a; start: chosen",
             "worker2 worker1 worker1 worker2",
         ),
     ] {
@@ -93,8 +93,8 @@ fn steps_that_cannot_work_with_such_a_choice_are_refused() {
         ("start: node-of app=db", "cannot choose machines"),
         ("wipe: masters except etcd-leader", "would lose its quorum"),
         (
-            "kill: one-worker as a; resume: workers except a",
-            "workers except a is not paused",
+            "kill: one-worker as a; restore: workers except a",
+            "there is no fault on workers except a",
         ),
         (
             "expect: { lease: ops/lock, is: moved, within: 1m }",
@@ -139,7 +139,7 @@ fn any_lease_has_moved_if_another_holder_has_it_than_before_the_fault() {
 
 #[test]
 fn an_application_that_does_not_answer_fails_a_check_but_a_client_that_cannot_ask_does_not() {
-    let check = "http: 'http://master1:30080/', from: worker1";
+    let check = "http: { url: 'http://master1:30080/', from: worker1 }";
     let expect = format!("steps: [{{ hold: 1s }}, {{ expect: {{ {check}, within: 30s }} }}]");
     let hold = format!("steps: [{{ hold: {{ {check}, for: 30s }} }}]");
     assert_verdict(&expect, &[(0.0..10.0, AppDown)], Passed, "");

@@ -11,7 +11,7 @@ const BEFORE: f64 = -1.0;
 
 #[test]
 fn a_watch_has_a_gap_while_the_api_is_frozen() {
-    let text = "always: [{ watch: { gap-below: 5s } }]\nsteps: [{ hold: 60s }]";
+    let text = "always: [{ watch: { outage-below: 5s } }]\nsteps: [{ hold: 60s }]";
     assert_verdict(
         text,
         &[(5.0..45.0, ApiFrozen)],
@@ -49,7 +49,7 @@ fn a_power_cut_at_the_end_does_not_excuse_the_time_before_it() {
 fn a_master_is_not_left_out_because_four_requests_went_to_others() {
     for master in ["master1", "master2", "master3", "master4", "master5"] {
         let text = format!(
-            "topology: stacked-5\nsteps: [{{ expect: {{ not: {{ api: balanced, on: {master} }}, within: 30s }} }}]"
+            "topology: stacked-5\nsteps: [{{ expect: {{ not: {{ api: {{ is: balanced, on: {master} }} }}, within: 30s }} }}]"
         );
         assert_verdict(&text, &[], Failed, "");
     }
@@ -59,7 +59,7 @@ fn a_master_is_not_left_out_because_four_requests_went_to_others() {
 fn a_healthy_balancer_stays_balanced() {
     for master in ["master1", "master2", "master3", "master4", "master5"] {
         let text = format!(
-            "topology: stacked-5\nsteps: [{{ hold: {{ api: balanced, on: {master}, for: 5s }} }}]"
+            "topology: stacked-5\nsteps: [{{ hold: {{ api: {{ is: balanced, on: {master} }}, for: 5s }} }}]"
         );
         assert_verdict(&text, &[], Passed, "");
     }
@@ -109,7 +109,7 @@ fn a_blind_spot_that_is_longer_than_the_limit_is_not_ignored() {
 
 #[test]
 fn a_stall_of_the_host_is_no_gap_of_the_watch() {
-    let text = "always: [{ watch: { gap-below: 5s } }]\nsteps: [{ hold: 30s }]";
+    let text = "always: [{ watch: { outage-below: 5s } }]\nsteps: [{ hold: 30s }]";
     let summary = play(
         &scenario(text).unwrap(),
         &[(4.5..5.5, WatchStalls), (5.0..12.0, Stall)],
@@ -119,7 +119,7 @@ fn a_stall_of_the_host_is_no_gap_of_the_watch() {
 
 #[test]
 fn pods_on_a_machine_that_is_seen_to_be_frozen_do_not_run() {
-    let text = "always: [{ deployment: web, pods: 4 }]\nsteps: [{ pause: workers }, { hold: 15s }, { resume: workers }]";
+    let text = "always: [{ deployment: web, pods: 4 }]\nsteps: [{ pause: workers }, { hold: 15s }, { restore: workers }]";
     assert_verdict(text, &[], Failed, "");
 }
 
@@ -127,7 +127,7 @@ fn pods_on_a_machine_that_is_seen_to_be_frozen_do_not_run() {
 fn containerd_is_the_same_as_a_unit_and_as_a_service() {
     for fault in [
         "stop-service: { service: containerd, on: worker1 }",
-        "stop-unit: { unit: containerd, on: worker1 }",
+        "stop-service: { service: containerd, on: worker1 }",
     ] {
         let text = format!(
             "steps: [{{ {fault} }}, {{ expect: {{ deployment: web, pods: 4, within: 28s }} }}]"
@@ -152,7 +152,7 @@ fn a_stall_does_not_use_up_the_time_of_expect() {
 fn a_client_is_not_waiting_while_its_own_machine_is_paused() {
     let text = "
         always: [{ api: { from: worker1, outage-below: 5s } }]
-        steps: [{ hold: 5s }, { pause: worker1 }, { hold: 3s }, { resume: worker1 }, { hold: 10s }]";
+        steps: [{ hold: 5s }, { pause: worker1 }, { hold: 3s }, { restore: worker1 }, { hold: 10s }]";
     // Its requests hang for 3 s before the pause, and during the pause.
     assert_verdict(text, &[(2.0..8.0, ApiFrozen)], Passed, "");
 }
@@ -161,7 +161,7 @@ fn a_client_is_not_waiting_while_its_own_machine_is_paused() {
 fn pausing_a_client_does_not_cut_its_outage_in_two() {
     let text = "
         always: [{ tcp: { address: 'master1:80', from: worker1, outage-below: 8s } }]
-        steps: [{ hold: 7s }, { pause: worker1 }, { hold: 5s }, { resume: worker1 }, { hold: 9s }]";
+        steps: [{ hold: 7s }, { pause: worker1 }, { hold: 5s }, { restore: worker1 }, { hold: 9s }]";
     let summary = assert_verdict(text, &[(1.0..18.0, AppDown)], Failed, "(limit 8s)");
     let measurement = summary.always[0].result.measurement.as_ref().unwrap();
     assert_eq!(summary.apps[0].requests.longest_outage, measurement.value);

@@ -29,7 +29,7 @@ fn a_lost_write_fails_the_run_and_the_report_says_so() {
 
 /// A limit of 20 s on the pauses of clients on the workers.
 fn pauses(except: &str, steps: &str) -> String {
-    text("workers", "pause-below: 20s", steps)
+    text("workers", "outage-below: 20s", steps)
         .replace("20s } }", &format!("20s }}, except: {except} }}"))
 }
 
@@ -90,7 +90,7 @@ fn a_client_that_is_off_has_no_pause_but_one_client_must_run() {
     assert_verdict(&pauses("[]", KILL), &[], Passed, "");
     for steps in [KILL, "{ kill: worker1 }, { hold: 60s }"] {
         assert_verdict(
-            &text("worker1", "pause-below: 20s", steps),
+            &text("worker1", "outage-below: 20s", steps),
             &[],
             Broken,
             "cannot judge",
@@ -100,7 +100,7 @@ fn a_client_that_is_off_has_no_pause_but_one_client_must_run() {
 
 #[test]
 fn lost_writes_are_found_after_a_failure_and_are_the_worse_news() {
-    let text = text("workers", "pause-below: 20s, none-lost: true", CUT);
+    let text = text("workers", "outage-below: 20s, none-lost: true", CUT);
     let summary = assert_verdict(&text, &[(9.0..EVER, WriteLost)], Failed, "1 lost of");
     assert!(summary.always.iter().all(|it| it.violation.is_some()));
     assert_eq!(summary.steps[2].start, None);
@@ -132,13 +132,13 @@ fn a_client_may_be_off_with_its_node_but_not_silent_without_a_fault() {
 fn writes_are_acknowledged_for_all_clients_or_stopped_for_all() {
     let expect = |state: &str| {
         let steps = format!(
-            "{{ hold: 2s }}, {{ partition: {{ on: worker1 }} }}, {{ expect: {{ writes: {state}, of: db, within: 30s }} }}"
+            "{{ hold: 2s }}, {{ partition: {{ on: worker1 }} }}, {{ expect: {{ writes: {{ of: db, is: {state} }}, within: 30s }} }}"
         );
         text("workers", "none-lost: true", &steps)
     };
     let down = [(1.0..35.0, AppDown)];
     assert_verdict(&expect("acknowledged"), &[], Failed, "on worker1");
-    assert_verdict(&expect("acknowledged, on: worker2"), &[], Passed, "");
+    assert_verdict(&expect("acknowledged, from: worker2"), &[], Passed, "");
     assert_verdict(&expect("stopped"), &[], Failed, "on worker2");
     assert_verdict(&expect("stopped"), &down, Passed, "");
     assert_verdict(

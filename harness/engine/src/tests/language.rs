@@ -52,7 +52,7 @@ fn checks_have_plain_words() {
         ),
         ("etcd: healthy", "etcd healthy with 3 members"),
         (
-            "certificates: valid, for: 30d",
+            "certificates: valid, valid-for: 30d",
             "all certificates valid for 30d",
         ),
         (
@@ -72,9 +72,17 @@ fn checks_have_plain_words() {
 #[test]
 fn a_check_that_an_active_fault_makes_false_is_refused() {
     for (fault, check, is_refused) in [
-        ("kill: master1", "api: reachable, on: master1", true),
-        ("kill: master1", "api: reachable, on: master2", false),
-        ("kill: master1", "api: unreachable, on: master1", false),
+        ("kill: master1", "api: { is: reachable, on: master1 }", true),
+        (
+            "kill: master1",
+            "api: { is: reachable, on: master2 }",
+            false,
+        ),
+        (
+            "kill: master1",
+            "api: { is: unreachable, on: master1 }",
+            false,
+        ),
         ("kill: master1", "certificates: valid", true),
         ("kill: master1", "etcd: healthy", true),
         (
@@ -106,8 +114,8 @@ fn a_check_that_an_active_fault_makes_false_is_refused() {
 #[test]
 fn a_check_of_chosen_machines_needs_machines_of_the_right_kind() {
     for (target, check, is_refused) in [
-        ("one-master", "api: reachable, on: chosen", false),
-        ("one-worker", "api: reachable, on: chosen", true),
+        ("one-master", "api: { is: reachable, on: chosen }", false),
+        ("one-worker", "api: { is: reachable, on: chosen }", true),
         ("one-worker", "node: chosen, is: ready", false),
         ("one-worker", "deployment: web, pods: 4, on: chosen", false),
         ("vip-holder", "deployment: web, pods: 4, on: chosen", true),
@@ -128,7 +136,7 @@ fn mistakes_in_invariants_are_explained() {
         ("lease: kube-scheduler, is: moved", "cannot be an invariant"),
         ("etcd: healthy, members: 4", "has only 3 etcd members"),
         ("node: balancer1, is: ready", "is not a master or a worker"),
-        ("api: { connection: new }", "has no limit"),
+        ("watch: {}", "has no limit"),
         ("api: { latency-p99-below: 4s }", "this limit always holds"),
         (
             "http: { url: 'ftp://master1/', outage-below: 5s }",

@@ -26,7 +26,7 @@ const PLACES: [(&str, &str); 3] = [
 ];
 /// It stays active, so that the gate is not repeated: the gate would notice what the check has
 /// missed.
-const FAULT: &str = "{ stop-unit: { on: master1, unit: cron } }";
+const FAULT: &str = "{ stop-service: { on: master1, service: cron } }";
 
 /// All ways to write a key: with each of its words or else with its example, and not at all if it
 /// is optional.
@@ -287,7 +287,7 @@ proptest! {
     fn an_outage_is_measured_to_half_a_second_whenever_it_happens(at in 1.0..12.0_f64, lasts in 0.0..12.0_f64, hangs: bool) {
         prop_assume!((lasts - 5.0).abs() > 0.5);
         let timeline = [(at..at + lasts, if hangs { Trouble::ApiFrozen } else { Trouble::ApiDown })];
-        for limit in ["api: { outage-below: 5s }", "writes: { pause-below: 5s }"] {
+        for limit in ["api: { outage-below: 5s }", "writes: { outage-below: 5s }"] {
             let (verdict, reason) = verdict(PLACES[2].1, limit, "12s", &timeline).unwrap();
             prop_assert_eq!(verdict, if lasts > 5.0 { Failed } else { Passed }, "{}: {}", limit, reason);
         }

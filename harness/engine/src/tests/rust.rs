@@ -8,7 +8,7 @@ use quorate_cluster::topology::LoadOptions;
 use quorate_model::event::Verdict;
 use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
 use quorate_reports::report::Summary;
-use quorate_steps::written::{Check, Fault, Invariant, Procedure, Target};
+use quorate_steps::written::{Check, Fault, Procedure, Requests, Target};
 use quorate_syntax::Rendering;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -80,8 +80,9 @@ fn line(number: u32) -> Line {
 fn declaration() -> Declaration {
     Declaration {
         topology: Written::here("stacked-3"),
-        always: vec![Written::here(Invariant::api_outage_below(MINUTE / 4))],
+        always: vec![Written::here(Requests::api().outage_below(MINUTE / 4))],
         workload: Vec::new(),
+        images: Vec::new(),
         clients: Vec::new(),
         announced: Vec::new(),
         finally: Vec::new(),
@@ -390,17 +391,6 @@ fn a_step_in_another_file_names_that_file() {
     };
     let summary = assert_verdict(code, &[], Failed, "own code at tests/common.rs:9999)");
     assert_eq!(summary.steps[0].line, declaration().topology.at.line());
-}
-
-#[test]
-fn the_time_of_a_hold_does_not_replace_the_days_of_a_certificate() {
-    let hold = Written::hold(Check::certificates_valid_for_days(300), MINUTE);
-    assert_verdict(
-        async |test: &Code| test.take(hold).await,
-        &[],
-        Broken,
-        "`300d`",
-    );
 }
 
 #[test]

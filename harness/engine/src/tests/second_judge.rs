@@ -261,7 +261,9 @@ fn the_second_judge_knows_every_check() {
     for field in registry::INVARIANT.tables.iter().map(|it| &it.fields[0]) {
         let known = quorate_judge::CHECKS.iter().find(|it| it.0 == field.name);
         let (name, words) = known.unwrap_or_else(|| panic!("add `{}` to tests/judge", field.name));
-        for word in (field.schema)()["enum"].as_array().into_iter().flatten() {
+        let schema = (field.schema)();
+        let short = schema["anyOf"].get(0).unwrap_or(&schema);
+        for word in short["enum"].as_array().into_iter().flatten() {
             assert!(
                 words.iter().any(|it| word == it),
                 "add `{name}: {word}` to tests/judge"

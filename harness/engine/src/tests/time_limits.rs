@@ -12,7 +12,7 @@ use crate::Inspection;
 
 const EVER: f64 = f64::MAX;
 /// A fault that stays active, so that the gate is not repeated.
-const FAULT: &str = "{ stop-unit: { on: master1, unit: cron } }";
+const FAULT: &str = "{ stop-service: { on: master1, service: cron } }";
 
 #[test]
 fn a_fault_that_fails_or_hangs_breaks_the_run_unless_the_user_has_stopped_it() {
@@ -65,8 +65,9 @@ fn expect_waits_for_evidence_for_all_its_time() {
 
 #[test]
 fn a_check_that_is_first_seen_to_be_true_after_a_stall_may_have_been_too_late() {
-    let text =
-        format!("steps: [{FAULT}, {{ expect: {{ api: reachable, on: master1, within: 3s }} }}]");
+    let text = format!(
+        "steps: [{FAULT}, {{ expect: {{ api: {{ is: reachable, on: master1 }}, within: 3s }} }}]"
+    );
     assert_verdict(
         &text,
         &[(1.0..7.0, Stall)],

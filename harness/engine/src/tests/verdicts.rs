@@ -18,7 +18,7 @@ fn invariants_hold_from_the_first_step() {
         steps:
           - stop-service: { service: haproxy, on: balancer }
           - hold: 30s
-          - start-service: { service: haproxy, on: balancer }
+          - restore: balancer
           - expect: { api: reachable, within: 1m }";
     let reason = "the API did not answer through the balancer for at least 5.0 s (limit 5s); last error: connection refused; failed requests: 21 reached no server";
     let summary = assert_verdict(text, &[], Failed, reason);
@@ -256,11 +256,11 @@ fn a_share_of_errors_is_no_outage() {
 fn an_outage_that_is_under_way_at_the_end_must_end_in_time() {
     for limit in [
         "api: { outage-below: 90s }",
-        "writes: { pause-below: 90s }",
-        "watch: { gap-below: 90s }",
+        "writes: { outage-below: 90s }",
+        "watch: { outage-below: 90s }",
     ] {
         let text = format!(
-            "always: [{{ {limit} }}]\nsteps: [{{ stop-unit: {{ on: master1, unit: cron }} }}, {{ hold: 5s }}]"
+            "always: [{{ {limit} }}]\nsteps: [{{ stop-service: {{ on: master1, service: cron }} }}, {{ hold: 5s }}]"
         );
         assert_verdict(
             &text,
@@ -466,7 +466,7 @@ fn a_client_without_power_has_no_outage() {
         "nsenter",
     );
     assert_verdict(
-        &text("{ stop-unit: { on: worker1, unit: cron } }, { hold: 30s }"),
+        &text("{ stop-service: { on: worker1, service: cron } }, { hold: 30s }"),
         &fails,
         Broken,
         "nsenter",
@@ -710,7 +710,7 @@ fn a_limit_that_nobody_could_measure_is_refused() {
     for (limit, least) in [
         ("api: { outage-below: 499ms }", "500ms"),
         ("api: { connection: reused, outage-below: 1s }", "2s"),
-        ("watch: { gap-below: 500ms }", "1s"),
+        ("watch: { outage-below: 500ms }", "1s"),
     ] {
         let text = format!("always: [{{ {limit} }}]\nsteps: [{{ hold: 1s }}]");
         assert!(

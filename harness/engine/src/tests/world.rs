@@ -122,6 +122,8 @@ pub(super) struct Script<'a> {
     /// The applications that have a client.
     apps: RefCell<BTreeSet<&'a App>>,
     rebooting: RefCell<Vec<MachineName>>,
+    /// The fault that `restore` is ending.
+    restoring: RefCell<Option<Verb>>,
     /// The machines that have been off or cut off.
     disconnected: RefCell<BTreeSet<MachineName>>,
     /// The exits of containers that the API has yet to report.
@@ -151,6 +153,7 @@ impl<'a> Script<'a> {
             steps: RefCell::default(),
             apps: RefCell::new(scenario.limited_apps().collect()),
             rebooting: RefCell::default(),
+            restoring: RefCell::default(),
             disconnected: RefCell::default(),
             exits: RefCell::default(),
             reported_changes: Cell::default(),
@@ -350,12 +353,17 @@ impl<'a> Script<'a> {
                 Client::Writer => {
                     self.is_writing.get() && waiting.iter().all(|(other, ..)| *other != client)
                 }
-                Client::App(App::ReusedConnection) => tick.is_multiple_of(4),
-                Client::App(
-                    App::FromPod(_, on) | App::ApiFromPod(on) | App::Client(_, Some(on)),
-                ) if self.is_off(on) || self.rebooting.borrow().contains(on) => false,
-                Client::App(app @ (App::FromPod(..) | App::ApiFromPod(_) | App::Client(..)))
-                    if self.has(Trouble::ScriptsFail) =>
+                Client::App(app)
+                    if app.machine().is_some_and(|on| {
+                        self.is_off(on) || self.rebooting.borrow().contains(on)
+                    }) =>
+                {
+                    false
+                }
+                Client::App(app) if app.is_reused() => tick.is_multiple_of(4),
+                Client::App(app)
+                    if (app.is_in_pod() || matches!(app, App::Client(..)))
+                        && self.has(Trouble::ScriptsFail) =>
                 {
                     self.recorder.record(What::Unsent {
                         client: app.to_string(),
@@ -834,7 +842,13 @@ impl World for Script<'_> {
                 self.exit(name.as_str(), "web");
             }
             let was_off = self.is_off(name);
-            let reverted = self.faults.borrow_mut().revert(name, verb);
+            let reverted = match (verb, self.restoring.borrow().clone()) {
+                (Verb::Restore, Some(fault)) => {
+                    self.faults.borrow_mut().remove(name, &fault);
+                    vec![fault]
+                }
+                _ => self.faults.borrow_mut().revert(name, verb),
+            };
             self.faults.borrow_mut().add(name.clone(), verb);
             self.steps
                 .borrow_mut()
@@ -865,6 +879,17 @@ impl World for Script<'_> {
         let machines = self.scenario.topology.machines.keys();
         let disconnected = machines.filter(|it| self.is_off(it) || self.is_cut_off(it));
         self.disconnected.borrow_mut().extend(disconnected.cloned());
+        Ok(())
+    }
+
+    async fn restore(&self, step: usize, on: &[MachineName], only: Option<&str>) -> Result<()> {
+        let faults = self.faults.borrow().restored_by(on, only);
+        for (fault, mut machines) in faults {
+            machines.retain(|machine| self.faults.borrow().has(machine, &fault));
+            self.restoring.replace(Some(fault.clone()));
+            self.inject(step, &fault.spec().inverse.unwrap(), &machines)
+                .await?;
+        }
         Ok(())
     }
 

@@ -6,9 +6,9 @@ clients:
   pod: { redis: "redis://cache-0.cache.default.svc", from: workers }
   url: { postgres: "mysql://db.default.svc", from: one-worker }
   image: { image: "client:dev" }
-  command: { command: cat, from: workers, writes: 0 }
+  command: { command: cat, from: workers, rate: 0 }
 always:
   - writes: { of: servise, none-lost: true }
   - writes: { of: service, latency-p99-below: 1s }
 steps:
-  - expect: { writes: acknowledged, of: shop, within: 1m }
+  - expect: { writes: { of: shop, is: acknowledged }, within: 1m }

@@ -19,7 +19,7 @@ steps:
   - skew-clock: { on: master1, by: 5 }
   - skew-clock: { on: master1, by: -soon }
   - restor: master1
-  - stop-unit: { on: master1, unit: my unit }
+  - stop-service: { on: master1, service: my unit }
   - expire: { on: master1, certificate: kubelet }
   - run: { command: "true", within: 1m, while: { reboot: master1 } }
   - run: { command: "true", within: 1m, while: master1 }

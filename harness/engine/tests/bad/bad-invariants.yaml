@@ -7,7 +7,7 @@ always:
   - writes: { none-lost: false }
   - writes: { none-lots: true }
   - watch: continuous
-  - watch: { gap-below: 30 }
+  - watch: { outage-below: 30 }
   - http: { url: "http://master1:30081/" }
   - http: { url: "http://master1:30081/", error-share-below: 1 }
 steps:
@@ -17,6 +17,6 @@ steps:
   - expect: { pods: connected, within: 10s }
   - expect: { pods: connected, of: sh-cgi, port: 70000, within: 10s }
   - expect: { etcd: leaderless, members: 3, within: 10s }
-  - expect: { api: reachable, on: balancer, within: 10s }
-  - expect: { api: reachable, on: one-master, within: 10s }
+  - expect: { api: { is: reachable, on: balancer }, within: 10s }
+  - expect: { api: { is: reachable, on: one-master }, within: 10s }
   - hold: { writes: stopped, within: 10s }

@@ -10,6 +10,6 @@ steps:
   - expect: { object: db, has: Ready, within: 1m }
   - expect: { object: shop/cluster/db, has: jsonpath=.status.phase=Running, within: 1m }
   - expect: { http: "master1:30080", within: 1m }
-  - expect: { http: "https://master1/", connection: reused, within: 1m }
+  - expect: { http: { url: "https://master1/", connection: reused }, within: 1m }
   - expect: { command: "true", on: node-of app=db, within: 1m }
   - expect: { command: "ping -c 1 $IP_MASTER9", within: 1m }

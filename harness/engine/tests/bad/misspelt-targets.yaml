@@ -11,7 +11,7 @@ steps:
   - kill: [master1, minorty]
   - kill: [master1, mastr2]
   - expect: { node: chosn, is: ready, within: 1m }
-  - expect: { api: reachable, on: mastrs, within: 1m }
+  - expect: { api: { is: reachable, on: mastrs }, within: 1m }
   - partition: { on: master1, from: other-mastrs }
   - partition: { on: workers }
   - stop-service: { service: kubelet, on: worker }

@@ -3,7 +3,7 @@ topology: stacked-3
 always:
   - { lease: kube-scheduler, is: moved }
   - writes: present
-  - not: { api: balanced, on: master1 }
+  - not: { api: { is: balanced, on: master1 } }
 steps:
   - expect: { node: victim, is: ready, within: 1m }
   - block: { on: master1, ports: [2379-2380] }

@@ -93,14 +93,6 @@ fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
 
 #[test]
 fn what_needs_a_proxy_is_refused_without_one() {
-    assert_one(
-        &keepalived("pgrep haproxy").errors(ALONE),
-        "haproxy does not run",
-    );
-    assert_one(
-        &keepalived("nc -z localhost 8443").errors(ALONE),
-        "nothing listens on port 8443",
-    );
     let folder = keepalived("pgrep kube-apiserver");
     assert_one(
         &folder.errors("load-balancer: { keepalived: k.conf, fall: 1 }"),

@@ -7,7 +7,7 @@ always:
   - api: { outage-below: 15s, error-share-below: 0.5%, latency-p99-below: 2s }
   - api: { error-share-below: 5% }
   - writes: { none-lost: true }
-  - watch: { none-missed: true, none-repeated: true, gap-below: 30s }
+  - watch: { none-missed: true, none-repeated: true, outage-below: 30s }
   - writes: acknowledged
   - not: { etcd: leaderless }
   - http: { url: "http://master1:30081/", outage-below: 10s, error-share-below: 1% }
@@ -25,8 +25,8 @@ steps:
   - expect: { etcd: healthy, members: 2, within: 1m }
   - expect: { api: reachable, within: 500ms }
   - expect: { api: unreachable, within: 1h }
-  - expect: { api: reachable, on: masters, within: 1m }
-  - expect: { api: unreachable, on: [master1, master2], within: 1m }
+  - expect: { api: { is: reachable, on: masters }, within: 1m }
+  - expect: { api: { is: unreachable, on: [master1, master2] }, within: 1m }
   - expect: { etcd: leaderless, within: 1m }
   - expect: { etcd: alarmed, within: 1m }
   - expect: { writes: acknowledged, within: 1m }
@@ -44,11 +44,11 @@ steps:
   - kill: control-plane
   - start: nodes
   - stop-service: { service: etcd, on: master2 }
-  - start-service: { service: etcd, on: masters }
+  - restore: masters
   - stop-service:
       service: haproxy
       on: balancer
-  - start-service: { service: kubelet, on: nodes }
+  - restore: nodes
   - kill: etcd-leader
   - expect: { node: chosen, is: not-ready, within: 90s }
   - hold: { not: { nodes: ready }, for: 10s }
@@ -58,8 +58,8 @@ steps:
   - restart-service: { service: etcd, on: etcd }
   - isolate: etcd-leader
   - restore: chosen
-  - stop-unit: { on: balancer, unit: keepalived }
-  - start-unit: { on: balancer, unit: keepalived.service }
+  - stop-service: { on: balancer, service: keepalived }
+  - restore: balancer
   - expire: { on: master2, certificate: etcd-peer }
   - restore: master2
   - run: { command: "true", within: 1m, snapshot: saved, while: { isolate: master2 } }
@@ -78,8 +78,8 @@ steps:
   - restore: machines
   - kill: one-master as victim
   - expect: { node: victim, is: not-ready, within: 90s }
-  - expect: { api: unreachable, on: victim, within: 30s }
+  - expect: { api: { is: unreachable, on: victim }, within: 30s }
   - start: victim
   - eat-memory: { on: [balancer, master2], leave: 100MiB }
-  - expect: { certificates: valid, for: 300d, within: 1m }
+  - expect: { certificates: valid, valid-for: 300d, within: 1m }
   - hold: { certificates: valid, for: 30s }

@@ -30,8 +30,18 @@ pub(super) enum NoAnswerCause {
     /// This host could not send the request, for example because it has too many open files. That
     /// says nothing about the server.
     Host,
+    /// The pod that should send the request does not run.
+    NoPod,
     Other,
 }
+
+/// A script on a machine has ended before it tried to connect. This is its last error.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct RelayFailed(pub(super) String);
+
+/// The error of a script starts with this if the pod that it needs does not run.
+pub(super) const NO_POD: &str = "no pod";
 
 impl NoAnswer {
     /// An error of Quorate, before it sent the request.
@@ -40,6 +50,19 @@ impl NoAnswer {
             reason: chain(error),
             cause: NoAnswerCause::Host,
         }
+    }
+
+    /// The error of a request.
+    pub(super) fn of(error: &(dyn Error + 'static)) -> Self {
+        Self {
+            reason: chain(error),
+            cause: cause(error),
+        }
+    }
+
+    /// Whether the request never left, so that it says nothing about the server.
+    pub(super) fn was_not_sent(&self) -> bool {
+        matches!(self.cause, NoAnswerCause::Host | NoAnswerCause::NoPod)
     }
 
     /// What kept Quorate from looking, if it needed the answer for that.
@@ -64,10 +87,7 @@ pub async fn within<T, E: Error + 'static>(
     request: impl Future<Output = Result<T, E>>,
 ) -> Result<T, NoAnswer> {
     match tokio::time::timeout(timeout, request).await {
-        Ok(result) => result.map_err(|error| NoAnswer {
-            reason: chain(&error),
-            cause: cause(&error),
-        }),
+        Ok(result) => result.map_err(|error| NoAnswer::of(&error)),
         Err(_) => Err(NoAnswer {
             reason: format!("no {awaited} within {timeout:?}"),
             cause: NoAnswerCause::Server,
@@ -112,7 +132,16 @@ fn cause(error: &(dyn Error + 'static)) -> NoAnswerCause {
         return NoAnswerCause::Server;
     }
     let mut causes = std::iter::successors(Some(error), |error| (*error).source());
-    match causes.find_map(|cause| cause.downcast_ref::<io::Error>()) {
+    let io = causes.find_map(|cause| cause.downcast_ref::<io::Error>());
+    match io
+        .and_then(io::Error::get_ref)
+        .and_then(|it| it.downcast_ref())
+    {
+        Some(RelayFailed(why)) if why.starts_with(NO_POD) => return NoAnswerCause::NoPod,
+        Some(RelayFailed(_)) => return NoAnswerCause::Host,
+        None => {}
+    }
+    match io {
         Some(error) if error.kind() == ErrorKind::ConnectionRefused => NoAnswerCause::Refused,
         Some(error)
             if Errno::from_io_error(error).is_some_and(|errno| EXHAUSTED.contains(&errno)) =>

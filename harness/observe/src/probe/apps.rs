@@ -3,16 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use kube::Client;
 use quorate_connector::{Connector, ReusedConnection};
 use quorate_machines::access::AccessError;
 use quorate_machines::machine::Fleet;
-use quorate_model::{App, Topology};
+use quorate_model::{App, Destination, MachineName, Probe, Topology};
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::requests::Endpoint;
-use super::{ObserverContext, pod, requests};
+use super::certificates::ServerCertificates;
+use super::http_client::HttpClient;
+use super::requests::{Endpoint, Sampler};
+use super::{ObserverContext, pod};
 
 /// One client for each application. They end when the observers are cancelled.
 pub(super) struct AppClients {
@@ -43,38 +47,69 @@ impl AppClients {
         if self.tasks().contains_key(app) {
             return Ok(());
         }
-        let address = address(app, topology);
         let fleet = Arc::clone(fleet);
-        let context = self.context.clone();
-        let here = |endpoint| {
-            let name = Some(app.to_string());
-            tokio::spawn(requests::sample(name, endpoint, self.context.clone()))
-        };
-        let task = match app.clone() {
-            App::FromPod(_, on) => {
-                tokio::spawn(pod::sample(app.clone(), address, on, fleet, context))
-            }
-            App::ApiFromPod(on) => {
-                let api = self.balancer.clone();
-                tokio::spawn(pod::sample_api(app.clone(), api, on, fleet, context))
-            }
-            App::ApiFromWorker(on) => {
+        let client = match app {
+            App::Probe(probe) => self.probe(probe, address(app, topology), fleet)?,
+            App::ApiFromWorker(_) => {
                 let address = format!("kubernetes:127.0.0.1:{}", topology.api_port());
-                tokio::spawn(pod::sample(app.clone(), address, on, fleet, context))
+                self.script(app.clone(), address, fleet)
             }
             // They start when the workload is ready.
             App::Client(..) => return Ok(()),
-            App::Reused(_) => tokio::spawn(pod::sample_here(app.clone(), address, context)),
-            App::ReusedConnection => here(Endpoint::Reused(ReusedConnection::new(
-                self.connector.clone(),
-            ))),
-            App::Http(_) => here(Endpoint::http(&address)?),
-            App::Tcp(_) => here(Endpoint::Tcp(address)),
-            App::Lookup(_) => here(Endpoint::Lookup(address)),
         };
-        let task = AbortOnDropHandle::new(task);
+        let task = AbortOnDropHandle::new(tokio::spawn(client));
         self.tasks().insert(app.clone(), task);
         Ok(())
+    }
+
+    /// The work of a probe. A pod has its own script open new connections, because carrying each
+    /// of them over ssh would take longer than the request.
+    fn probe(
+        &self,
+        probe: &Probe,
+        address: String,
+        fleet: Arc<Fleet>,
+    ) -> Result<BoxFuture<'static, ()>, AccessError> {
+        let sampler = Sampler {
+            probe: probe.clone(),
+            context: self.context.clone(),
+        };
+        let connector = self.connector.clone();
+        let endpoint = match (&probe.to, probe.from.clone(), probe.is_reused) {
+            (Destination::Api, Some(node), _) => {
+                return Ok(
+                    api_from_pod(sampler, node, connector, self.balancer.clone(), fleet).boxed(),
+                );
+            }
+            (Destination::Http(_), from, true) => {
+                let mut client = HttpClient::new(&address, probe)?;
+                if let Some(node) = from {
+                    client.connector = client
+                        .connector
+                        .through(move |host, port| pod::connect(&node, &fleet, host, port));
+                }
+                return Ok(sampler.sample_in_turn(client).boxed());
+            }
+            (_, Some(_), _) | (Destination::Tcp(_), _, true) => {
+                return Ok(self.script(App::Probe(sampler.probe), address, fleet));
+            }
+            (Destination::Api, None, true) => Endpoint::Reused(ReusedConnection::new(connector)),
+            (Destination::Api, None, false) => Endpoint::Api {
+                connector,
+                certificates: ServerCertificates::default(),
+            },
+            (Destination::Http(_), None, false) => {
+                Endpoint::Http(Box::new(HttpClient::new(&address, probe)?))
+            }
+            (Destination::Tcp(_), None, false) => Endpoint::Tcp(address),
+            (Destination::Lookup(_), None, _) => Endpoint::Lookup(address),
+        };
+        Ok(sampler.sample(endpoint).boxed())
+    }
+
+    fn script(&self, app: App, address: String, fleet: Arc<Fleet>) -> BoxFuture<'static, ()> {
+        let context = self.context.clone();
+        async move { pod::sample(&app, &address, &fleet, &context).await }.boxed()
     }
 
     fn tasks(&self) -> MutexGuard<'_, BTreeMap<App, AbortOnDropHandle<()>>> {
@@ -88,6 +123,39 @@ impl AppClients {
             task.await?;
         }
         Ok(())
+    }
+}
+
+/// Uses the API through the Service `kubernetes`, until cancelled.
+async fn api_from_pod(
+    sampler: Sampler,
+    node: MachineName,
+    connector: Connector,
+    api: Client,
+    fleet: Arc<Fleet>,
+) {
+    let found = sampler
+        .context
+        .cancel
+        .run_until_cancelled(pod::address_of_api(api))
+        .await;
+    let Some(service) = found else { return };
+    if sampler.probe.is_reused {
+        let ip = service.ip().to_string();
+        let connector =
+            connector.through(move |_, _| pod::connect(&node, &fleet, &ip, service.port()));
+        sampler
+            .sample(Endpoint::Reused(ReusedConnection::new(connector)))
+            .await;
+    } else {
+        let address = format!("kubernetes:{service}");
+        pod::sample(
+            &App::Probe(sampler.probe),
+            &address,
+            &fleet,
+            &sampler.context,
+        )
+        .await;
     }
 }
 

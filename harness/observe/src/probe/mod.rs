@@ -7,6 +7,7 @@ mod certificates;
 mod etcd;
 mod grpc;
 mod hash;
+mod http_client;
 mod load;
 pub mod locate;
 pub mod object;
@@ -38,9 +39,9 @@ use quorate_machines::process::ProcessError;
 use quorate_model::event::{What, WritesAudit};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
-use quorate_model::{App, Doubt, MachineName, Role, Topology};
+use quorate_model::{App, Destination, Doubt, MachineName, Probe, Role, Topology};
 use readyz::ApiServer;
-use requests::Endpoint;
+use requests::{Endpoint, Sampler};
 pub use route::Route;
 use stream::LongWatch;
 use tokio::sync::Mutex;
@@ -195,17 +196,20 @@ impl Observers {
             connector: connector.clone(),
             certificates: certificates.clone(),
         };
-        tasks.spawn(requests::sample(None, api, context.clone()));
+        let sampler = Sampler {
+            probe: Probe::to(Destination::Api),
+            context: context.clone(),
+        };
+        tasks.spawn(sampler.sample(api));
         let workers = topology
             .balancers()
             .filter(|_| topology.has_local_balancers());
-        let workers: Vec<App> = workers
+        let usual: Vec<App> = workers
             .map(|it| App::ApiFromWorker(it.name.clone()))
+            .chain([App::api_over_reused_connection()])
             .collect();
-        let mut apps: BTreeSet<&App> = subjects.apps.into_iter().chain(&workers).collect();
-        apps.insert(&App::ReusedConnection);
         let clients = AppClients::new(connector, balancer.clone(), context.clone());
-        for app in apps {
+        for app in subjects.apps.into_iter().chain(&usual) {
             clients.start(app, topology, fleet)?;
         }
         if let Some(address) = topology.virtual_address() {

@@ -1,61 +1,75 @@
 //! Uses applications as pods do. A script on the pod's machine sends the requests.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Service;
 use kube::{Api, Client};
+use quorate_connector::Opening;
 use quorate_machines::machine::Fleet;
 use quorate_machines::process::{Command, ProcessError};
 use quorate_model::event::What;
-use quorate_model::{App, Doubt, MachineName, Obstacle};
+use quorate_model::{App, Destination, Doubt, MachineName, Obstacle, Probe};
 
+use super::answer::{NO_POD, RelayFailed};
+use super::route::relay;
 use super::{ObserverContext, RESTART};
 
 /// The script that sends requests from the network of a pod.
 pub const SCRIPT: &str = include_str!("from-pod.sh");
-/// The client that keeps its connection open.
-const REUSED: &str = include_str!("reused.pl");
-/// The error of a script starts with this if the pod that it needs does not run.
-const NO_POD: &str = "no pod";
+/// The client that keeps a TCP connection open.
+const KEEP_ALIVE: &str = include_str!("keepalive.pl");
 
-/// Uses the application at `address` until cancelled.
-pub(super) async fn sample(
-    app: App,
-    address: String,
-    machine: MachineName,
-    fleet: Arc<Fleet>,
-    context: ObserverContext,
-) {
-    let record = context.record_attempts(&app);
-    let unsent = |error| {
-        context.recorder.record(What::Unsent {
-            client: app.to_string(),
-            doubt: doubt(&machine, &error),
-        });
+/// Lets the script send the requests of a client to `address`, until cancelled.
+pub(super) async fn sample(app: &App, address: &str, fleet: &Fleet, context: &ObserverContext) {
+    let Some(machine) = app.machine() else {
+        return keep_alive_here(app, address, context).await;
     };
-    let client = if app.is_reused() { REUSED } else { "" };
+    let probe = match app {
+        App::Probe(probe) => probe,
+        _ => &Probe::to(Destination::Api),
+    };
+    let interval = probe.interval().as_secs_f64().to_string();
+    let args = match probe.is_reused {
+        true => ["keep_alive", address, KEEP_ALIVE],
+        false => ["send", address, &interval],
+    };
+    // As arguments, they would get into the journal of the machine.
+    let headers = probe
+        .headers
+        .iter()
+        .map(|(name, value)| format!("{name}: {value}\n"));
+    let headers: String = headers.collect();
+    let script = format!(
+        "export HEADERS={}; {SCRIPT}",
+        shlex::try_quote(&headers).unwrap_or_default()
+    );
     context
         .keep_running(
-            SCRIPT,
-            &[&address, "", client],
-            &machine,
-            &fleet,
-            record,
-            unsent,
+            &script,
+            &args,
+            machine,
+            fleet,
+            context.record_attempts(app),
+            |error| {
+                context.recorder.record(What::Unsent {
+                    client: app.to_string(),
+                    doubt: doubt(machine, &error),
+                });
+            },
         )
         .await;
 }
 
-/// Runs the client for a reused connection on this host instead of in a pod, until cancelled.
-pub(super) async fn sample_here(app: App, address: String, context: ObserverContext) {
+/// Keeps a TCP connection open from this host instead of a pod, until cancelled.
+async fn keep_alive_here(app: &App, address: &str, context: &ObserverContext) {
     while !context.cancel.is_cancelled() {
         let client = Command::new("perl")
-            .args(["-e", REUSED, &address])
-            .label("reused.pl")
+            .args(["-e", KEEP_ALIVE, address])
+            .label("keepalive.pl")
             .deadline(Duration::MAX)
-            .on_line(context.record_attempts(&app));
+            .on_line(context.record_attempts(app));
         if let Err(error) = client.run_async(&context.cancel).await
             && !error.is_cancelled()
         {
@@ -67,6 +81,25 @@ pub(super) async fn sample_here(app: App, address: String, context: ObserverCont
         let pause = tokio::time::sleep(RESTART);
         context.cancel.run_until_cancelled(pause).await;
     }
+}
+
+/// Connects to a server from the pod on a machine. Each connection is a session of ssh, so this is
+/// only for connections that stay open.
+pub(super) fn connect(machine: &MachineName, fleet: &Fleet, host: &str, port: u16) -> Opening {
+    let words = [
+        "bash",
+        "-c",
+        SCRIPT,
+        "from-pod.sh",
+        "relay",
+        host,
+        &port.to_string(),
+    ];
+    let command = fleet
+        .ssh(machine)
+        .map(|ssh| ssh.command(words).label(format!("ssh {machine}")));
+    let command = command.map_err(|error| io::Error::other(RelayFailed(error.to_string())));
+    Box::pin(async move { relay(command?).await })
 }
 
 impl ObserverContext {
@@ -108,35 +141,15 @@ pub fn doubt(machine: &MachineName, error: &ProcessError) -> Doubt {
     )
 }
 
-/// Uses the API through the Service `kubernetes` until cancelled. Like the clients in pods, it does
-/// not need DNS for that.
-pub(super) async fn sample_api(
-    app: App,
-    client: Client,
-    machine: MachineName,
-    fleet: Arc<Fleet>,
-    context: ObserverContext,
-) {
+/// Waits for the address of the Service `kubernetes`. Clients in pods get it without DNS too.
+pub(super) async fn address_of_api(client: Client) -> SocketAddr {
     let services: Api<Service> = Api::namespaced(client, "default");
-    let find = async {
-        loop {
-            let service = services.get("kubernetes").await.ok();
-            let ip = service.and_then(|service| service.spec?.cluster_ip?.parse::<IpAddr>().ok());
-            match ip {
-                Some(ip) => return SocketAddr::new(ip, 443),
-                None => tokio::time::sleep(RESTART).await,
-            }
+    loop {
+        let service = services.get("kubernetes").await.ok();
+        match service.and_then(|service| service.spec?.cluster_ip?.parse::<IpAddr>().ok()) {
+            Some(ip) => return SocketAddr::new(ip, 443),
+            None => tokio::time::sleep(RESTART).await,
         }
-    };
-    if let Some(address) = context.cancel.run_until_cancelled(find).await {
-        sample(
-            app,
-            format!("kubernetes:{address}"),
-            machine,
-            fleet,
-            context,
-        )
-        .await;
     }
 }
 
@@ -144,80 +157,4 @@ pub(super) async fn sample_api(
 pub fn attempt(line: &str) -> Option<(f64, &str)> {
     let (latency, error) = line.split_once(' ').unwrap_or((line, ""));
     Some((latency.parse().ok()?, error))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io::{BufRead, BufReader, Read, Write};
-    use std::net::TcpListener;
-    use std::process::Stdio;
-
-    use quorate_connector::Connector;
-
-    use super::*;
-
-    #[test]
-    fn a_reused_connection_knows_where_a_response_ends() {
-        let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n";
-        for (response, expected) in [
-            (format!("{chunked}\r\n"), ""),
-            (format!("{chunked}Digest: a\r\n\r\n"), ""),
-            (format!("HTTP/1.1 103 Early Hints\r\n\r\n{chunked}\r\n"), ""),
-            (chunked.to_owned(), "the open connection hangs"),
-        ] {
-            let error = error_of_reused(&response, false);
-            assert_eq!(error.split(':').next(), Some(expected), "{response}");
-        }
-    }
-
-    #[tokio::test]
-    async fn a_response_that_breaks_off_fails_over_new_and_reused_connections() {
-        for (rest, is_complete) in [
-            ("Content-Length: 2\r\n\r\nok", true),
-            ("\r\nends with the connection", true),
-            ("Content-Length: 3\r\n\r\nok", false),
-            ("Content-Ty", false),
-            ("Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n", false),
-            ("Transfer-Encoding: chunked\r\n\r\nf\r\n0\r\n\r\n", false),
-        ] {
-            let response = format!("HTTP/1.1 200 OK\r\n{rest}");
-            assert_eq!(
-                error_of_reused(&response, true).is_empty(),
-                is_complete,
-                "{rest}"
-            );
-            let connector = Connector::plain(&serve(&response, true).parse().unwrap());
-            let answer = connector.connect().await.unwrap().get("/").await;
-            assert_eq!(answer.is_ok(), is_complete, "{rest}");
-        }
-    }
-
-    /// Answers one request. Returns the URL.
-    fn serve(response: &str, closes: bool) -> String {
-        let server = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("http://{}/", server.local_addr().unwrap());
-        let response = response.to_owned();
-        std::thread::spawn(move || {
-            let (mut connection, _) = server.accept().unwrap();
-            let mut request = BufReader::new(&connection).lines().map_while(Result::ok);
-            request.find(String::is_empty);
-            connection.write_all(response.as_bytes()).unwrap();
-            if !closes {
-                let _ = connection.read_to_end(&mut Vec::new());
-            }
-        });
-        url
-    }
-
-    /// The error of the first attempt of `reused.pl`.
-    fn error_of_reused(response: &str, closes: bool) -> String {
-        let mut perl = std::process::Command::new("perl");
-        let perl = perl.args(["-e", REUSED, &serve(response, closes)]);
-        let mut client = perl.stdout(Stdio::piped()).spawn().unwrap();
-        let mut lines = BufReader::new(client.stdout.take().unwrap()).lines();
-        let line = lines.next().unwrap().unwrap();
-        client.kill().unwrap();
-        client.wait().unwrap();
-        attempt(&line).unwrap().1.to_owned()
-    }
 }

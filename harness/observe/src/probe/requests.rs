@@ -1,27 +1,21 @@
-//! Uses the API through the balancer and the applications of the scenario four times a second, each
-//! time over a new connection, as new clients would. Another client of the API keeps its
-//! connection, and asks once a second.
+//! Sends the requests of a client at a steady rate, and records each of them.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use http::Uri;
 use quorate_connector::{Connector, RequestError, ReusedConnection};
-use quorate_machines::access;
-use quorate_machines::access::AccessError;
 use quorate_model::event::{What, names};
 use quorate_model::slowness::slowness;
+use quorate_model::{Destination, Probe};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
-use super::answer::{NoAnswerCause, within};
+use super::answer::{NoAnswer, NoAnswerCause, within};
 use super::certificates::ServerCertificates;
+use super::http_client::HttpClient;
 use super::{ANSWER_TIMEOUT, ObserverContext};
 
-const INTERVAL: Duration = Duration::from_millis(250);
-/// The interval for the reused connection. It hangs for many seconds or not at all, so fewer
-/// requests are enough.
-const REUSED_INTERVAL: Duration = Duration::from_secs(1);
 /// When the observers stop, a request that has waited this long counts as failed. Younger ones are
 /// ignored.
 const OVERDUE: Duration = Duration::from_secs(1);
@@ -35,103 +29,118 @@ pub(super) enum Endpoint {
         connector: Connector,
         certificates: ServerCertificates,
     },
-    /// The API through the balancer, without a new connection for each request.
+    /// The API, without a new connection for each request.
     Reused(ReusedConnection),
     /// An application over HTTP.
-    Http { connector: Connector, path: String },
+    Http(Box<HttpClient>),
     /// An application at `HOST:PORT`.
     Tcp(String),
     /// The addresses of a name.
     Lookup(String),
 }
 
-struct Sampler {
-    /// The application, unless it is the API.
-    app: Option<String>,
-    endpoint: Endpoint,
-    context: ObserverContext,
-}
-
-/// Sends requests until cancelled. They overlap, so a slow one does not delay the next.
-pub(super) async fn sample(app: Option<String>, endpoint: Endpoint, context: ObserverContext) {
-    let interval = if matches!(endpoint, Endpoint::Reused(_)) {
-        REUSED_INTERVAL
-    } else {
-        INTERVAL
-    };
-    let mut ticks = context.ticks(interval);
-    let mut requests = JoinSet::new();
-    let sampler = Arc::new(Sampler {
-        app,
-        endpoint,
-        context,
-    });
-    loop {
-        tokio::select! {
-            () = sampler.context.cancel.cancelled() => break,
-            _ = ticks.tick() => { requests.spawn(Arc::clone(&sampler).request()); }
-            Some(_) = requests.join_next() => {}
-        }
-    }
-    while requests.join_next().await.is_some() {}
-}
-
-impl Endpoint {
-    /// An application at a URL without names of machines.
-    pub(super) fn http(url: &str) -> Result<Self, AccessError> {
-        let uri = url.parse::<Uri>().unwrap_or_default();
-        let path = uri
-            .path_and_query()
-            .map_or("/", |path| path.as_str())
-            .to_owned();
-        Ok(Self::Http {
-            connector: access::connector_for(url)?,
-            path,
-        })
-    }
+/// A client that runs on this host.
+pub(super) struct Sampler {
+    pub(super) probe: Probe,
+    pub(super) context: ObserverContext,
 }
 
 impl Sampler {
-    async fn request(self: Arc<Self>) {
-        let ObserverContext {
-            recorder, cancel, ..
-        } = &self.context;
+    /// Sends requests until cancelled. They overlap, so a slow one does not delay the next.
+    pub(super) async fn sample(self, endpoint: Endpoint) {
+        let mut ticks = self.context.ticks(self.probe.interval());
+        let mut requests = JoinSet::new();
+        let sampler = Arc::new(self);
+        let endpoint = Arc::new(endpoint);
+        loop {
+            tokio::select! {
+                () = sampler.context.cancel.cancelled() => break,
+                _ = ticks.tick() => { requests.spawn(Arc::clone(&sampler).request(Arc::clone(&endpoint))); }
+                Some(_) = requests.join_next() => {}
+            }
+        }
+        while requests.join_next().await.is_some() {}
+    }
+
+    /// Sends one request after the other over the same HTTP connection, until cancelled. While
+    /// that hangs, every attempt fails.
+    pub(super) async fn sample_in_turn(self, mut client: HttpClient) {
+        const HANGS: &str = "the open connection hangs: it gets neither an answer nor a reset";
+        let timeout = ANSWER_TIMEOUT * slowness();
+        let interval = self.probe.interval() * slowness();
+        let mut ticks = self.context.ticks(self.probe.interval());
+        let work = async {
+            loop {
+                ticks.tick().await;
+                let mut started = Instant::now();
+                let answer = {
+                    let mut request = pin!(client.ask_again());
+                    loop {
+                        match tokio::time::timeout_at((started + timeout).into(), &mut request)
+                            .await
+                        {
+                            Ok(answer) => break answer,
+                            Err(_) => self.record(started, None, Err(unanswered(HANGS))),
+                        }
+                        // The next attempt has been waiting behind this one.
+                        started += interval;
+                    }
+                };
+                self.record(started, None, answer.map_err(|error| NoAnswer::of(&error)));
+                // If this takes longer, the next attempt connects, and records the result.
+                let _ = tokio::time::timeout(interval, client.stay_connected()).await;
+            }
+        };
+        self.context.cancel.run_until_cancelled(work).await;
+    }
+
+    async fn request(self: Arc<Self>, endpoint: Arc<Endpoint>) {
         let started = Instant::now();
         let mut server = None;
-        let answer = tokio::select! {
-            answer = within(ANSWER_TIMEOUT * slowness(), "answer", self.attempt(&mut server)) => Some(answer),
-            () = cancel.cancelled() => None,
+        let attempt = within(
+            ANSWER_TIMEOUT * slowness(),
+            "answer",
+            endpoint.attempt(&mut server),
+        );
+        let answer = match self.context.cancel.run_until_cancelled(attempt).await {
+            Some(answer) => answer,
+            None if started.elapsed() < OVERDUE * slowness() => return,
+            None => Err(unanswered("no answer before the observers stopped")),
         };
+        self.record(started, server, answer);
+    }
+
+    fn record(&self, started: Instant, server: Option<String>, answer: Result<u16, NoAnswer>) {
+        let recorder = &self.context.recorder;
+        let app = self.probe.to_string();
         // Applications may redirect.
-        let first_error = if self.app.is_none() { 300 } else { 400 };
+        let first_error = if self.probe.to == Destination::Api {
+            300
+        } else {
+            400
+        };
         let latency_ms = (started.elapsed().as_secs_f64() * 1e4).round() / 10.0;
         let (status, error) = match answer {
-            Some(Ok(status)) if status < first_error => (Some(status), None),
-            Some(Ok(status)) => (Some(status), Some(format!("HTTP status {status}"))),
-            Some(Err(error)) if error.cause == NoAnswerCause::Host => {
-                let client = self.app.as_deref().unwrap_or(names::API).to_owned();
+            Ok(status) if status < first_error => (Some(status), None),
+            Ok(status) => (Some(status), Some(format!("HTTP status {status}"))),
+            Err(error) if error.was_not_sent() => {
                 return recorder.record(What::Unsent {
-                    client,
+                    client: app,
                     doubt: error.doubt(),
                 });
             }
-            Some(Err(error)) => (None, Some(error.reason)),
-            None if started.elapsed() < OVERDUE * slowness() => return,
-            None => (
-                None,
-                Some("no answer before the observers stopped".to_owned()),
-            ),
+            Err(error) => (None, Some(error.reason)),
         };
         let ok = error.is_none();
-        recorder.record(match self.app.clone() {
-            None => What::ApiSample {
+        recorder.record(match app.as_str() {
+            names::API => What::ApiSample {
                 ok,
                 status,
                 latency_ms,
                 server,
                 error,
             },
-            Some(app) => What::AppSample {
+            _ => What::AppSample {
                 app,
                 ok,
                 latency_ms,
@@ -139,11 +148,20 @@ impl Sampler {
             },
         });
     }
+}
 
+fn unanswered(reason: &str) -> NoAnswer {
+    NoAnswer {
+        reason: reason.to_owned(),
+        cause: NoAnswerCause::Server,
+    }
+}
+
+impl Endpoint {
     /// Returns the HTTP status, or 200 without HTTP.
     async fn attempt(&self, server: &mut Option<String>) -> Result<u16, RequestError> {
-        match &self.endpoint {
-            Endpoint::Api {
+        match self {
+            Self::Api {
                 connector,
                 certificates,
             } => {
@@ -151,15 +169,13 @@ impl Sampler {
                 *server = certificates.machine(connection.certificate());
                 Ok(connection.get(PATH).await?.0.as_u16())
             }
-            Endpoint::Reused(connection) => Ok(connection.get(PATH).await?.as_u16()),
-            Endpoint::Http { connector, path } => {
-                Ok(connector.connect().await?.get(path).await?.0.as_u16())
-            }
-            Endpoint::Tcp(address) => TcpStream::connect(address)
+            Self::Reused(connection) => Ok(connection.get(PATH).await?.as_u16()),
+            Self::Http(client) => client.ask_once().await,
+            Self::Tcp(address) => TcpStream::connect(address)
                 .await
                 .map(|_| 200)
                 .map_err(RequestError::Connect),
-            Endpoint::Lookup(name) => {
+            Self::Lookup(name) => {
                 let found = lookup_host((name.as_str(), 0))
                     .await
                     .map_err(RequestError::Connect)?

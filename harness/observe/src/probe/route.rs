@@ -16,7 +16,7 @@ use quorate_model::event::Silence;
 use quorate_model::slowness::slowness;
 use tokio::io::{AsyncReadExt, copy, duplex, split};
 
-use super::answer::{NoAnswer, NoAnswerCause, within};
+use super::answer::{NoAnswer, NoAnswerCause, RelayFailed, within};
 
 /// The time limit for an answer, on each of the two ways.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
@@ -112,18 +112,18 @@ fn silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, Stri
     }
 }
 
-/// Starts `relay.sh`, and returns its connection. The program ends when the connection is dropped.
-async fn relay(command: Command) -> io::Result<Box<dyn Stream>> {
+/// Starts a script like `relay.sh`, and returns its connection. The program ends when the connection is dropped.
+pub(super) async fn relay(command: Command) -> io::Result<Box<dyn Stream>> {
     let (command, socket) = command.connected()?;
     let (mut connection, other_end) = duplex(BUFFER);
     let program = command.deadline(Duration::MAX).output();
-    tokio::spawn(async move {
+    let carrying = tokio::spawn(async move {
         let (mut from_program, mut to_program) = split(socket);
         let (mut from_client, mut to_client) = split(other_end);
         let output = futures::future::join(program, copy(&mut from_program, &mut to_client));
         tokio::select! {
-            _ = output => {}
-            _ = copy(&mut from_client, &mut to_program) => {}
+            (ended, _) = output => ended.err(),
+            _ = copy(&mut from_client, &mut to_program) => None,
         }
     });
     match connection.read_u8().await {
@@ -132,7 +132,14 @@ async fn relay(command: Command) -> io::Result<Box<dyn Stream>> {
             ErrorKind::ConnectionRefused,
             "Connection refused",
         )),
-        _ => Err(io::Error::other("ssh does not reach it either")),
+        Ok(b'?') => Err(io::Error::other("the server has not accepted a connection")),
+        _ => {
+            drop(connection);
+            let error = carrying.await.ok().flatten();
+            let why = error.and_then(|it| it.tail().last().cloned());
+            let why = why.unwrap_or_else(|| "ssh does not reach the machine".to_owned());
+            Err(io::Error::other(RelayFailed(why)))
+        }
     }
 }
 

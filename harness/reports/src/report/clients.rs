@@ -32,7 +32,7 @@ pub(super) fn felt(summary: &Summary) -> Vec<String> {
             outage(it.longest_gap, it.is_cut_short)
         )
     }));
-    let reused = App::ReusedConnection.to_string();
+    let reused = App::api_over_reused_connection().to_string();
     let apps = summary
         .apps
         .iter()

@@ -150,10 +150,11 @@ async fn supports(testbed: &Testbed, has_dns: bool, step: &Step) -> Result<()> {
         let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
         return Err(broken(Problem::new("this cluster has no DNS", fix)));
     }
-    let Some(Fault { verb, on }) = step.fault() else {
+    let Some(Fault { verb, on, only }) = step.fault() else {
         return Ok(());
     };
     alone.steps[0].action = Action::Fault(Fault {
+        only: only.clone(),
         verb: verb.clone(),
         on: candidates(testbed, on),
     });

@@ -54,6 +54,14 @@ pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<(
     testbed.reverted.get_or_init(|| reverted).clone()
 }
 
+/// The cluster is to blame only if it has not let a fault finish.
+fn failure_of(error: FaultError) -> Failure {
+    match error {
+        FaultError::Blocked { reason, .. } => Failure::Failed(reason),
+        error => broken(error),
+    }
+}
+
 #[async_trait(?Send)]
 impl World for RealWorld<'_> {
     fn refresh(&self) {
@@ -71,13 +79,13 @@ impl World for RealWorld<'_> {
 
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
         let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
-        let inject = async {
-            faults.inject(verb, on).await.map_err(|error| match error {
-                FaultError::Blocked { reason, .. } => Failure::Failed(reason),
-                error => broken(error),
-            })
-        };
+        let inject = async { faults.inject(verb, on).await.map_err(failure_of) };
         pod_network::verify(self.testbed, verb, on, inject).await
+    }
+
+    async fn restore(&self, step: usize, on: &[MachineName], only: Option<&str>) -> Result<()> {
+        let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
+        faults.restore(on, only).await.map_err(failure_of)
     }
 
     async fn revert(&self, on: &[MachineName]) -> Ended {

@@ -1,146 +1,171 @@
-//! Whether an application answers, over HTTP or TCP. The client is the one that limits use.
+//! Whether the requests of clients get answers. They are the same clients that limits use.
 
-use quorate_model::history::History;
-use quorate_model::{App, Doubt, Judgement, Obstacle, Topology};
+use quorate_model::history::{History, Request};
+use quorate_model::{App, Doubt, Except, Judgement, Obstacle, Probe, Target, Topology};
 use quorate_syntax::Problems;
-use quorate_syntax::table::{Field, text_schema};
-use serde_json::json;
+use quorate_syntax::table::Field;
 
-use super::definition::{CheckSpec, Definition};
-use super::key::{Given, Key};
+use super::clients::{IS_REACHABLE, Shape};
+use super::definition::{CheckSpec, Definition, targeted};
+use super::key::{Given, Key, NODES};
 use super::statement::Check;
-use super::{app, evidence};
-use crate::written;
+use super::{app, clients, evidence};
+
+/// A server counts as unreachable after this many failed requests in a row, all sent since the step
+/// began.
+const UNREACHABLE: usize = 8;
 
 pub(super) static HTTP: Key = Key {
-    fields: &[
-        Field::required(
-            "http: \"http://master1:30080/\"",
-            "The latest request to this URL of an [application](#applications) got a status below 400",
-            text_schema,
-        ),
-        app::FROM,
-        app::CONNECTION,
-    ],
-    decode: |given, problems| decode(&HTTP, given, problems),
+    fields: &[Field::required(
+        "http: \"http://master1:30080/\"",
+        "The latest request to this URL got a status below 400",
+        || clients::HTTP.schema(),
+    )],
+    decode,
 };
 
 pub(super) static TCP: Key = Key {
-    fields: &[
-        Field::required(
-            "tcp: \"master1:30080\"",
-            "The latest attempt to connect to this host and port succeeded",
-            text_schema,
-        ),
-        app::FROM,
-        app::CONNECTION,
-    ],
-    decode: |given, problems| decode(&TCP, given, problems),
+    fields: &[Field::required(
+        "tcp: \"master1:30080\"",
+        "The latest attempt to connect to this host and port succeeded",
+        || clients::TCP.schema(),
+    )],
+    decode,
 };
 
-fn decode(key: &Key, given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
-    let subject = &key.fields[0];
-    if let Some(limits) = given.get(subject.name).filter(|it| it.entries().is_some()) {
-        let example = subject.example;
-        let fix = format!("write `{example}`, or move limits such as `outage-below` to `always`");
-        limits.expected("an address", problems).fix(fix);
-        return None;
-    }
-    let app = app::decode(subject, &given.fields, given.scope, problems)?;
-    Some(Check::new(Answers(app)))
+pub(super) static LOOKUP: Key = Key {
+    fields: &[Field::required(
+        "lookup: shop.example.com",
+        "The latest DNS lookup of this name found an address",
+        || clients::LOOKUP.schema(),
+    )],
+    decode,
+};
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let shape = Shape::of(given.key)?;
+    shape.read(given, problems, |given, problems| {
+        let probe = app::decode(&shape.check, &given.fields, given.scope, problems)?;
+        Some(check_of(probe, given, problems))
+    })
 }
 
-/// The latest attempt to use an application succeeded.
+/// The check of a probe, with the keys `from` and `is`.
+pub(super) fn check_of(probe: Probe, given: &Given<'_>, problems: &mut Problems) -> Check {
+    let from = given.machines("from", NODES, problems);
+    let (name, clients) = match &from {
+        None => (probe.to_string(), vec![App::Probe(probe)]),
+        Some(from) => {
+            let nodes = match from {
+                Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
+                    machines.clone()
+                }
+                Target::Chosen(_) | Target::Part { .. } => given.scope.of(NODES),
+            };
+            (
+                app::describe(&probe, from),
+                nodes.into_iter().map(|it| probe.on(it)).collect(),
+            )
+        }
+    };
+    let is_reachable = given.word("is", &IS_REACHABLE, problems).unwrap_or(true);
+    Check::new(Answers {
+        name,
+        clients,
+        from,
+        is_reachable,
+    })
+}
+
+/// All clients get answers, or none of them does.
 #[derive(Debug)]
-struct Answers(App);
+struct Answers {
+    name: String,
+    /// One for each node that `from` can mean, or else the one on this host.
+    clients: Vec<App>,
+    from: Option<Target>,
+    is_reachable: bool,
+}
 
 impl Definition for Answers {
     fn spec(&self) -> CheckSpec<'_> {
+        let how_many = if self.is_reachable { "an" } else { "no" };
         CheckSpec {
-            app: Some(&self.0),
-            ..CheckSpec::new(format!("an answer from {}", self.0))
+            apps: &self.clients,
+            on: self.from.as_ref(),
+            roles: NODES,
+            ..CheckSpec::new(format!("{how_many} answer from {}", self.name))
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
-        let Self(app) = self;
-        if let App::FromPod(_, machine) = app
-            && history.halted(machine.as_str()).is_some()
-        {
-            let reason = format!("{machine} is down, so its pods send no requests");
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
+        let nodes = targeted(self.from.as_ref(), topology, history);
+        let running = self.clients.iter().filter(|client| {
+            client.machine().is_none_or(|it| {
+                nodes.contains(&it.as_str()) && history.halted(it.as_str()).is_none()
+            })
+        });
+        let each: Vec<Judgement> = running
+            .map(|it| {
+                self.judge_one(it, history, since)
+                    .unwrap_or_else(Judgement::Unknown)
+            })
+            .collect();
+        if each.is_empty() {
+            let reason = format!("{} is down, so its pods send no requests", nodes.join(", "));
             return Err(Doubt::new(Obstacle::Cluster, reason));
         }
-        let what = format!("attempt to use {app}");
-        let (last, _) = evidence::requests(&what, history.app(app), history, since)
-            .map_err(|doubt| self.explain(doubt, history, since))?;
-        Ok(Judgement::unless(
-            (!last.ok).then(|| format!("{app} does not work: {}", last.why())),
-        ))
+        Ok(Judgement::all(each))
     }
 }
 
 impl Answers {
-    /// Why the client has sent no requests, if it has said so.
-    fn explain(&self, doubt: Doubt, history: &History, since: f64) -> Doubt {
-        let unsent = history.unsent.get(&self.0.to_string());
-        let latest = unsent.and_then(|all| all.last());
-        match latest.filter(|it| it.at >= doubt.since.unwrap_or(since)) {
-            Some(latest) => Doubt {
-                since: doubt.since,
-                ..Doubt::clone(latest)
-            },
-            None => doubt,
-        }
+    fn judge_one(&self, app: &App, history: &History, since: f64) -> Result<Judgement, Doubt> {
+        let what = format!("attempt to use {app}");
+        let (last, sent) = evidence::requests(&what, history.app(app), history, since)
+            .map_err(|doubt| explain(app, doubt, history, since))?;
+        Ok(match self.is_reachable {
+            true => Judgement::unless(
+                (!last.ok).then(|| format!("{app} does not work: {}", last.why())),
+            ),
+            false => unreachable(&app.to_string(), "", sent),
+        })
     }
 }
 
-impl written::Check {
-    /// The latest request to this URL got a status below 400. The name of a machine stands for its
-    /// address.
-    ///
-    /// YAML: `http: "http://master1:30080/"`
-    pub fn http(url: impl Into<String>) -> Self {
-        Self(json!({ "http": url.into() }))
-    }
-
-    /// The latest attempt to connect to this host and port succeeded.
-    ///
-    /// YAML: `tcp: "master1:30080"`
-    pub fn tcp(address: impl Into<String>) -> Self {
-        Self(json!({ "tcp": address.into() }))
-    }
-
-    /// The latest attempt of this HTTP or TCP traffic succeeded. It can come from a pod, and reuse
-    /// its connection. The first check of some traffic starts it, so expect it once before a fault.
-    ///
-    /// YAML: `{ http: "http://master1:30080/", from: worker1, connection: reused }`
-    pub fn answered(traffic: written::Traffic) -> Self {
-        let mut check = traffic.0;
-        for (key, subject) in [("http", "url"), ("tcp", "address")] {
-            let parameters = check.get_mut(key).and_then(|it| it.as_object_mut());
-            if let Some(parameters) = parameters {
-                let address = parameters.remove(subject);
-                return Self(written::merged(json!({ key: address }), json!(parameters)));
-            }
-        }
-        // The decoder refuses other traffic.
-        Self(check)
+/// Whether a server does not answer these requests. `way` says how they get there.
+pub(super) fn unreachable<'a>(
+    server: &str,
+    way: &str,
+    sent: impl DoubleEndedIterator<Item = &'a Request>,
+) -> Judgement {
+    let latest: Vec<_> = sent.rev().take(UNREACHABLE).collect();
+    let failed = latest.iter().take_while(|request| !request.ok).count();
+    let too_few = format!(
+        "only the last {failed} requests to {server} failed; unreachable means {UNREACHABLE} in a row"
+    );
+    match failed {
+        UNREACHABLE => Judgement::True,
+        0 => Judgement::False(format!("{server} answers{way}: the last request succeeded")),
+        _ if failed == latest.len() => Judgement::unknown(Obstacle::TooEarly, too_few),
+        _ => Judgement::False(too_few),
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use crate::written::tests::assert_documented;
-    use crate::written::{Check, Traffic};
-
-    #[test]
-    fn constructors_equal_their_yaml() {
-        let traffic = Traffic::http("http://master1:30080/").in_pod_on("worker1");
-        let values = [
-            Check::http("http://master1:30080/"),
-            Check::tcp("master1:30080"),
-            Check::answered(traffic.over_reused_connection()),
-        ];
-        assert_documented(include_str!("answers.rs"), &values);
+/// Why a client has sent no requests, if it has said so.
+fn explain(app: &App, doubt: Doubt, history: &History, since: f64) -> Doubt {
+    let unsent = history.unsent.get(&app.to_string());
+    let latest = unsent.and_then(|all| all.last());
+    match latest.filter(|it| it.at >= doubt.since.unwrap_or(since)) {
+        Some(latest) => Doubt {
+            since: doubt.since,
+            ..Doubt::clone(latest)
+        },
+        None => doubt,
     }
 }

@@ -3,21 +3,20 @@
 use std::collections::BTreeMap;
 
 use quorate_model::history::{History, Request, between};
-use quorate_model::{App, Doubt, Judgement, Obstacle, Role, Service, Target, Topology};
+use quorate_model::{
+    App, Destination, Doubt, Judgement, Obstacle, Probe, Role, Service, Target, Topology,
+};
+use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words};
-use quorate_syntax::target;
 use quorate_syntax::target::Scope;
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, IN_A_STEP, targeted};
-use super::key::Key;
+use super::key::{Given, Key};
 use super::statement::Check;
-use super::{evidence, key};
+use super::{answers, app, clients, evidence, key};
 use crate::written;
 
-/// The API counts as unreachable after this many failed requests in a row, all sent since the step
-/// began. That takes two seconds.
-const UNREACHABLE: usize = 8;
 /// After this many answers per master, one without any answer counts as left out. Other clients
 /// take turns at the balancer too, but by chance that happens less than once in 10,000 times.
 const TURNS: usize = 10;
@@ -31,7 +30,7 @@ const BALANCER: &str = "the balancer";
 const REQUEST: &str = "request to the API";
 
 /// The states, given the masters to ask.
-pub(super) static STATES: Words<fn(Option<Target>, &Scope) -> ApiIs> = Words {
+static STATES: Words<fn(Option<Target>, &Scope) -> ApiIs> = Words {
     what: "an API state",
     words: &[
         ("reachable", |on, _| {
@@ -47,26 +46,33 @@ pub(super) static STATES: Words<fn(Option<Target>, &Scope) -> ApiIs> = Words {
 };
 
 pub(super) static KEY: Key = Key {
-    fields: &[
-        Field::required(
-            "api: reachable",
-            "`reachable`: the API answers through the balancer. `unreachable`: eight requests in a row have failed. \
-             `balanced`: every master has answered a request through the balancer since the step began",
-            || STATES.schema(),
-        ),
-        Field::optional(
-            "on: master2",
-            "Masters whose API servers are asked directly, at `/readyz`. With `balanced`: the masters that must \
-             have answered. Default with `balanced`: all masters",
-            target::schema,
-        ),
-    ],
-    decode: |given, problems| {
-        let state = given.word("api", &STATES, problems);
-        let on = given.machines("on", key::MASTERS, problems);
-        Some(Check::new(state?(on, given.scope)))
-    },
+    fields: &[Field::required(
+        "api: reachable",
+        "The API is `reachable`, `unreachable` or `balanced`",
+        || clients::API.schema(),
+    )],
+    decode: |given, problems| clients::API.read(given, problems, decode),
 };
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let probe = app::decode(&clients::API.check, &given.fields, given.scope, problems)?;
+    if probe != Probe::to(Destination::Api) || given.get("from").is_some() {
+        if let Some(on) = given.get("on") {
+            problems
+                .error(
+                    &on.place,
+                    "`on` asks the API servers directly, so it takes no keys of a client",
+                )
+                .fix("remove `on`, or remove `from`, `rate` and `connection`");
+        }
+        return Some(answers::check_of(probe, given, problems));
+    }
+    let state = given
+        .word("is", &STATES, problems)
+        .or(STATES.get("reachable"))?;
+    let on = given.machines("on", key::MASTERS, problems);
+    Some(Check::new(state(on, given.scope)))
+}
 
 /// The state of the API.
 #[derive(Debug, Clone, PartialEq)]
@@ -214,19 +220,11 @@ fn unreachable(
     since: f64,
 ) -> Result<Judgement, Doubt> {
     let (_, sent) = evidence::requests(REQUEST, requests, history, since)?;
-    let latest: Vec<_> = sent.rev().take(UNREACHABLE).collect();
-    let failed = latest.iter().take_while(|request| !request.ok).count();
-    let too_few = format!(
-        "only the last {failed} requests to the API failed; unreachable means {UNREACHABLE} in a row"
-    );
-    Ok(match failed {
-        UNREACHABLE => Judgement::True,
-        0 => Judgement::False(format!(
-            "the API answers through {balancer}: the last request succeeded"
-        )),
-        _ if failed == latest.len() => Judgement::unknown(Obstacle::TooEarly, too_few),
-        _ => Judgement::False(too_few),
-    })
+    Ok(answers::unreachable(
+        "the API",
+        &format!(" through {balancer}"),
+        sent,
+    ))
 }
 
 /// Summarizes the requests since `since`: how many failed, at which servers, and which servers
@@ -385,9 +383,9 @@ impl written::Check {
 
     /// The API servers of these masters are ready. Quorate asks them directly, at `/readyz`.
     ///
-    /// YAML: `{ api: reachable, on: master2 }`
+    /// YAML: `api: { is: reachable, on: master2 }`
     pub fn api_reachable_on(masters: impl Into<written::Target>) -> Self {
-        Self(json!({ "api": "reachable", "on": masters.into() }))
+        Self(json!({ "api": { "is": "reachable", "on": masters.into() } }))
     }
 
     /// Eight requests in a row through the balancer have failed.
@@ -399,9 +397,9 @@ impl written::Check {
 
     /// The API servers of these masters are not ready. Quorate asks them directly, at `/readyz`.
     ///
-    /// YAML: `{ api: unreachable, on: master2 }`
+    /// YAML: `api: { is: unreachable, on: master2 }`
     pub fn api_unreachable_on(masters: impl Into<written::Target>) -> Self {
-        Self(json!({ "api": "unreachable", "on": masters.into() }))
+        Self(json!({ "api": { "is": "unreachable", "on": masters.into() } }))
     }
 
     /// Every master has answered a request through the balancer since the step began. This cannot
@@ -414,9 +412,9 @@ impl written::Check {
 
     /// Like [`api_balanced`](Self::api_balanced), but only these masters must have answered.
     ///
-    /// YAML: `{ api: balanced, on: master2 }`
+    /// YAML: `api: { is: balanced, on: master2 }`
     pub fn api_balanced_on(masters: impl Into<written::Target>) -> Self {
-        Self(json!({ "api": "balanced", "on": masters.into() }))
+        Self(json!({ "api": { "is": "balanced", "on": masters.into() } }))
     }
 }
 

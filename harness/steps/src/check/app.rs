@@ -1,113 +1,120 @@
-//! How limits and checks name an application, and during which faults its requests failed.
+//! Reads the client of a limit or a check, and says during which faults its requests failed.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use http::Uri;
+use http::{HeaderName, HeaderValue, Uri};
 use quorate_model::event::Pod;
 use quorate_model::history::{History, Request};
 use quorate_model::text::quoted;
-use quorate_model::{App, MachineName, Replicated};
+use quorate_model::{Destination, MachineName, Probe, Replicated, Target};
 use quorate_syntax::diagnostic::listed;
-use quorate_syntax::table::{Field, Fields, Table, Words, text, text_schema};
+use quorate_syntax::table::{Field, Fields, Table, at_most, number, text};
 use quorate_syntax::target::Scope;
-use quorate_syntax::{Problems, duration, name, share, target};
+use quorate_syntax::{Node, Problems};
 
+use super::clients::{IS_REUSED, MOST_REQUESTS};
 use crate::fault;
 
-const BELOW: Field = Field::optional(
-    "outage-below: 10s",
-    "Every outage of the application is shorter than this",
-    duration::schema,
-);
-const SHARE: Field = Field::optional(
-    "error-share-below: 1%",
-    "The share of failed attempts, over the whole scenario, is smaller than this",
-    share::schema,
-);
-const LATENCY: Field = Field::optional(
-    "latency-p99-below: 1s",
-    "The p99 latency of successful attempts, over the whole scenario, is lower than this",
-    duration::schema,
-);
-pub(super) const FROM: Field = Field::optional(
-    "from: worker1",
-    "Node to send the requests from, in a pod. While it is off, none are sent. Default: this host",
-    name::label_schema,
-);
-pub(super) const CONNECTION: Field = Field::optional(
-    "connection: reused",
-    "`new`: each attempt opens a connection. `reused`: one [stays open](#connections-that-stay-open) until it ends. Default: new",
-    || IS_REUSED.schema(),
-);
+const MOST_HEADERS: usize = 10;
 
-/// Whether requests reuse a connection.
-pub(super) static IS_REUSED: Words<bool> = Words {
-    what: "a kind of connection",
-    words: &[("new", false), ("reused", true)],
-};
-
-pub(super) static HTTP: Table = Table {
-    what: "`http`",
-    fields: &[
-        Field::required(
-            "url: http://master1:30080/",
-            "URL that answers with a status below 400. The name of a machine stands for its address",
-            text_schema,
-        ),
-        BELOW,
-        SHARE,
-        LATENCY,
-        FROM,
-        CONNECTION,
-    ],
-};
-pub(super) static TCP: Table = Table {
-    what: "`tcp`",
-    fields: &[
-        Field::required("address: db.example.com:5432", "Host and port", text_schema),
-        BELOW,
-        SHARE,
-        FROM,
-        CONNECTION,
-    ],
-};
-pub(super) static LOOKUP: Table = Table {
-    what: "`lookup`",
-    fields: &[
-        Field::required("name: shop.example.com", "Name to look up", text_schema),
-        BELOW,
-        SHARE,
-        LATENCY,
-        FROM,
-    ],
-};
-
-/// Reads an application. `subject` is the key with its address.
+/// Reads all about a client but the nodes that it runs on.
 pub(super) fn decode(
+    table: &Table,
+    fields: &Fields<'_>,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Probe> {
+    let mut probe = Probe::to(match table.fields.iter().find(|it| it.required) {
+        Some(subject) => decode_address(subject, fields, scope, problems)?,
+        None => Destination::Api,
+    });
+    probe.rate = fields.read("rate", problems, |n, p| number(n, 1, MOST_REQUESTS, p));
+    if table.has("connection") {
+        probe.is_reused = fields
+            .read("connection", problems, |n, p| IS_REUSED.decode(n, p))
+            .unwrap_or_default();
+    }
+    if table.has("headers") {
+        probe.headers = fields
+            .read("headers", problems, decode_headers)
+            .unwrap_or_default();
+    }
+    if probe.is_reused && matches!(probe.to, Destination::Tcp(_)) && probe.rate > Some(1) {
+        problems
+            .error(
+                &fields.get("rate")?.place,
+                "Linux probes an open connection at most once a second",
+            )
+            .fix("remove `rate`");
+    }
+    if probe.to == Destination::Api
+        && scope.balancers_on_workers
+        && !probe.is_reused
+        && fields.get("from").is_none()
+        && let Some(rate) = fields.get("rate")
+    {
+        problems
+            .error(
+                &rate.place,
+                "the clients of the balancers on the workers have a fixed rate",
+            )
+            .fix("remove `rate`");
+    }
+    Some(probe)
+}
+
+fn decode_headers(node: &Node, problems: &mut Problems) -> Option<BTreeMap<String, String>> {
+    const FIX: &str = "for example, write `headers: { Host: shop.example.com }`";
+    at_most(node, MOST_HEADERS, "headers", problems)?;
+    let Some(entries) = node.entries() else {
+        node.expected("a mapping", problems).fix(FIX);
+        return None;
+    };
+    let mut headers = BTreeMap::new();
+    for entry in entries {
+        let value = text(&entry.value, problems)?;
+        if entry.key.parse::<HeaderName>().is_err() || value.parse::<HeaderValue>().is_err() {
+            problems
+                .error(&entry.place, "this is not a valid HTTP header")
+                .fix(FIX);
+        }
+        headers.insert(entry.key.clone(), value.to_owned());
+    }
+    Some(headers)
+}
+
+/// What to call the clients of a probe on these nodes.
+pub(super) fn describe(probe: &Probe, from: &Target) -> String {
+    match from {
+        Target::Machines(nodes) if nodes.len() == 1 => probe.on(nodes[0].clone()).to_string(),
+        _ => format!("{probe} from pods on {from}"),
+    }
+}
+
+/// Reads the key `subject`, which says where an application is.
+fn decode_address(
     subject: &Field,
     fields: &Fields<'_>,
     scope: &Scope,
     problems: &mut Problems,
-) -> Option<App> {
-    let from = fields.read("from", problems, |n, p| target::decode_node(n, scope, p));
+) -> Option<Destination> {
     let node = fields.get(subject.name)?;
     let address = text(node, problems)?;
     let uri: Uri = address.parse().unwrap_or_default();
-    let (app, what, valid): (fn(String) -> App, _, _) = match subject.name {
-        "url" | "http" => (
-            App::Http,
-            "url",
+    let owned = address.to_owned();
+    let what = subject.name;
+    let (destination, valid) = match what {
+        "url" => (
+            Destination::Http(owned),
             matches!(uri.scheme_str(), Some("http" | "https")),
         ),
-        "address" | "tcp" => (
-            App::Tcp,
-            "address",
+        "address" => (
+            Destination::Tcp(owned),
             uri.scheme().is_none() && uri.port_u16().is_some(),
         ),
         _ => (
-            App::Lookup,
-            "name",
+            Destination::Lookup(owned),
             uri.scheme().is_none() && uri.port().is_none(),
         ),
     };
@@ -136,31 +143,7 @@ pub(super) fn decode(
                 "name one of {machines}, or test your own cluster with the option `--cluster`"
             ));
     }
-    let app = match app(address.to_owned()) {
-        lookup @ App::Lookup(_) => lookup,
-        app => with_connection(app, fields, problems)?,
-    };
-    Some(match from {
-        Some(machine) => App::FromPod(Box::new(app), machine),
-        None => app,
-    })
-}
-
-/// The same application over a reused connection, if `connection` says so.
-fn with_connection(app: App, fields: &Fields<'_>, problems: &mut Problems) -> Option<App> {
-    let Some(node) = fields.get("connection") else {
-        return Some(app);
-    };
-    if !IS_REUSED.decode(node, problems)? {
-        return Some(app);
-    }
-    if app.address().starts_with("https:") {
-        problems
-            .error(&node.place, "Quorate cannot reuse a connection for HTTPS")
-            .fix("use `tcp` with the host and port of this URL, which also notices a connection that hangs");
-        return None;
-    }
-    Some(App::Reused(Box::new(app)))
+    Some(destination)
 }
 
 /// The last error of these attempts, and how many failed during each fault.

@@ -31,14 +31,14 @@ pub(super) static KEY: Key = Key {
             || VALID.schema(),
         ),
         Field::optional(
-            "for: 300d",
-            "How long they must still be valid, in days. Default: they are valid now. With `hold`, `for` is how long the check must stay true",
+            "valid-for: 300d",
+            "How long they must still be valid, in days. Default: they are valid now",
             duration::days_schema,
         ),
     ],
     decode: |given, problems| {
         let days = given
-            .read("for", problems, duration::decode_days)
+            .read("valid-for", problems, duration::decode_days)
             .unwrap_or(0);
         given
             .word("certificates", &VALID, problems)
@@ -167,12 +167,11 @@ impl written::Check {
         Self(json!({ "certificates": "valid" }))
     }
 
-    /// All API servers and etcd members serve certificates that stay valid for 1 to 36500 days. You
-    /// can expect this check, but not hold it: there, `for` is the time to hold it.
+    /// All API servers and etcd members serve certificates that stay valid for 1 to 36500 days.
     ///
-    /// YAML: `{ certificates: valid, for: 300d }`
+    /// YAML: `{ certificates: valid, valid-for: 300d }`
     pub fn certificates_valid_for_days(days: u32) -> Self {
-        Self(json!({ "certificates": "valid", "for": format!("{days}d") }))
+        Self(json!({ "certificates": "valid", "valid-for": format!("{days}d") }))
     }
 }
 

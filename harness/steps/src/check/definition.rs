@@ -77,8 +77,8 @@ pub struct CheckSpec<'a> {
     pub(crate) instead_of_always: Option<&'static str>,
     /// Whether it needs a test of its own, because the observers do not see enough.
     pub is_tested: bool,
-    /// The application whose client it relies on.
-    pub app: Option<&'a App>,
+    /// The clients that must be started for it.
+    pub apps: &'a [App],
 }
 
 impl CheckSpec<'_> {

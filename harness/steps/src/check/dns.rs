@@ -73,7 +73,7 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Judgement 
         Err(error) => return Judgement::unknown(Obstacle::Quorate, error.to_string()),
     };
     let script = session
-        .script(SCRIPT, &[SERVICE, &LOOKUPS.to_string()])
+        .script(SCRIPT, &["send", SERVICE, "0", &LOOKUPS.to_string()])
         .label("from-pod.sh");
     match script
         .deadline(context.fleet.timeout(TIMEOUT))

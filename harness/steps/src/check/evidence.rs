@@ -131,7 +131,7 @@ fn api_has_failed(history: &History, since: f64) -> bool {
     let clients = [
         &history.requests[..],
         &history.writes,
-        history.app(&App::ReusedConnection),
+        history.app(&App::api_over_reused_connection()),
     ];
     let mut recent = clients
         .into_iter()

@@ -212,9 +212,26 @@ impl fmt::Display for Exception {
     }
 }
 
-impl written::Invariant {
+impl written::Check {
+    /// The invariant that the check stays true once it has become true, for an application that the
+    /// test installs. In a scenario file, this is `except: { during: start-up }`.
+    pub fn after_start_up(mut self) -> written::Invariant {
+        self.0[KEY] = written::Except::start_up().0;
+        self.into()
+    }
+}
+
+impl written::Limit<written::Containers> {
+    /// Leaves out the containers with these names, where and when the exception applies.
+    pub fn except_containers(self, names: &[&str], mut exception: written::Except) -> Self {
+        exception.0["containers"] = json!(names);
+        self.except(exception)
+    }
+}
+
+impl<K> written::Limit<K> {
     /// Leaves out some clients or some time. Call it again to leave out more. It never excuses a
-    /// lost write, and a check takes only [`Except::start_up`](written::Except::start_up).
+    /// lost write.
     pub fn except(mut self, exception: written::Except) -> Self {
         match &mut self.0[KEY] {
             Json::Array(all) => all.push(exception.0),
@@ -246,7 +263,8 @@ impl written::Except {
         Self(json!({ "during": During::StartUp }))
     }
 
-    /// The whole run. Narrow it with [`on`](Self::on) or [`containers`](Self::containers).
+    /// The whole run. Narrow it with [`on`](Self::on) or
+    /// [`except_containers`](written::Limit::except_containers).
     pub fn whole_run() -> Self {
         Self(json!({}))
     }
@@ -262,36 +280,27 @@ impl written::Except {
         self.0["on"] = json!(machines.into());
         self
     }
-
-    /// Leaves out only the containers with these names.
-    pub fn containers(mut self, names: &[&str]) -> Self {
-        self.0["containers"] = json!(names);
-        self
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::written::tests::assert_valid;
-    use crate::written::{Except, Invariant};
+    use crate::written::{Check, Containers, Except, Writes};
 
     #[test]
     fn the_constructors_make_valid_exceptions() {
-        let crashes = Invariant::no_container_crashes()
+        let crashes = Containers::none_crashed()
             .except(Except::cut_off().plus(Duration::from_secs(30)))
             .except(Except::local_fault().on("worker1"))
             .except(Except::any_fault())
-            .except(Except::whole_run().containers(&["etcd"]));
+            .except_containers(&["etcd"], Except::whole_run());
         assert_valid(&crashes);
         assert_eq!(
             crashes.0[KEY][0],
             json!({ "during": "cut-off", "plus": "30s" })
         );
-        assert_valid(
-            &Invariant::no_write_lost()
-                .except(Except::start_up())
-                .of("db"),
-        );
+        assert_valid(&Writes::to("db").none_lost().except(Except::start_up()));
+        assert_valid(&Check::nodes_ready().after_start_up());
     }
 }

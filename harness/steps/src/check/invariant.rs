@@ -7,20 +7,20 @@ use std::time::Duration;
 use quorate_model::event::names;
 use quorate_model::history::{History, Request, SHORTEST_OUTAGE};
 use quorate_model::text::format_duration;
-use quorate_model::{App, Role};
+use quorate_model::{App, Destination, Probe, Role, Target};
 use quorate_observe::probe::ANSWER_TIMEOUT;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::share::Share;
 use quorate_syntax::table::{Field, Fields, Table, Words, list};
 use quorate_syntax::target::Scope;
 use quorate_syntax::yaml::Node;
-use quorate_syntax::{Problems, beside, duration, known_failure, name, share, target};
+use quorate_syntax::{Problems, beside, duration, known_failure, share};
 use serde_json::{Value as Json, json};
 
+use super::clients::{Shape, true_schema};
 use super::except::Exception;
 use super::statement::Check;
-use super::{api, app, clients, except, registry, writes};
-use crate::written;
+use super::{app, clients, except, registry};
 
 /// An invariant with its line in the scenario.
 #[derive(Debug, Clone)]
@@ -110,8 +110,8 @@ pub enum Traffic {
     App(App),
     /// The writes of these clients to the application with this name.
     Clients(String, Vec<App>),
-    /// Requests to the API from these workers, each through its own balancer.
-    Workers(Vec<App>),
+    /// The same requests from several nodes, with a name for all of them.
+    Several(String, Vec<App>),
 }
 
 static TRUE: Words<()> = Words {
@@ -119,86 +119,6 @@ static TRUE: Words<()> = Words {
     words: &[("true", ())],
 };
 
-fn true_schema() -> Json {
-    json!({ "const": true })
-}
-
-static API: Table = Table {
-    what: "`api`",
-    fields: &[
-        Field::optional(
-            "outage-below: 15s",
-            "Every outage of the API is shorter than this",
-            duration::schema,
-        ),
-        Field::optional(
-            "error-share-below: 5%",
-            "The share of failed requests, over the whole scenario, is smaller than this",
-            share::schema,
-        ),
-        Field::optional(
-            "latency-p99-below: 2s",
-            "The p99 latency of successful requests, over the whole scenario, is lower than this",
-            duration::schema,
-        ),
-        Field::optional(
-            "connection: reused",
-            "`new`: each request opens a connection. `reused`: they share one until it fails, like those of a kubelet. Default: new",
-            || app::IS_REUSED.schema(),
-        ),
-        Field::optional(
-            "from: worker1",
-            "Node whose pods send the requests, through the Service `kubernetes`. None are sent while the node is off. \
-             Default: this host, through the balancer",
-            name::label_schema,
-        ),
-    ],
-};
-static WRITES: Table = Table {
-    what: "`writes`",
-    fields: &[
-        Field::optional(
-            "none-lost: true",
-            "All acknowledged writes can be read back, in order",
-            true_schema,
-        ),
-        Field::optional(
-            "pause-below: 10s",
-            "Every time in which no write is acknowledged is shorter than this",
-            duration::schema,
-        ),
-        Field::optional(
-            "latency-p99-below: 500ms",
-            "The p99 latency of acknowledged writes, over the whole scenario, is lower than this",
-            duration::schema,
-        ),
-    ],
-};
-static WRITES_OF: Table = Table {
-    what: "`writes` with `of`",
-    fields: &[
-        Field::required(
-            "of: db",
-            "Application in `clients` that the writes go to",
-            name::label_schema,
-        ),
-        Field::optional(
-            "none-lost: true",
-            "All acknowledged writes can be read back",
-            true_schema,
-        ),
-        Field::optional(
-            "refused-absent: true",
-            "No write that was refused can be read back",
-            true_schema,
-        ),
-        Field::optional(
-            "pause-below: 2m",
-            "Every time in which a client cannot write is shorter than this",
-            duration::schema,
-        ),
-    ],
-};
 static WATCH: Table = Table {
     what: "`watch`",
     fields: &[
@@ -213,7 +133,7 @@ static WATCH: Table = Table {
             true_schema,
         ),
         Field::optional(
-            "gap-below: 30s",
+            "outage-below: 30s",
             "Every interruption or delay of the watch is shorter than this. An outage of the API counts too",
             duration::schema,
         ),
@@ -229,17 +149,17 @@ static CONTAINERS: Table = Table {
     )],
 };
 
-/// The keys whose values are limits. `api`, `writes`, `http` and `tcp` can also be checks.
+/// The keys whose values are limits. Those of clients can also be checks.
 static LIMITS: [Field; 7] = [
     Field::required(
         "api: { outage-below: 15s }",
         "Limits on requests to the API",
-        || limits_schema(&API),
+        || limits_schema(&clients::API.limits),
     ),
     Field::required(
         "writes: { none-lost: true }",
-        "Guarantees for writes to the API",
-        || limits_schema(&WRITES),
+        "Guarantees for writes to the API or to an application",
+        || limits_schema(&clients::WRITES.limits),
     ),
     Field::required(
         "watch: { none-missed: true }",
@@ -253,61 +173,52 @@ static LIMITS: [Field; 7] = [
     ),
     Field::required(
         "http: { url: \"http://shop.example.com/health\", outage-below: 10s }",
-        "Requests to an application from this host, four a second, each over a new connection",
-        || limits_schema(&app::HTTP),
+        "Requests to an application",
+        || limits_schema(&clients::HTTP.limits),
     ),
     Field::required(
         "tcp: { address: \"db.example.com:5432\", outage-below: 10s }",
         "TCP connections to an application",
-        || limits_schema(&app::TCP),
+        || limits_schema(&clients::TCP.limits),
     ),
     Field::required(
         "lookup: { name: shop.example.com, outage-below: 10s }",
         "DNS lookups of a name",
-        || limits_schema(&app::LOOKUP),
+        || limits_schema(&clients::LOOKUP.limits),
     ),
 ];
 
-/// The same key for the writes to an application.
-static APPLICATION: Field = Field::required(
-    "writes: { of: db, none-lost: true }",
-    "Guarantees for the writes of `clients`",
-    || limits_schema(&WRITES_OF),
-);
-
-/// The limits that one of these keys can have.
+/// The keys within one of these keys.
 fn table(key: &Field) -> &'static Table {
-    match key.name {
-        "api" => &API,
-        "writes" => &WRITES,
-        "watch" => &WATCH,
-        "containers" => &CONTAINERS,
-        "http" => &app::HTTP,
-        "tcp" => &app::TCP,
-        _ => &app::LOOKUP,
+    match Shape::of(key.name) {
+        Some(shape) => &shape.limits,
+        None if key.name == "watch" => &WATCH,
+        None => &CONTAINERS,
     }
 }
 
-/// An invariant for each limit, as scenarios write it: alone, and with each key that changes the
-/// client.
+/// An invariant for each limit that needs no `clients`, as scenarios write it: alone, from a pod,
+/// and over a reused connection.
 pub fn examples() -> Vec<String> {
     let mut examples = Vec::new();
     for key in &LIMITS {
-        let fields = || table(key).fields.iter();
-        let required: String = fields()
-            .filter(|it| it.required)
+        let table = table(key);
+        let required = table.fields.iter().filter(|it| it.required);
+        let required: String = required.map(|it| format!("{}, ", it.example)).collect();
+        let variants = table
+            .fields
+            .iter()
+            .filter(|it| key.name != "writes" && ["from", "connection"].contains(&it.name));
+        for client in variants
             .map(|it| format!("{}, ", it.example))
-            .collect();
-        let clients = fields()
-            .filter(|it| !it.required && limits(table(key)).all(|limit| limit.name != it.name));
-        for client in [String::new()]
-            .into_iter()
-            .chain(clients.map(|it| format!("{}, ", it.example)))
+            .chain([String::new()])
         {
-            examples.extend(
-                limits(table(key))
-                    .map(|it| format!("{}: {{ {required}{client}{} }}", key.name, it.example)),
-            );
+            for limit in limits(table).filter(|it| it.name != "refused-absent") {
+                examples.push(format!(
+                    "{}: {{ {required}{client}{} }}",
+                    key.name, limit.example
+                ));
+            }
         }
     }
     examples
@@ -323,10 +234,9 @@ fn mapping(key: &'static Field) -> Table {
 
 /// The keys that are limits, and do not say what the limits are about.
 fn limits(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
-    table
-        .fields
-        .iter()
-        .filter(|field| !field.required && !["connection", "from"].contains(&field.name))
+    table.fields.iter().filter(|field| {
+        !field.required && !["connection", "from", "headers", "of", "rate"].contains(&field.name)
+    })
 }
 
 /// The schema of a mapping with at least one limit.
@@ -391,15 +301,12 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         known_failure: None,
         except: Vec::new(),
     };
-    // The words after `api` and `writes` that make them a check.
-    let is_state =
-        |word: &str| api::STATES.get(word).is_some() || writes::STATES.get(word).is_some();
-    let has_limits = |key: &&Field| {
-        let is_check = |word| ["http", "tcp"].contains(&key.name) || is_state(word);
+    clients::check_nesting(node, problems)?;
+    let key = LIMITS.iter().find(|key| {
         node.get(key.name)
-            .is_some_and(|value| !value.scalar().is_some_and(is_check))
-    };
-    let Some(key) = LIMITS.iter().find(has_limits) else {
+            .is_some_and(|value| !Shape::of(key.name).is_some_and(|it| it.is_check(value)))
+    });
+    let Some(key) = key else {
         let check = registry::decode(&registry::INVARIANT, node, scope, problems)?;
         if let Some(instead) = check.spec().instead_of_always {
             problems
@@ -410,23 +317,16 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         return Some(vec![always(Invariant::Stays(check), node)]);
     };
     let value = mapping(key).open(node, problems)?.get(key.name)?;
-    let has_of = key.name == "writes" && value.get("of").is_some();
-    let table = if has_of { &WRITES_OF } else { table(key) };
+    let table = table(key);
     let fields = table.open(value, problems)?;
     let on = match key.name {
-        "writes" if has_of => {
-            let (of, clients) = clients::decode_of(fields.get("of")?, scope, problems)?;
-            Traffic::Clients(of, clients.to_vec())
-        }
-        "writes" => Traffic::Writes,
+        "writes" => decode_writers(&fields, scope, problems)?,
         "watch" => Traffic::Watch,
         // Its limit has no client.
         "containers" => Traffic::Writes,
-        // If the application is invalid, the file is rejected, but errors in its limits are still
+        // If the client is invalid, the file is rejected, but errors in its limits are still
         // reported.
-        "http" | "tcp" | "lookup" => app::decode(&table.fields[0], &fields, scope, problems)
-            .map_or(Traffic::Api, Traffic::App),
-        _ => client(&fields, scope, problems).map_or_else(|| usual_client(scope), Traffic::App),
+        _ => decode_probes(table, &fields, scope, problems).unwrap_or(Traffic::Api),
     };
     let given = limits(table).filter_map(|limit| Some((limit.name, fields.get(limit.name)?)));
     if given.clone().next().is_none() && value.entries()?.iter().all(|entry| table.has(&entry.key))
@@ -452,25 +352,87 @@ fn usual_client(scope: &Scope) -> Traffic {
         return Traffic::Api;
     }
     let workers = scope.of(&[Role::Worker]).into_iter();
-    Traffic::Workers(workers.map(App::ApiFromWorker).collect())
+    Traffic::Several(
+        names::API.to_owned(),
+        workers.map(App::ApiFromWorker).collect(),
+    )
 }
 
-/// Reads which client of the API the limits are about, unless it is the usual one.
-fn client(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Option<App> {
-    let reused = fields
-        .read("connection", problems, |n, p| app::IS_REUSED.decode(n, p))
-        .unwrap_or_default();
-    let Some(machine) = fields.read("from", problems, |n, p| target::decode_node(n, scope, p))
-    else {
-        return reused.then_some(App::ReusedConnection);
+fn decode_probes(
+    table: &Table,
+    fields: &Fields<'_>,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Traffic> {
+    let from = fields.read("from", problems, |n, p| clients::decode_from(n, scope, p));
+    let probe = app::decode(table, fields, scope, problems)?;
+    Some(match from.as_deref() {
+        None if probe == Probe::to(Destination::Api) => usual_client(scope),
+        None => Traffic::App(App::Probe(probe)),
+        Some([node]) => Traffic::App(probe.on(node.clone())),
+        Some(nodes) => Traffic::Several(
+            app::describe(&probe, &Target::Machines(nodes.to_vec())),
+            nodes.iter().map(|it| probe.on(it.clone())).collect(),
+        ),
+    })
+}
+
+fn decode_writers(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -> Option<Traffic> {
+    let Some(of) = fields.get("of") else {
+        refuse(
+            fields,
+            &["from", "refused-absent"],
+            "this works only for writes to an application",
+            "add `of`, or remove it",
+            problems,
+        );
+        return Some(Traffic::Writes);
     };
-    if reused {
-        let problem = "requests from a pod cannot reuse a connection";
+    refuse(
+        fields,
+        &["latency-p99-below"],
+        "Quorate does not keep the latency of every write to an application",
+        "use `outage-below`, which limits the slowest write too",
+        problems,
+    );
+    let (of, all) = clients::decode_of(of, scope, problems)?;
+    let Some(from) = fields.get("from") else {
+        return Some(Traffic::Clients(of, all.to_vec()));
+    };
+    refuse(
+        fields,
+        &["none-lost", "refused-absent"],
+        "this applies to the writes of all clients",
+        "give it an entry of its own, without `from`",
+        problems,
+    );
+    let nodes = clients::decode_from(from, scope, problems)?;
+    let chosen: Vec<App> = nodes
+        .iter()
+        .map(|it| App::Client(of.clone(), Some(it.clone())))
+        .collect();
+    if let Some(missing) = chosen.iter().find(|it| !all.contains(it)) {
         problems
-            .error(&fields.get("connection")?.place, problem)
-            .fix("remove `connection`, or `from`");
+            .error(&from.place, format!("{missing} does not exist"))
+            .fix("add its node to `from` under `clients`");
     }
-    Some(App::ApiFromPod(machine))
+    Some(Traffic::Clients(
+        format!("{of} from {}", Target::Machines(nodes)),
+        chosen,
+    ))
+}
+
+/// Reports each of these keys that is there.
+fn refuse(
+    fields: &Fields<'_>,
+    keys: &[&'static str],
+    problem: &str,
+    fix: &str,
+    problems: &mut Problems,
+) {
+    for node in keys.iter().filter_map(|key| fields.get(key)) {
+        problems.error(&node.place, problem).fix(fix);
+    }
 }
 
 fn decode_limit(
@@ -480,7 +442,7 @@ fn decode_limit(
     problems: &mut Problems,
 ) -> Option<Invariant> {
     Some(match name {
-        "outage-below" | "pause-below" | "gap-below" => {
+        "outage-below" => {
             let bound = duration::decode(node, problems)?;
             let least = on.shortest_outage();
             if bound < least {
@@ -528,8 +490,7 @@ fn decode_limit(
 
 /// The schema of `always`.
 pub fn schema() -> Json {
-    let keys = LIMITS.iter().chain([&APPLICATION]);
-    let limits = keys.map(|key| mapping(key).schema());
+    let limits = LIMITS.iter().map(|key| mapping(key).schema());
     let all: Vec<_> = limits.chain([registry::INVARIANT.schema()]).collect();
     let entry = beside::allowed_in(json!({ "anyOf": all }), except::KEY, &except::schema());
     json!({ "type": "array", "items": known_failure::allowed_in(entry) })
@@ -616,12 +577,12 @@ impl Invariant {
         }
     }
 
-    /// The application that it limits, if it is about one.
-    pub fn app(&self) -> Option<&App> {
-        if let Traffic::App(app) = self.traffic()? {
-            Some(app)
-        } else {
-            None
+    /// The clients that must be started for it.
+    pub fn apps(&self) -> &[App] {
+        match self.traffic() {
+            Some(Traffic::App(app)) => std::slice::from_ref(app),
+            Some(Traffic::Several(_, all)) => all,
+            _ => &[],
         }
     }
 }
@@ -638,7 +599,7 @@ impl Traffic {
     /// Each of its clients. Only writes show whether the watch delivers.
     pub(super) fn clients(&self) -> Vec<Self> {
         match self {
-            Self::Clients(_, all) | Self::Workers(all) => {
+            Self::Clients(_, all) | Self::Several(_, all) => {
                 all.iter().cloned().map(Self::App).collect()
             }
             Self::Watch => vec![Self::Writes],
@@ -660,15 +621,19 @@ impl Traffic {
             Self::Api => &history.requests,
             Self::Writes => &history.writes,
             Self::App(app) => history.app(app),
-            Self::Watch | Self::Clients(..) | Self::Workers(_) => &[],
+            Self::Watch | Self::Clients(..) | Self::Several(..) => &[],
         }
     }
 
-    /// The shortest outage that cannot go unnoticed. The reused connection carries one request a
-    /// second, and the watch counts as late after a second.
+    /// The shortest outage that cannot go unnoticed. It must cover two requests, and the
+    /// watch counts as late after a second.
     fn shortest_outage(&self) -> Duration {
         match self {
-            Self::App(app) if app.is_reused() => Duration::from_secs(2),
+            Self::App(App::Probe(probe)) => SHORTEST_OUTAGE.max(2 * probe.interval()),
+            Self::Several(..) => self
+                .clients()
+                .first()
+                .map_or(SHORTEST_OUTAGE, Self::shortest_outage),
             Self::Watch => Duration::from_secs(1),
             _ => SHORTEST_OUTAGE,
         }
@@ -678,8 +643,8 @@ impl Traffic {
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Api | Self::Workers(_) => f.write_str(names::API),
-            Self::Clients(of, _) => f.write_str(of),
+            Self::Api => f.write_str(names::API),
+            Self::Clients(name, _) | Self::Several(name, _) => f.write_str(name),
             Self::Writes => f.write_str(names::WRITES),
             Self::Watch => f.write_str("the watch"),
             Self::App(app) => app.fmt(f),
@@ -692,16 +657,16 @@ impl fmt::Display for Invariant {
         match self {
             Self::OutageBelow(on, bound) => {
                 let outages = match on {
-                    Traffic::Api | Traffic::Workers(_) => "API outages".to_owned(),
+                    _ if on.to_string() == names::API => "API outages".to_owned(),
                     Traffic::Writes => "pauses between writes to the API".to_owned(),
                     Traffic::Watch => "gaps in a watch".to_owned(),
                     Traffic::Clients(of, _) => format!("pauses between writes to {of}"),
-                    Traffic::App(app) => format!("outages of {app}"),
+                    _ => format!("outages of {on}"),
                 };
                 write!(f, "{outages} stay below {}", format_duration(*bound))
             }
-            Self::ErrorShareBelow(Traffic::App(app), bound) => {
-                write!(f, "less than {bound} of all attempts to use {app} fail")
+            Self::ErrorShareBelow(on, bound) if on.to_string() != names::API => {
+                write!(f, "less than {bound} of all attempts to use {on} fail")
             }
             Self::ErrorShareBelow(_, bound) => {
                 write!(f, "less than {bound} of all API requests fail")
@@ -726,222 +691,5 @@ impl fmt::Display for Invariant {
             Self::NoneCrashed => write!(f, "no container crashes"),
             Self::Stays(check) => write!(f, "{check}"),
         }
-    }
-}
-
-impl written::Invariant {
-    /// Every outage of the API is shorter than this. The lowest limit is 500 ms.
-    ///
-    /// YAML: `api: { outage-below: 15s }`
-    pub fn api_outage_below(limit: Duration) -> Self {
-        Self::outage_below(written::Traffic::api(), limit)
-    }
-
-    /// Less than this percentage of all requests to the API fail. It is above 0 and at most 100:
-    /// `5.0` means 5 %.
-    ///
-    /// YAML: `api: { error-share-below: 5% }`
-    pub fn api_error_share_below(percent: f64) -> Self {
-        Self::error_share_below(written::Traffic::api(), percent)
-    }
-
-    /// The p99 latency of all successful requests to the API is lower than this.
-    ///
-    /// YAML: `api: { latency-p99-below: 2s }`
-    pub fn api_latency_p99_below(limit: Duration) -> Self {
-        Self::latency_p99_below(written::Traffic::api(), limit)
-    }
-
-    /// Every outage of this traffic is shorter than this. The lowest limit is 500 ms, or 2 s over a
-    /// reused connection.
-    ///
-    /// YAML: `http: { url: "http://master1:30080/", outage-below: 10s }`
-    pub fn outage_below(traffic: written::Traffic, limit: Duration) -> Self {
-        Self(written::with_parameter(
-            traffic.0,
-            "outage-below",
-            format_duration(limit),
-        ))
-    }
-
-    /// Less than this percentage of this traffic fails. It is above 0 and at most 100: `5.0` means
-    /// 5 %.
-    ///
-    /// YAML: `http: { url: "http://master1:30080/", error-share-below: 5% }`
-    pub fn error_share_below(traffic: written::Traffic, percent: f64) -> Self {
-        let limit = format!("{percent}%");
-        Self(written::with_parameter(
-            traffic.0,
-            "error-share-below",
-            limit,
-        ))
-    }
-
-    /// The p99 latency of all successful requests is lower than this. This does not work for
-    /// `tcp`.
-    ///
-    /// YAML: `api: { connection: reused, latency-p99-below: 2s }`
-    pub fn latency_p99_below(traffic: written::Traffic, limit: Duration) -> Self {
-        Self(written::with_parameter(
-            traffic.0,
-            "latency-p99-below",
-            format_duration(limit),
-        ))
-    }
-
-    /// All of Quorate's acknowledged writes to the API can be read back at the end, in order.
-    ///
-    /// YAML: `writes: { none-lost: true }`
-    pub fn no_write_lost() -> Self {
-        Self(json!({ "writes": { "none-lost": true } }))
-    }
-
-    /// Every time in which no write to the API is acknowledged is shorter than this. The lowest
-    /// limit is 500 ms.
-    ///
-    /// YAML: `writes: { pause-below: 10s }`
-    pub fn write_pause_below(limit: Duration) -> Self {
-        Self(json!({ "writes": { "pause-below": format_duration(limit) } }))
-    }
-
-    /// The p99 latency of all acknowledged writes to the API is lower than this.
-    ///
-    /// YAML: `writes: { latency-p99-below: 500ms }`
-    pub fn write_latency_p99_below(limit: Duration) -> Self {
-        Self(json!({ "writes": { "latency-p99-below": format_duration(limit) } }))
-    }
-
-    /// A watch through the balancer delivers every acknowledged write.
-    ///
-    /// YAML: `watch: { none-missed: true }`
-    pub fn watch_misses_nothing() -> Self {
-        Self(json!({ "watch": { "none-missed": true } }))
-    }
-
-    /// A watch through the balancer delivers nothing twice.
-    ///
-    /// YAML: `watch: { none-repeated: true }`
-    pub fn watch_repeats_nothing() -> Self {
-        Self(json!({ "watch": { "none-repeated": true } }))
-    }
-
-    /// No container crashes.
-    ///
-    /// YAML: `containers: { none-crashed: true }`
-    pub fn no_container_crashes() -> Self {
-        Self(json!({ "containers": { "none-crashed": true } }))
-    }
-
-    /// Every interruption or delay of a watch is shorter than this. An outage of the API counts
-    /// too. The lowest limit is 1 s.
-    ///
-    /// YAML: `watch: { gap-below: 30s }`
-    pub fn watch_gap_below(limit: Duration) -> Self {
-        Self(json!({ "watch": { "gap-below": format_duration(limit) } }))
-    }
-}
-
-impl written::Traffic {
-    /// Four requests a second to the API through the balancer, each over a new connection.
-    ///
-    /// YAML: `api: { outage-below: 10s }`
-    pub fn api() -> Self {
-        Self(json!({ "api": {} }))
-    }
-
-    /// One request a second to the API through the balancer. All share one connection until it
-    /// fails, like those of a kubelet. They cannot come from a pod.
-    ///
-    /// YAML: `api: { connection: reused, outage-below: 10s }`
-    pub fn api_over_reused_connection() -> Self {
-        Self(json!({ "api": { "connection": "reused" } }))
-    }
-
-    /// Four HTTP requests a second to an application. It must answer with a status below 400. The
-    /// name of a machine stands for its address.
-    ///
-    /// YAML: `http: { url: "http://master1:30080/", outage-below: 10s }`
-    pub fn http(url: impl Into<String>) -> Self {
-        Self(json!({ "http": { "url": url.into() } }))
-    }
-
-    /// Four TCP connections a second to a host and port.
-    ///
-    /// YAML: `tcp: { address: "master1:5432", outage-below: 10s }`
-    pub fn tcp(address: impl Into<String>) -> Self {
-        Self(json!({ "tcp": { "address": address.into() } }))
-    }
-
-    /// Four DNS lookups a second.
-    ///
-    /// YAML: `lookup: { name: shop.example.com, outage-below: 10s }`
-    pub fn lookup(name: impl Into<String>) -> Self {
-        Self(json!({ "lookup": { "name": name.into() } }))
-    }
-
-    /// Keeps one connection open until it ends, and uses it once a second. This works for HTTP
-    /// without TLS, and for TCP.
-    ///
-    /// YAML: `tcp: { address: "master1:5432", connection: reused, outage-below: 10s }`
-    pub fn over_reused_connection(self) -> Self {
-        Self(written::with_parameter(self.0, "connection", "reused"))
-    }
-
-    /// Sends the requests from a pod on this node instead of from this host. Requests to the API
-    /// then go through the Service `kubernetes`. None are sent while the node is off.
-    ///
-    /// YAML: `api: { from: worker1, outage-below: 10s }`
-    pub fn in_pod_on(self, node: impl Into<String>) -> Self {
-        Self(written::with_parameter(self.0, "from", node.into()))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use crate::written::tests::assert_documented;
-    use crate::written::{Invariant, Traffic};
-
-    #[test]
-    fn constructors_equal_their_yaml() {
-        let values = [
-            Invariant::api_outage_below(Duration::from_secs(15)),
-            Invariant::api_error_share_below(5.0),
-            Invariant::api_latency_p99_below(Duration::from_secs(2)),
-            Invariant::outage_below(
-                Traffic::http("http://master1:30080/"),
-                Duration::from_secs(10),
-            ),
-            Invariant::error_share_below(Traffic::http("http://master1:30080/"), 5.0),
-            Invariant::latency_p99_below(
-                Traffic::api_over_reused_connection(),
-                Duration::from_secs(2),
-            ),
-            Invariant::no_write_lost(),
-            Invariant::write_pause_below(Duration::from_secs(10)),
-            Invariant::write_latency_p99_below(Duration::from_millis(500)),
-            Invariant::watch_misses_nothing(),
-            Invariant::watch_repeats_nothing(),
-            Invariant::no_container_crashes(),
-            Invariant::watch_gap_below(Duration::from_secs(30)),
-            Invariant::outage_below(Traffic::api(), Duration::from_secs(10)),
-            Invariant::outage_below(
-                Traffic::api_over_reused_connection(),
-                Duration::from_secs(10),
-            ),
-            Invariant::outage_below(
-                Traffic::http("http://master1:30080/"),
-                Duration::from_secs(10),
-            ),
-            Invariant::outage_below(Traffic::tcp("master1:5432"), Duration::from_secs(10)),
-            Invariant::outage_below(Traffic::lookup("shop.example.com"), Duration::from_secs(10)),
-            Invariant::outage_below(
-                Traffic::tcp("master1:5432").over_reused_connection(),
-                Duration::from_secs(10),
-            ),
-            Invariant::outage_below(Traffic::api().in_pod_on("worker1"), Duration::from_secs(10)),
-        ];
-        assert_documented(include_str!("invariant.rs"), &values);
     }
 }

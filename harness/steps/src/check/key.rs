@@ -22,8 +22,6 @@ pub(super) struct Given<'a> {
     pub(super) key: &'static str,
     pub(super) scope: &'a Scope,
     pub(super) fields: Fields<'a>,
-    /// The key for the time of the check. It replaces one of the same name.
-    pub(super) time: Option<&'static str>,
 }
 
 pub(super) const MASTERS: &[Role] = &[Role::Master];
@@ -31,9 +29,9 @@ pub(super) const MASTERS: &[Role] = &[Role::Master];
 pub(super) const NODES: &[Role] = &[Role::Master, Role::Worker];
 
 impl<'a> Given<'a> {
-    /// The value of a key, unless the key for the time replaces it.
+    /// The value of a key.
     pub(super) fn get(&self, key: &'static str) -> Option<&'a Node> {
-        self.fields.get(key).filter(|_| self.time != Some(key))
+        self.fields.get(key)
     }
 
     /// The decoded value of a key, if it is there and valid.

@@ -9,7 +9,7 @@ mod answers;
 mod api;
 mod app;
 mod certificates;
-mod clients;
+pub(crate) mod clients;
 mod command;
 mod containers;
 mod controllers;

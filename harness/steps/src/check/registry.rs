@@ -8,6 +8,7 @@ use quorate_syntax::target::Scope;
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, duration};
 
+use super::clients;
 use super::key::{Given, Key};
 use super::statement::Check;
 
@@ -30,6 +31,7 @@ static KEYS: &[&Key] = &[
     &super::object::KEY,
     &super::answers::HTTP,
     &super::answers::TCP,
+    &super::answers::LOOKUP,
     &super::command::KEY,
     &NOT,
 ];
@@ -73,20 +75,14 @@ static NOT: Key = Key {
 };
 
 fn choice(example: &'static str, keys: &[&Key], time: Option<Field>) -> Choice {
-    let table = |key: &&Key| {
-        let own = key
-            .fields
-            .iter()
-            .filter(|field| time.is_none_or(|time| time.name != field.name));
-        Table {
-            what: "a check",
-            fields: own.copied().chain(time).collect::<Vec<_>>().leak(),
-        }
-    };
+    let tables = keys.iter().map(|key| Table {
+        what: "a check",
+        fields: [key.fields, time.as_slice()].concat().leak(),
+    });
     Choice {
         what: "a check",
         example,
-        tables: keys.iter().map(table).collect(),
+        tables: tables.collect(),
     }
 }
 
@@ -98,13 +94,7 @@ pub fn decode_timed(
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<(Check, Duration)> {
-    let (key, fields) = choice.open(node, problems)?;
-    let given = Given {
-        key,
-        scope,
-        fields,
-        time: Some(time),
-    };
+    let given = open(choice, node, scope, problems)?;
     let check = decode_given(&given, problems);
     let time = given.fields.read(time, problems, duration::decode);
     Some((check?, time?))
@@ -117,14 +107,19 @@ pub(crate) fn decode(
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Check> {
-    let (key, fields) = choice.open(node, problems)?;
-    let given = Given {
-        key,
-        scope,
-        fields,
-        time: None,
-    };
+    let given = open(choice, node, scope, problems)?;
     decode_given(&given, problems)
+}
+
+fn open<'a>(
+    choice: &Choice,
+    node: &'a Node,
+    scope: &'a Scope,
+    problems: &mut Problems,
+) -> Option<Given<'a>> {
+    clients::check_nesting(node, problems)?;
+    let (key, fields) = choice.open(node, problems)?;
+    Some(Given { key, scope, fields })
 }
 
 fn decode_given(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {

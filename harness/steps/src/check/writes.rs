@@ -5,25 +5,24 @@ use async_trait::async_trait;
 use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request, between};
 use quorate_model::{App, Doubt, Judgement, Obstacle, Service, Target, Topology};
+use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words};
-use quorate_syntax::target;
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use super::definition::{
     CheckSpec, Definition, IN_A_STEP, TestContext, Tested, latest_test, targeted,
 };
 use super::evidence::SURVEY;
-use super::key::{Key, NODES};
+use super::key::{Given, Key, NODES};
 use super::statement::Check;
 use super::{clients, evidence};
-use crate::written;
 
 /// After this many seconds without an acknowledgement, writes count as stopped.
 const STOPPED: f64 = 2.0;
 
 const WRITE: &str = "write to the API";
 
-pub(super) static STATES: Words<WritesAre> = Words {
+static STATES: Words<WritesAre> = Words {
     what: "a write state",
     words: &[
         ("acknowledged", WritesAre::Acknowledged),
@@ -33,44 +32,39 @@ pub(super) static STATES: Words<WritesAre> = Words {
 };
 
 pub(super) static KEY: Key = Key {
-    fields: &[
-        Field::required(
-            "writes: acknowledged",
-            "`acknowledged`: the latest write succeeded. `stopped`: no write has succeeded \
-             since the step began. `present`: all acknowledged writes can be read back",
-            || STATES.schema(),
-        ),
-        clients::OF,
-        Field::optional(
-            "on: worker1",
-            "With `of`: only the clients on these nodes. Default: all clients whose machine runs",
-            target::schema,
-        ),
-    ],
-    decode: |given, problems| {
-        let state = given.word("writes", &STATES, problems);
-        if let Some(on) = given.get("on")
-            && (given.get("of").is_none() || state == Some(WritesAre::Present))
-        {
-            problems
-                .error(
-                    &on.place,
-                    "`on` needs `of`, and `acknowledged` or `stopped`",
-                )
-                .fix("remove `on`");
-        }
-        let Some(of) = given.get("of") else {
-            return state.map(Check::new);
-        };
-        let (of, clients) = clients::decode_of(of, given.scope, problems)?;
-        Some(Check::new(WritesTo {
-            state: state?,
-            of,
-            on: given.machines("on", NODES, problems),
-            clients: clients.to_vec(),
-        }))
-    },
+    fields: &[Field::required(
+        "writes: acknowledged",
+        "The writes to the API or to an application are `acknowledged`, `stopped` or `present`",
+        || clients::WRITES.schema(),
+    )],
+    decode: |given, problems| clients::WRITES.read(given, problems, decode),
 };
+
+fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+    let state = given
+        .word("is", &STATES, problems)
+        .unwrap_or(WritesAre::Acknowledged);
+    if let Some(from) = given.get("from")
+        && (given.get("of").is_none() || state == WritesAre::Present)
+    {
+        problems
+            .error(
+                &from.place,
+                "`from` needs `of`, and `acknowledged` or `stopped`",
+            )
+            .fix("remove `from`");
+    }
+    let Some(of) = given.get("of") else {
+        return Some(Check::new(state));
+    };
+    let (of, clients) = clients::decode_of(of, given.scope, problems)?;
+    Some(Check::new(WritesTo {
+        state,
+        of,
+        on: given.machines("from", NODES, problems),
+        clients: clients.to_vec(),
+    }))
+}
 
 /// The state of the writes through the balancer.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -294,31 +288,6 @@ pub(super) fn wrong(audit: &WritesAudit) -> Option<String> {
     (!wrong.is_empty()).then(|| format!("{} ({})", wrong.join("; "), examples.join(", ")))
 }
 
-impl written::Check {
-    /// Quorate's latest write to the API succeeded.
-    ///
-    /// YAML: `writes: acknowledged`
-    pub fn writes_acknowledged() -> Self {
-        Self(json!({ "writes": "acknowledged" }))
-    }
-
-    /// None of Quorate's writes to the API has succeeded since the step began, and they have failed
-    /// for 2 s.
-    ///
-    /// YAML: `writes: stopped`
-    pub fn writes_stopped() -> Self {
-        Self(json!({ "writes": "stopped" }))
-    }
-
-    /// All of Quorate's acknowledged writes to the API can be read back. This cannot be an
-    /// invariant.
-    ///
-    /// YAML: `writes: present`
-    pub fn writes_present() -> Self {
-        Self(json!({ "writes": "present" }))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -337,18 +306,5 @@ mod tests {
         assert!(matches!(judged(0, 0), Judgement::Unknown(_)));
         assert_eq!(judged(2, 0), Judgement::True);
         assert!(matches!(judged(2, 1), Judgement::False(_)));
-    }
-
-    #[test]
-    fn constructors_equal_their_yaml() {
-        use crate::written::Check;
-        use crate::written::tests::assert_documented;
-
-        let values = [
-            Check::writes_acknowledged(),
-            Check::writes_stopped(),
-            Check::writes_present(),
-        ];
-        assert_documented(include_str!("writes.rs"), &values);
     }
 }

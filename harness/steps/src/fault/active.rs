@@ -9,7 +9,7 @@ use quorate_model::{MachineName, Verb};
 
 use super::error::FaultError;
 use super::registry::VerbExt;
-use super::rules::{conflict, inverse, reverts};
+use super::rules::{conflict, inverse, is_selected, reverts};
 use super::tools::OtherFaults;
 
 /// Active faults, in the order in which they were injected. Plans, which may not know the machines
@@ -41,12 +41,41 @@ impl<Name: PartialEq> ActiveFaults<Name> {
         reverted.map(|(_, fault)| fault).collect()
     }
 
+    /// Removes one fault.
+    pub fn remove(&mut self, machine: &Name, fault: &Verb) {
+        self.0.retain(|(on, other)| on != machine || other != fault);
+    }
+
     /// The faults of a machine.
     pub fn on(&self, machine: &Name) -> impl DoubleEndedIterator<Item = &Verb> {
         self.0
             .iter()
             .filter(move |(on, _)| on == machine)
             .map(|(_, fault)| fault)
+    }
+
+    /// The faults that `restore` ends, the latest first. Each comes with the machines on which it
+    /// ends at the same time. Wiped members come last, because etcd accepts a new member only if
+    /// all others are running.
+    pub fn restored_by(&self, on: &[Name], only: Option<&str>) -> Vec<(Verb, Vec<Name>)>
+    where
+        Name: Clone,
+    {
+        let mut faults: Vec<_> = self.0.iter().rev().collect();
+        faults.retain(|(machine, fault)| on.contains(machine) && is_selected(fault, only));
+        faults.sort_by_key(|(_, fault)| *fault == Verb::Wipe);
+        faults
+            .chunk_by(|(_, one), (_, other)| one == other)
+            .map(|same| {
+                let machines = same.iter().rev().map(|(machine, _)| machine.clone());
+                (same[0].1.clone(), machines.collect())
+            })
+            .collect()
+    }
+
+    /// Whether a machine has this fault.
+    pub fn has(&self, machine: &Name, fault: &Verb) -> bool {
+        self.on(machine).any(|it| it == fault)
     }
 
     /// The fault that prevents a step from acting on a machine, if there is one.
@@ -176,6 +205,11 @@ impl Active {
             || self.any(machine, |verb| matches!(verb, Verb::Pause))
     }
 
+    /// The faults that are active now.
+    pub(super) fn faults(&self) -> ActiveFaults<MachineName> {
+        self.known().faults.clone()
+    }
+
     /// Whether a machine has an active fault.
     pub fn has_fault(&self, machine: &MachineName) -> bool {
         self.any(machine, |_| true)
@@ -259,10 +293,7 @@ impl OtherFaults for Active {
 
     fn forget(&self, machine: &MachineName, verb: &Verb) {
         let mut known = self.known();
-        known
-            .faults
-            .0
-            .retain(|(on, fault)| on != machine || fault != verb);
+        known.faults.remove(machine, verb);
         self.save_reverted(&known);
     }
 }

@@ -210,19 +210,19 @@ impl written::Fault {
     }
 
     /// Like [`fill_disk`](Self::fill_disk), but leaves some space free, from 1 KiB to less than 384
-    /// MiB. It is rounded down to whole KiB.
+    /// MiB.
     ///
     /// YAML: `fill-disk: { on: master2, leave: 1MiB }`
-    pub fn fill_disk_leaving(on: impl Into<written::Target>, bytes: u64) -> Self {
-        Self(json!({ "fill-disk": { "on": on.into(), "leave": format_size(bytes) } }))
+    pub fn fill_disk_leaving(on: impl Into<written::Target>, size: written::Size) -> Self {
+        Self(json!({ "fill-disk": { "on": on.into(), "leave": size } }))
     }
 
-    /// Limits how fast etcd can write to its disk. The rate is from 1 KiB/s to 128 MiB/s, and is
-    /// rounded down to whole KiB. [`restore`](Self::restore) reverts it.
+    /// Limits how fast etcd can write to its disk. The rate is from 1 KiB/s to 128 MiB/s.
+    /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `slow-disk: { on: master2, rate: 1MiB }`
-    pub fn slow_disk(on: impl Into<written::Target>, bytes_per_second: u64) -> Self {
-        Self(json!({ "slow-disk": { "on": on.into(), "rate": format_size(bytes_per_second) } }))
+    pub fn slow_disk(on: impl Into<written::Target>, per_second: written::Size) -> Self {
+        Self(json!({ "slow-disk": { "on": on.into(), "rate": per_second } }))
     }
 
     /// Fills the volumes of the pods that a label selector matches on these nodes.
@@ -240,26 +240,27 @@ impl written::Fault {
     pub fn slow_volumes(
         selector: impl Into<String>,
         on: impl Into<written::Target>,
-        bytes_per_second: u64,
+        per_second: written::Size,
     ) -> Self {
-        let rate = format_size(bytes_per_second);
-        Self(json!({ "slow-disk": { "pods": selector.into(), "on": on.into(), "rate": rate } }))
+        Self(
+            json!({ "slow-disk": { "pods": selector.into(), "on": on.into(), "rate": per_second } }),
+        )
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Fault;
     use crate::written::tests::assert_documented;
+    use crate::written::{Fault, Size};
 
     #[test]
     fn constructors_equal_their_yaml() {
         let values = [
             Fault::fill_disk("master2"),
-            Fault::fill_disk_leaving("master2", 1 << 20),
-            Fault::slow_disk("master2", 1 << 20),
+            Fault::fill_disk_leaving("master2", Size::mib(1)),
+            Fault::slow_disk("master2", Size::mib(1)),
             Fault::fill_volumes("app=db", "worker1"),
-            Fault::slow_volumes("app=db", "worker1", 1 << 20),
+            Fault::slow_volumes("app=db", "worker1", Size::mib(1)),
         ];
         assert_documented(include_str!("disk.rs"), &values);
     }

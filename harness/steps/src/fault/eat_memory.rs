@@ -69,12 +69,12 @@ fn spec(leave: u64) -> FaultSpec {
 }
 
 impl written::Fault {
-    /// Uses up the memory of machines until only `leave_bytes` are available. That must be at least
-    /// 64 MiB, and is rounded down to whole KiB. [`restore`](Self::restore) reverts it.
+    /// Uses up the memory of machines until only `leave` is available. That must be at least
+    /// 64 MiB. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `eat-memory: { on: master2, leave: 100MiB }`
-    pub fn eat_memory(on: impl Into<written::Target>, leave_bytes: u64) -> Self {
-        Self(json!({ "eat-memory": { "on": on.into(), "leave": format_size(leave_bytes) } }))
+    pub fn eat_memory(on: impl Into<written::Target>, leave: written::Size) -> Self {
+        Self(json!({ "eat-memory": { "on": on.into(), "leave": leave } }))
     }
 }
 
@@ -229,10 +229,10 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        use crate::written::Fault;
         use crate::written::tests::assert_documented;
+        use crate::written::{Fault, Size};
 
-        let values = [Fault::eat_memory("master2", 100 << 20)];
+        let values = [Fault::eat_memory("master2", Size::mib(100))];
         assert_documented(include_str!("eat_memory.rs"), &values);
     }
 }

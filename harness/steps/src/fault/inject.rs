@@ -67,11 +67,8 @@ pub struct Ended {
 }
 
 impl FaultContext<'_> {
-    /// Does what a step says to all of its machines at once.
+    /// Does what a step other than `restore` says, to all of its machines at once.
     pub async fn inject(&self, verb: &Verb, on: &[MachineName]) -> Result<()> {
-        if *verb == Verb::Restore {
-            return self.restore(on).await;
-        }
         let verb = &network::resolved(verb, self.fleet, on);
         for machine in on {
             if let Some(other) = self.active.conflict(machine, verb) {
@@ -123,34 +120,35 @@ impl FaultContext<'_> {
         problem
     }
 
-    /// Reverts the faults of one machine after another, because etcd accepts only one new member at
-    /// a time.
-    async fn restore(&self, on: &[MachineName]) -> Result<()> {
-        if on
-            .iter()
-            .all(|machine| self.active.awaiting(machine, &Verb::Restore).is_empty())
-        {
+    /// Ends the faults on these machines, or `only` the one with this name. It goes on after an
+    /// error.
+    pub async fn restore(&self, on: &[MachineName], only: Option<&str>) -> Result<()> {
+        let faults = self.active.faults().restored_by(on, only);
+        if faults.is_empty() {
             let on = MachineName::list(on);
-            let problem = format!(
-                "`restore` would do nothing to {on}: it has no active fault that `restore` reverts"
-            );
+            let problem = format!("`restore` would do nothing to {on}: it has no such fault");
             return Err(FaultError::Refused(problem));
         }
-        let mut failed = Ok(());
-        let mut gone = Ok(());
-        for machine in on {
-            for fault in self.active.awaiting(machine, &Verb::Restore) {
-                // Continue with the other faults of this machine and with the other machines.
-                match self.restore_one(machine, &fault).await {
-                    ended @ Err(FaultError::Gone(_)) => gone = gone.and(ended),
-                    ended => failed = failed.and(ended),
+        let mut results = Vec::new();
+        for (fault, mut machines) in faults {
+            // A machine that was started has also started its units.
+            machines.retain(|machine| self.active.faults().has(machine, &fault));
+            match fault.spec().inverse.filter(|it| *it != Verb::Restore) {
+                Some(inverse) => results.push(self.inject(&inverse, &machines).boxed_local().await),
+                // One after the other, because etcd accepts only one new member at a time.
+                None => {
+                    for machine in &machines {
+                        results.push(self.restore_one(machine, &fault).await);
+                    }
                 }
             }
         }
-        failed.and(gone)
+        // A fault that may still be active matters more than one that had ended too early.
+        results.sort_by_key(|result| matches!(result, Err(FaultError::Gone(_))));
+        results.into_iter().collect()
     }
 
-    /// Reverts one fault that needs `restore`. If that fails, it is tried again at the end of the
+    /// Reverts a fault without a verb of its own for that. If that fails, it is tried again at the end of the
     /// run.
     async fn restore_one(&self, machine: &MachineName, fault: &Verb) -> Result<()> {
         self.active.begin(machine, &Verb::Restore)?;
@@ -158,9 +156,7 @@ impl FaultContext<'_> {
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
         self.record(machine, &Verb::Restore, vec![fault.clone()], done);
-        if self.active.awaiting(machine, &Verb::Restore).is_empty() {
-            self.active.end(machine, &Verb::Restore);
-        }
+        self.active.touch([machine].into_iter(), false);
         gone
     }
 

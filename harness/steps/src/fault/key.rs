@@ -5,7 +5,7 @@ use quorate_model::{Except, MachineName, Of, Part, Selector, Service, Target, Ve
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table};
 use quorate_syntax::target::Scope;
-use quorate_syntax::yaml::{MapEntry, Node, Value};
+use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, selector, target, text};
 use serde_json::Value as Json;
 
@@ -88,22 +88,6 @@ impl Key {
         }
     }
 
-    /// The mapping that a short value stands for.
-    fn in_full(&self, node: &Node) -> Option<Node> {
-        let (Shape::Short(key, _), None) = (&self.value, node.entries()) else {
-            return None;
-        };
-        let entry = MapEntry {
-            key: (*key).to_owned(),
-            place: node.place.clone(),
-            value: node.clone(),
-        };
-        Some(Node {
-            place: node.place.clone(),
-            value: Value::Map(vec![entry]),
-        })
-    }
-
     /// Reads the value of the key.
     pub(super) fn decode(
         &self,
@@ -111,8 +95,10 @@ impl Key {
         scope: &Scope,
         problems: &mut Problems,
     ) -> Option<(Verb, Target)> {
-        let written = self.in_full(node);
-        let node = written.as_ref().unwrap_or(node);
+        let node = match self.value {
+            Shape::Short(key, _) => &node.or_value_of(key),
+            _ => node,
+        };
         let (verb, on, place) = match &self.value {
             Shape::Machines(verb) => (
                 Some(verb.clone()),

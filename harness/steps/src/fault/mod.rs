@@ -43,7 +43,7 @@ pub use inject::{Ended, FaultContext};
 pub use lease::LEASE;
 pub use own::OwnFault;
 pub use registry::{KEYS, VerbExt};
-pub use rules::{conflict, describe, impossible, inverse, reverts};
+pub use rules::{conflict, describe, impossible, inverse, reverts, short_name};
 pub use step::{Fault, decode};
 pub use tools::LIMIT;
 

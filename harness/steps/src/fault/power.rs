@@ -1,4 +1,4 @@
-//! `kill`, `stop`, `start`, `reboot`, `crash`, `pause` and `resume`: the power of machines,
+//! `kill`, `stop`, `start`, `reboot`, `crash` and `pause`: the power of machines,
 //! switched by their provider. Machines that nobody can switch from outside can still restart
 //! themselves.
 
@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::definition::{Done, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::Key;
+use super::restore;
 use super::tools::FaultTools;
 use crate::written;
 
@@ -55,12 +56,6 @@ pub(super) static PAUSE: Key = Key::machines(
     Verb::Pause,
     spec,
 );
-pub(super) static RESUME: Key = Key::machines(
-    "resume: master2",
-    "Let paused machines continue",
-    Verb::Resume,
-    spec,
-);
 
 /// How long a machine may take to change its state after it was switched.
 const SETTLE: Duration = Duration::from_secs(30);
@@ -83,7 +78,7 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
         Verb::Pause => {
             let lasting = FaultSpec::from_outside(
                 PAUSE.name(),
-                "freezes the machine through its provider; `resume` corrects its clock",
+                "freezes the machine through its provider; `restore` corrects its clock",
             );
             (
                 Capability::Pause,
@@ -94,7 +89,7 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
                 },
             )
         }
-        Verb::Resume => (Capability::Pause, FaultSpec::brief(RESUME.name())),
+        Verb::Resume => (Capability::Pause, restore::spec()),
         Verb::Reboot => (Capability::Restart, FaultSpec::brief(REBOOT.name())),
         Verb::Crash => (Capability::Restart, FaultSpec::brief(CRASH.name())),
         Verb::Start => (Capability::Power, FaultSpec::brief(START.name())),
@@ -328,18 +323,11 @@ impl written::Fault {
         Self(json!({ "crash": on.into() }))
     }
 
-    /// Freezes machines: nothing in them runs. [`resume`](Self::resume) reverts it.
+    /// Freezes machines: nothing in them runs. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `pause: master2`
     pub fn pause(on: impl Into<written::Target>) -> Self {
         Self(json!({ "pause": on.into() }))
-    }
-
-    /// Lets machines continue after [`pause`](Self::pause).
-    ///
-    /// YAML: `resume: master2`
-    pub fn resume(on: impl Into<written::Target>) -> Self {
-        Self(json!({ "resume": on.into() }))
     }
 }
 
@@ -357,7 +345,6 @@ mod tests {
             Fault::reboot("master2"),
             Fault::crash("master2"),
             Fault::pause("master2"),
-            Fault::resume("master2"),
         ];
         assert_documented(include_str!("power.rs"), &values);
     }

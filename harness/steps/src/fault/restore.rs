@@ -1,27 +1,51 @@
-//! `restore`: the step that reverts all faults without a step of their own for that.
+//! `restore`: the step that ends any fault.
 
 use quorate_model::Verb;
+use quorate_syntax::{Field, target, text_schema};
 use serde_json::json;
 
 use super::definition::FaultSpec;
-use super::key::Key;
+use super::key::{Key, ON, Shape};
 use crate::written;
 
-pub(super) static KEY: Key = Key::machines(
-    "restore: master2",
-    "Revert all faults that no other step reverts",
-    Verb::Restore,
-    |verb| (*verb == Verb::Restore).then(|| FaultSpec::brief(KEY.name())),
-);
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "restore: master2",
+        "End all faults on these machines, the latest first",
+        || json!({ "anyOf": [target::schema(), KEY.schema()] }),
+    ),
+    what: "`restore`",
+    fields: &[
+        ON,
+        Field::optional(
+            "only: pause",
+            "End only this fault: the name of its step, of the stopped service, or of your own fault",
+            text_schema,
+        ),
+    ],
+    value: Shape::Short("on", |_, _| Some(Verb::Restore)),
+    spec: |verb| (*verb == Verb::Restore).then(spec),
+};
+
+/// The spec of a verb that is a part of `restore`.
+pub(super) fn spec() -> FaultSpec {
+    FaultSpec::brief(KEY.name())
+}
 
 impl written::Fault {
-    /// Ends the faults on these machines, such as [`partition`](Self::partition) or
-    /// [`fill_disk`](Self::fill_disk), the latest first. It does not start machines, services or
-    /// units.
+    /// Ends all faults on these machines, the latest first.
     ///
     /// YAML: `restore: master2`
     pub fn restore(on: impl Into<written::Target>) -> Self {
         Self(json!({ "restore": on.into() }))
+    }
+
+    /// Ends one fault on these machines. `fault` is the name of its step, of the stopped service,
+    /// or of your own fault.
+    ///
+    /// YAML: `restore: { on: master2, only: pause }`
+    pub fn restore_only(on: impl Into<written::Target>, fault: &str) -> Self {
+        Self(json!({ "restore": { "on": on.into(), "only": fault } }))
     }
 }
 
@@ -32,7 +56,10 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        let values = [Fault::restore("master2")];
+        let values = [
+            Fault::restore("master2"),
+            Fault::restore_only("master2", "pause"),
+        ];
         assert_documented(include_str!("restore.rs"), &values);
     }
 }

@@ -8,7 +8,22 @@ use quorate_model::{Keeper, Layout, Service, Verb};
 use super::definition::FaultSpec;
 use super::registry::VerbExt;
 
-/// The step that reverts a fault. Without one, the fault is over as soon as it has happened.
+/// What `restore` calls a fault: the stopped service, the name of the user's own fault, or else its
+/// step.
+pub fn short_name(fault: &Verb) -> String {
+    let is_named = ["stop-service", "fault"].contains(&fault.as_str());
+    let subject = fault.spec().subject.filter(|_| is_named);
+    subject.unwrap_or_else(|| fault.as_str().to_owned())
+}
+
+/// Whether `restore` ends a fault, given the value of its key `only`.
+pub(super) fn is_selected(fault: &Verb, only: Option<&str>) -> bool {
+    only.is_none_or(|only| {
+        only == fault.as_str() || only.trim_end_matches(".service") == short_name(fault)
+    })
+}
+
+/// The verb that reverts a fault. Without one, the fault is over as soon as it has happened.
 pub fn inverse(verb: &Verb) -> Option<Verb> {
     verb.spec().inverse
 }

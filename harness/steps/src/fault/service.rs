@@ -1,15 +1,16 @@
-//! `stop-service`, `kill-service`, `start-service` and `restart-service`: static pods by their
-//! manifests, units by systemd. `stop-unit`, `start-unit` and `kill-process` are for units and
-//! programs that Quorate does not know as a service.
+//! `stop-service`, `kill-service` and `restart-service`: static pods by their manifests, units by
+//! systemd. `kill-process` is for programs that are neither.
 
 use quorate_model::text::quoted;
 use quorate_model::{Keeper, Service, Verb};
 use quorate_syntax::Problems;
-use quorate_syntax::table::{Field, Words, text};
+use quorate_syntax::diagnostic::nearest;
+use quorate_syntax::table::{Field, text};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
 use super::key::{Decode, Given, Key, ON, Shape};
+use super::restore;
 use crate::written;
 
 /// Controls systemd units.
@@ -17,17 +18,13 @@ const UNIT: &str = include_str!("unit.sh");
 /// Controls static pods.
 pub(super) const STATIC_POD: &str = include_str!("static-pod.sh");
 
-static SERVICE: Words<Service> = Words {
-    what: "a service",
-    words: Service::WORDS,
-};
-
 pub(super) static STOP: Key = on_service(
     "stop-service: { service: etcd, on: master2 }",
     "Stop a service and keep it down",
     |given, problems| {
-        Some(Verb::StopService {
-            service: service(given, problems)?,
+        Some(match service(given, problems)? {
+            ServiceName::Known(service) => Verb::StopService { service },
+            ServiceName::Unit(unit) => Verb::StopUnit { unit },
         })
     },
 );
@@ -35,17 +32,9 @@ pub(super) static KILL: Key = on_service(
     "kill-service: { service: etcd, on: master2 }",
     "Kill the processes of a service; kubelet or systemd restarts them",
     |given, problems| {
-        Some(Verb::KillService {
-            service: service(given, problems)?,
-        })
-    },
-);
-pub(super) static START: Key = on_service(
-    "start-service: { service: etcd, on: master2 }",
-    "Start a service after `stop-service`",
-    |given, problems| {
-        Some(Verb::StartService {
-            service: service(given, problems)?,
+        Some(match service(given, problems)? {
+            ServiceName::Known(service) => Verb::KillService { service },
+            ServiceName::Unit(unit) => Verb::other(KILL.name(), json!(unit)),
         })
     },
 );
@@ -53,26 +42,9 @@ pub(super) static RESTART: Key = on_service(
     "restart-service: { service: kubelet, on: master2 }",
     "Stop a service and start it again",
     |given, problems| {
-        Some(Verb::RestartService {
-            service: service(given, problems)?,
-        })
-    },
-);
-pub(super) static STOP_UNIT: Key = on_unit(
-    "stop-unit: { on: balancer, unit: keepalived }",
-    "Stop any systemd unit, and keep it down",
-    |given, problems| {
-        Some(Verb::StopUnit {
-            unit: unit(given, problems)?,
-        })
-    },
-);
-pub(super) static START_UNIT: Key = on_unit(
-    "start-unit: { on: balancer, unit: keepalived }",
-    "Start a unit after `stop-unit`",
-    |given, problems| {
-        Some(Verb::StartUnit {
-            unit: unit(given, problems)?,
+        Some(match service(given, problems)? {
+            ServiceName::Known(service) => Verb::RestartService { service },
+            ServiceName::Unit(unit) => Verb::other(RESTART.name(), json!(unit)),
         })
     },
 );
@@ -103,10 +75,9 @@ const fn on_service(example: &'static str, doc: &'static str, decode: Decode) ->
     const FIELDS: &[Field] = &[
         Field::required(
             "service: etcd",
-            "The service. Masters run kube-apiserver, kube-controller-manager, kube-scheduler, and etcd unless it has its own \
-                  machines; nodes and etcd machines run kubelet and containerd; the balancer runs haproxy or nginx. \
-                  If Quorate builds a cluster with nginx, `haproxy` means nginx",
-            || SERVICE.schema(),
+            "`etcd`, `kube-apiserver`, `kube-controller-manager`, `kube-scheduler`, `kubelet`, `containerd`, `haproxy`, `nginx`, \
+             or any other systemd unit, such as `keepalived`. If Quorate builds a cluster with nginx, `haproxy` means nginx",
+            || json!({ "type": "string", "pattern": "^[A-Za-z0-9:_.@-]+$", "examples": Service::all() }),
         ),
         ON,
     ];
@@ -120,46 +91,42 @@ const fn on_service(example: &'static str, doc: &'static str, decode: Decode) ->
     }
 }
 
-const fn on_unit(example: &'static str, doc: &'static str, decode: Decode) -> Key {
-    const FIELDS: &[Field] = &[
-        ON,
-        Field::required(
-            "unit: keepalived",
-            "Name of the unit. Without a suffix, it is a service",
-            || json!({ "type": "string", "pattern": "^[A-Za-z0-9:_.@-]+$", "examples": ["keepalived"] }),
-        ),
-    ];
-    let field = Field::required(example, doc, || STOP_UNIT.schema());
-    Key {
-        field,
-        what: "a unit fault",
-        fields: FIELDS,
-        value: Shape::Mapping(decode),
-        spec,
-    }
+/// The value of the key `service`.
+enum ServiceName {
+    /// Quorate knows where it runs, and what depends on it.
+    Known(Service),
+    /// Any other systemd unit.
+    Unit(String),
 }
 
-fn service(given: &Given<'_>, problems: &mut Problems) -> Option<Service> {
-    let service = given
-        .fields
-        .read("service", problems, |n, p| SERVICE.decode(n, p))?;
+fn service(given: &Given<'_>, problems: &mut Problems) -> Option<ServiceName> {
+    let name = given.fields.read("service", problems, text)?;
+    let Some(&(_, service)) = Service::WORDS.iter().find(|(word, _)| *word == name) else {
+        return unit(name, given, problems).map(ServiceName::Unit);
+    };
     // So that scenarios for HAProxy work with nginx too.
     let balancer = given.scope.balancer.filter(|_| service.is_balancer());
     let problem = "this cluster has HAProxy, not nginx".to_owned();
     let is_known = service != Service::Nginx || balancer != Some(Service::Haproxy);
     given.check("service", is_known, problem, "write `haproxy`", problems)?;
-    balancer.or(Some(service))
+    Some(ServiceName::Known(balancer.unwrap_or(service)))
 }
 
-fn unit(given: &Given<'_>, problems: &mut Problems) -> Option<String> {
-    let name = given.fields.read("unit", problems, text)?;
+fn unit(name: &str, given: &Given<'_>, problems: &mut Problems) -> Option<String> {
+    let known = Service::WORDS.iter().map(|(word, _)| *word);
+    let similar = nearest(name, known.clone()).or_else(|| nearest(&format!("kube-{name}"), known));
+    if let Some(similar) = similar.filter(|_| !name.contains('.')) {
+        let problem = format!("{} looks like a typo", quoted(name));
+        let fix = format!("write `{similar}`, or `{name}.service` if you mean a systemd unit");
+        given.check("service", false, problem, &fix, problems)?;
+    }
     let is_good = !name.starts_with('-')
         && name
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || ":_.@-".contains(c));
     let problem = format!("{} is not the name of a systemd unit", quoted(name));
-    let fix = "write it as `systemctl` lists it, for example `unit: keepalived`";
-    given.check("unit", is_good, problem, fix, problems)?;
+    let fix = "write it as `systemctl` lists it, for example `service: keepalived`";
+    given.check("service", is_good, problem, fix, problems)?;
     Some(name.strip_suffix(".service").unwrap_or(name).to_owned())
 }
 
@@ -177,6 +144,9 @@ fn decode_process(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
 fn spec(verb: &Verb) -> Option<FaultSpec> {
     let name = match verb {
         Verb::StopUnit { unit } | Verb::StartUnit { unit } => unit,
+        Verb::Other(other) if other.name == KILL.name() || other.name == RESTART.name() => {
+            other.parameters.as_str()?
+        }
         _ => verb.service()?.as_str(),
     };
     let (action, spec) = match verb {
@@ -205,14 +175,16 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
                 FaultSpec {
                     inverse,
                     disables,
-                    ..FaultSpec::on_machine(STOP_UNIT.name(), "stops the unit")
+                    ..FaultSpec::on_machine(STOP.name(), "stops the unit")
                 },
             )
         }
         Verb::KillService { .. } => ("kill", FaultSpec::brief(KILL.name())),
-        Verb::RestartService { .. } => ("restart", FaultSpec::brief(RESTART.name())),
-        Verb::StartService { .. } => ("start", FaultSpec::brief(START.name())),
-        _ => ("start", FaultSpec::brief(START_UNIT.name())),
+        Verb::Other(other) if other.name == KILL.name() => ("kill", FaultSpec::brief(KILL.name())),
+        Verb::RestartService { .. } | Verb::Other(_) => {
+            ("restart", FaultSpec::brief(RESTART.name()))
+        }
+        _ => ("start", restore::spec()),
     };
     let name = name.to_owned();
     let service = verb.service();
@@ -254,47 +226,26 @@ fn kill_process(name: &str) -> FaultSpec {
 }
 
 impl written::Fault {
-    /// Stops a service and keeps it down. [`start_service`](Self::start_service) reverts it.
+    /// Stops a service and keeps it down: a [`Service`], or the name of any systemd unit.
+    /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `stop-service: { service: etcd, on: master2 }`
-    pub fn stop_service(service: Service, on: impl Into<written::Target>) -> Self {
-        Self(json!({ "stop-service": { "service": service, "on": on.into() } }))
+    pub fn stop_service(service: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "stop-service": { "service": service.into(), "on": on.into() } }))
     }
 
     /// Kills the processes of a service. kubelet or systemd restarts them.
     ///
     /// YAML: `kill-service: { service: etcd, on: master2 }`
-    pub fn kill_service(service: Service, on: impl Into<written::Target>) -> Self {
-        Self(json!({ "kill-service": { "service": service, "on": on.into() } }))
-    }
-
-    /// Starts a service after [`stop_service`](Self::stop_service).
-    ///
-    /// YAML: `start-service: { service: etcd, on: master2 }`
-    pub fn start_service(service: Service, on: impl Into<written::Target>) -> Self {
-        Self(json!({ "start-service": { "service": service, "on": on.into() } }))
+    pub fn kill_service(service: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "kill-service": { "service": service.into(), "on": on.into() } }))
     }
 
     /// Stops a service and starts it again.
     ///
     /// YAML: `restart-service: { service: etcd, on: master2 }`
-    pub fn restart_service(service: Service, on: impl Into<written::Target>) -> Self {
-        Self(json!({ "restart-service": { "service": service, "on": on.into() } }))
-    }
-
-    /// Stops any systemd unit and keeps it down. A name without a suffix is a service.
-    /// [`start_unit`](Self::start_unit) reverts it.
-    ///
-    /// YAML: `stop-unit: { unit: keepalived, on: balancer }`
-    pub fn stop_unit(unit: impl Into<String>, on: impl Into<written::Target>) -> Self {
-        Self(json!({ "stop-unit": { "unit": unit.into(), "on": on.into() } }))
-    }
-
-    /// Starts a systemd unit after [`stop_unit`](Self::stop_unit).
-    ///
-    /// YAML: `start-unit: { unit: keepalived, on: balancer }`
-    pub fn start_unit(unit: impl Into<String>, on: impl Into<written::Target>) -> Self {
-        Self(json!({ "start-unit": { "unit": unit.into(), "on": on.into() } }))
+    pub fn restart_service(service: impl Into<String>, on: impl Into<written::Target>) -> Self {
+        Self(json!({ "restart-service": { "service": service.into(), "on": on.into() } }))
     }
 
     /// Kills all processes of a program, in containers too. `name` is its file name, without the
@@ -318,10 +269,7 @@ mod tests {
         let values = [
             Fault::stop_service(Service::Etcd, "master2"),
             Fault::kill_service(Service::Etcd, "master2"),
-            Fault::start_service(Service::Etcd, "master2"),
             Fault::restart_service(Service::Etcd, "master2"),
-            Fault::stop_unit("keepalived", "balancer"),
-            Fault::start_unit("keepalived", "balancer"),
             Fault::kill_process("calico-node", "master2"),
         ];
         assert_documented(include_str!("service.rs"), &values);

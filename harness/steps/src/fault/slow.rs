@@ -135,11 +135,11 @@ impl written::Fault {
 }
 
 impl written::Slowdown {
-    /// Limits the bandwidth, from 8 kbit/s to 10 Gbit/s. It is rounded down to whole kilobits.
+    /// Limits the bandwidth, from 8 kbit/s to 10 Gbit/s.
     ///
     /// YAML: `slow: { on: master2, rate: 1mbit }`
-    pub fn rate(bits_per_second: u64) -> Self {
-        Self(json!({ "rate": format_rate(bits_per_second) }))
+    pub fn rate(rate: written::Bandwidth) -> Self {
+        Self(json!({ "rate": rate }))
     }
 
     /// Adds latency, from 1 ms to less than 2 s. This needs a kernel with netem.
@@ -149,11 +149,11 @@ impl written::Slowdown {
         Self(json!({ "delay": format_duration(delay) }))
     }
 
-    /// Drops 1 to 100 percent of the packets at random. This needs a kernel with netem.
+    /// Drops a whole percentage of the packets at random. This needs a kernel with netem.
     ///
     /// YAML: `slow: { on: master2, loss: 5% }`
-    pub fn loss(percent: u8) -> Self {
-        Self(json!({ "loss": format!("{percent}%") }))
+    pub fn loss(share: written::Share) -> Self {
+        Self(json!({ "loss": share }))
     }
 
     /// Combines two slowdowns. If both set the same thing, the second one counts.
@@ -169,16 +169,19 @@ mod tests {
     use std::time::Duration;
 
     use crate::written::tests::assert_documented;
-    use crate::written::{Fault, Slowdown};
+    use crate::written::{Bandwidth, Fault, Share, Slowdown};
 
     #[test]
     fn constructors_equal_their_yaml() {
         let values = [
             Fault::slow("master2", Slowdown::delay(Duration::from_millis(50))),
-            Fault::slow("master2", Slowdown::rate(1_000_000)),
+            Fault::slow("master2", Slowdown::rate(Bandwidth::mbit(1))),
             Fault::slow("master2", Slowdown::delay(Duration::from_millis(100))),
-            Fault::slow("master2", Slowdown::loss(5)),
-            Fault::slow("master2", Slowdown::rate(1_000_000).and(Slowdown::loss(5))),
+            Fault::slow("master2", Slowdown::loss(Share::percent(5))),
+            Fault::slow(
+                "master2",
+                Slowdown::rate(Bandwidth::mbit(1)).and(Slowdown::loss(Share::percent(5))),
+            ),
         ];
         assert_documented(include_str!("slow.rs"), &values);
     }

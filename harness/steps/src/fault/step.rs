@@ -3,13 +3,13 @@
 use std::fmt;
 
 use quorate_model::{Target, Verb};
-use quorate_syntax::Problems;
 use quorate_syntax::target::Scope;
 use quorate_syntax::yaml::Node;
+use quorate_syntax::{Problems, text};
 
 use super::key::nodes_of;
 use super::registry::{KEYS, VerbExt};
-use super::rules::describe;
+use super::rules::{describe, inverse, short_name};
 
 /// A step that injects or reverts a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,10 +18,26 @@ pub struct Fault {
     pub verb: Verb,
     /// On which machines.
     pub on: Target,
+    /// For `restore`: the name of the fault to end, unless it ends all.
+    pub only: Option<String>,
+}
+
+impl Fault {
+    /// The step that ends just this fault on these machines, unless it ends by itself.
+    pub fn revert_on(&self, on: Target) -> Option<Self> {
+        let (verb, only) = match inverse(&self.verb)? {
+            Verb::Start => (Verb::Start, None),
+            _ => (Verb::Restore, Some(short_name(&self.verb))),
+        };
+        Some(Self { verb, on, only })
+    }
 }
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(only) = &self.only {
+            return write!(f, "restore {} (only {only})", self.on);
+        }
         let spec = self.verb.spec();
         match spec.pods {
             // Their nodes go without saying.
@@ -37,5 +53,10 @@ impl fmt::Display for Fault {
 pub fn decode(key: &str, value: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
     let key = KEYS.iter().find(|known| known.name() == key)?;
     let (verb, on) = key.decode(value, scope, problems)?;
-    Some(Fault { verb, on })
+    let only = value.get("only").and_then(|node| text(node, problems));
+    Some(Fault {
+        verb,
+        on,
+        only: only.map(str::to_owned),
+    })
 }

@@ -12,7 +12,7 @@ use quorate_model::Part;
 use quorate_syntax::Rendering;
 use serde_json::{Value as Json, json};
 
-use crate::written::{Check, Clients, Fault, Invariant, Load, Procedure, Target, Traffic};
+use crate::written::*;
 
 /// What comes before the YAML in the docs of a constructor.
 const YAML: &str = "/// YAML: `";
@@ -25,6 +25,34 @@ const DEFAULTS: [&str; 2] = ["both", "new"];
 pub(crate) trait Written: serde::Serialize {
     /// The key of the scenario that it belongs to, and the value of that key.
     fn in_scenario(&self) -> (&'static str, Json);
+
+    fn sample(&self) -> Sample {
+        Sample {
+            value: json!(self),
+            in_scenario: self.in_scenario(),
+        }
+    }
+}
+
+/// Any such value, so that one list can hold several types.
+#[derive(serde::Serialize)]
+#[serde(transparent)]
+pub(crate) struct Sample {
+    value: Json,
+    #[serde(skip)]
+    in_scenario: (&'static str, Json),
+}
+
+impl Written for Sample {
+    fn in_scenario(&self) -> (&'static str, Json) {
+        self.in_scenario.clone()
+    }
+}
+
+impl<K> Written for Limit<K> {
+    fn in_scenario(&self) -> (&'static str, Json) {
+        ("always", json!([self]))
+    }
 }
 
 impl Written for Fault {
@@ -33,7 +61,7 @@ impl Written for Fault {
     }
 }
 
-impl Written for Procedure {
+impl<K> Written for Procedure<K> {
     fn in_scenario(&self) -> (&'static str, Json) {
         ("steps", json!([self]))
     }
@@ -86,7 +114,7 @@ pub(crate) fn assert_valid(value: &impl Written) {
     let mut scenario = json!({
         "name": "written",
         "topology": "stacked-3-workers",
-        "clients": { "db": { "command": "cat" } },
+        "clients": { "db": { "redis": "redis://master1", "from": "workers" } },
         "steps": [{ "hold": "1s" }],
     });
     let (key, value) = value.in_scenario();
@@ -131,43 +159,47 @@ fn combinations() -> Vec<Json> {
     let negated = !Check::etcd_healthy();
     assert_valid(&negated);
     let mut all = vec![json!(upgrade), json!(negated)];
-    let pause = Invariant::write_pause_below(Duration::from_secs(10)).of("db");
-    assert_valid(&pause);
-    all.push(json!(pause));
     for clients in [
         Clients::postgres("postgres://app@master1/app"),
         Clients::redis("redis://master1"),
         Clients::command("cat", "master1:80"),
         Clients::image("client:dev", "master1:80", Target::Masters),
     ] {
-        let clients = clients.on(Target::Workers).password_from("db", "password");
-        let clients = clients.writes_per_second(1).timeout(Duration::from_secs(1));
+        let clients = clients
+            .from(Target::Workers)
+            .password_from("db", "password");
+        let clients = clients
+            .rate(Rate::per_second(1))
+            .timeout(Duration::from_secs(1));
         assert_valid(&clients);
         all.push(json!(clients));
     }
-    for traffic in [
-        Traffic::http("http://master1/"),
-        Traffic::tcp("master1:80"),
-        Traffic::lookup("master1"),
-    ] {
-        let invariant = Invariant::error_share_below(traffic.in_pod_on("worker1"), 0.5);
-        assert_valid(&invariant);
-        all.push(json!(invariant));
-    }
-    for traffic in [Traffic::http("http://master1/"), Traffic::tcp("master1:80")] {
-        let traffic = traffic.in_pod_on("worker1").over_reused_connection();
-        let invariant = Invariant::error_share_below(traffic.clone(), 0.5);
-        assert_valid(&invariant);
-        let check = Check::answered(traffic);
-        assert_valid(&check);
-        all.extend([json!(invariant), json!(check)]);
-    }
-    for traffic in [Traffic::http("http://master1/"), Traffic::lookup("master1")] {
-        let invariant = Invariant::latency_p99_below(traffic, std::time::Duration::from_secs(1));
-        assert_valid(&invariant);
-        all.push(json!(invariant));
-    }
+    let http = Requests::http("http://master1/").header("Host", "shop");
+    all.extend(all_about(Requests::api().reused_connection()));
+    all.extend(all_about(http.reused_connection()));
+    all.extend(all_about(Requests::tcp("master1:80").reused_connection()));
+    all.extend(all_about(Requests::lookup("master1")));
+    // Rust needs no short forms.
+    all.extend(["acknowledged", "stopped", "present"].map(|state| json!({ "writes": state })));
     all
+}
+
+/// Every check and limit of some requests, with all keys that clients share.
+fn all_about<K: Clone>(requests: Requests<K>) -> [Json; 5] {
+    let requests = requests.from(Target::Workers).rate(Rate::per_second(1));
+    let time = Duration::from_secs(2);
+    let all = [
+        requests.clone().reachable().sample(),
+        requests.clone().unreachable().sample(),
+        requests.clone().outage_below(time).sample(),
+        requests
+            .clone()
+            .error_share_below(Share::percent(0.5))
+            .sample(),
+        requests.latency_p99_below(time).sample(),
+    ];
+    all.iter().for_each(assert_valid);
+    all.map(|it| it.value)
 }
 
 /// The keys and words of a schema that none of the values has.
@@ -205,7 +237,7 @@ fn missing(schema: &Json, values: &[&Json], path: &str) -> Vec<String> {
 #[test]
 fn every_key_and_word_of_the_language_has_a_constructor() {
     let mut values = combinations();
-    for folder in ["src/fault", "src/check", "src"] {
+    for folder in ["src/fault", "src/check", "src/written", "src"] {
         values.extend(documented_in(folder));
     }
     let values: Vec<&Json> = values.iter().collect();
@@ -217,7 +249,7 @@ fn every_key_and_word_of_the_language_has_a_constructor() {
         &keys["clients"]["additionalProperties"],
     ];
     let link = "https://example.com/1";
-    assert_valid(&Invariant::no_write_lost().known_failure(link));
+    assert_valid(&Writes::to_api().none_lost().known_failure(link));
     let found: Vec<String> = schemas
         .into_iter()
         .flat_map(|schema| missing(schema, &values, ""))

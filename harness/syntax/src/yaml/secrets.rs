@@ -16,6 +16,12 @@ pub(super) fn learn(node: &Node) {
                 entries.for_each(|entry| remember(&entry.value));
             }
             "set" if node.get("chart").is_some() => remember_chart_values(value),
+            "headers" if node.get("url").is_some() => {
+                let headers = value.entries().unwrap_or_default().iter();
+                headers
+                    .filter(|it| !it.key.eq_ignore_ascii_case("host"))
+                    .for_each(|it| remember(&it.value));
+            }
             "extraEnvs" => {
                 let variables = value.items().unwrap_or_default().iter();
                 variables

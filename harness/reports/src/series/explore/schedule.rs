@@ -137,10 +137,7 @@ impl Kind {
     fn revert(self, on: &str) -> String {
         match self {
             Self::Kill => format!("start: {on}"),
-            Self::Pause => format!("resume: {on}"),
-            Self::Isolate | Self::Partition | Self::FreezeEtcd | Self::BlockApiServer => {
-                format!("restore: {on}")
-            }
+            _ => format!("restore: {on}"),
         }
     }
 }
@@ -385,7 +382,7 @@ impl Schedule {
             reverts.push(kind.revert(name));
             if kind == Kind::Kill {
                 let check = match shape.role(self.0[chooser].aim) {
-                    Role::Master => format!("api: reachable, on: {name}"),
+                    Role::Master => format!("api: {{ is: reachable, on: {name} }}"),
                     Role::Etcd => "etcd: healthy".to_owned(),
                     Role::Worker => format!("node: {name}, is: ready"),
                     Role::Balancer => "api: reachable".to_owned(),

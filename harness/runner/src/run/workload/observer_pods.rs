@@ -50,7 +50,7 @@ pub(in crate::run) async fn provide(testbed: &Testbed, client: &Client) -> Resul
 fn are_needed(scenario: &Scenario) -> bool {
     let mut apps = scenario.apps().into_iter();
     scenario.test.is_some()
-        || apps.any(|app| matches!(app, App::FromPod(..) | App::ApiFromPod(_)))
+        || apps.any(App::is_in_pod)
         || scenario.checks().any(|(_, it)| it.is::<DnsResolves>())
 }
 

@@ -3,7 +3,7 @@
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::StreamState::{Cut, Delivers};
 use quorate_model::slowness::slowness;
-use quorate_model::{App, Doubt};
+use quorate_model::{App, Destination, Doubt, Probe};
 use quorate_syntax::share::Share;
 
 use super::story::with_limit;
@@ -198,7 +198,7 @@ fn a_client_may_pause_for_less_than_the_tolerance() {
 
 #[test]
 fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a_stall() {
-    let app = App::ApiFromPod(name("master1"));
+    let app = Probe::to(Destination::Api).on(name("master1"));
     let answer = || What::AppSample {
         app: app.to_string(),
         ok: true,
@@ -238,7 +238,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
 
 #[test]
 fn failed_attempts_name_only_the_faults_and_the_workloads_that_they_can_be_about() {
-    let app = App::Tcp("master1:80".to_owned());
+    let app = App::Probe(Probe::to(Destination::Tcp("master1:80".to_owned())));
     let attempt = |ok| What::AppSample {
         app: app.to_string(),
         ok,

@@ -4,7 +4,7 @@
 use quorate_model::event::StreamState::{Cut, Delivers};
 use quorate_model::event::{Etcd, Readyz, Silence, StreamState, Test, WritesAudit};
 use quorate_model::history::History;
-use quorate_model::{App, Service, Verb};
+use quorate_model::{App, Destination, Probe, Service, Verb};
 use quorate_syntax::share::Share;
 use serde_json::json;
 
@@ -555,7 +555,7 @@ fn a_write_that_hangs_when_the_steps_begin_is_a_pause_from_then_on() {
 
 #[test]
 fn a_reused_connection_has_its_own_outages() {
-    let app = App::ReusedConnection;
+    let app = App::api_over_reused_connection();
     let answered = Story::default().add(
         9.0,
         What::AppSample {
@@ -708,7 +708,9 @@ fn error_share_and_latency_are_judged_at_the_end_if_there_were_enough_requests()
 
 #[test]
 fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
-    let app = App::Http("http://master1:30081/".to_owned());
+    let app = App::Probe(Probe::to(Destination::Http(
+        "http://master1:30081/".to_owned(),
+    )));
     let share = Invariant::ErrorShareBelow(Traffic::App(app.clone()), Share(1.0));
     let mut story =
         Story::healthy().owned_pod("deployment/web", 10.0, "web-a", Some("master2"), 8.0);

@@ -1,4 +1,4 @@
-# yaml-language-server: $schema=schema/scenario.json
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: readyz
 description: |
   The balancer checks whether API servers are ready. etcd stops on one master, and later another master loses power.
@@ -17,7 +17,7 @@ steps:
   - stop-service: { service: etcd, on: master2 }
   - hold: 20s
   - hold: { api: reachable, for: 30s }
-  - start-service: { service: etcd, on: master2 }
+  - restore: master2
   - expect: { etcd: healthy, members: 3, within: 2m }
   - kill: master3
   - hold: 20s

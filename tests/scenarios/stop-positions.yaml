@@ -1,4 +1,4 @@
-# yaml-language-server: $schema=schema/scenario.json
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: stop-positions
 description: |
   Three masters are shut down and powered on again, one after the other: the one that initialized the cluster, the

@@ -1,4 +1,4 @@
-# yaml-language-server: $schema=schema/scenario.json
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: reboot-positions
 description: |
   Three masters are rebooted, one after the other: the one that initialized the cluster, the one with the etcd

@@ -1,4 +1,4 @@
-# yaml-language-server: $schema=schema/scenario.json
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: power
 description: |
   One master is shut down, one is frozen and one is rebooted.
@@ -18,7 +18,7 @@ steps:
   - expect: { etcd: healthy, within: 1m }
   - pause: one-master
   - expect: { node: chosen, is: not-ready, within: 2m }
-  - resume: chosen
+  - restore: chosen
   - expect: { nodes: ready, within: 2m }
   - reboot: one-master
   - expect: { nodes: ready, within: 2m }

@@ -1,4 +1,4 @@
-# yaml-language-server: $schema=schema/scenario.json
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: services
 description: |
   Each service is killed or restarted on one machine and recovers by itself.
@@ -25,7 +25,7 @@ steps:
   - stop-service: { service: kube-scheduler, on: master2 }
   - restart-service: { service: haproxy, on: balancer }
   - expect: { api: reachable, within: 30s }
-  - start-service: { service: kube-scheduler, on: master2 }
+  - restore: master2
   - restart-service: { service: kube-apiserver, on: master2 }
   - expect: { nodes: ready, within: 1m }
   - expect: { daemonset: sh-cgi, pods: one-per-master, within: 2m }

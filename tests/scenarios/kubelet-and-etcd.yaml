@@ -1,4 +1,4 @@
-# yaml-language-server: $schema=schema/scenario.json
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: kubelet-and-etcd
 description: |
   kubelet and etcd are killed together on one master, as when memory runs out.

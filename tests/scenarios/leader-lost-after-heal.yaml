@@ -1,4 +1,4 @@
-# yaml-language-server: $schema=schema/scenario.json
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: leader-lost-after-heal
 description: |
   An etcd member is cut off and comes back. Shortly after that, the leader stops.
@@ -21,6 +21,6 @@ steps:
   - hold: 5s
   - stop-service: { service: etcd, on: etcd-leader }
   - hold: 15s
-  - start-service: { service: etcd, on: chosen }
+  - restore: chosen
   - expect: { etcd: healthy, within: 1m }
   - expect: { nodes: ready, within: 2m }

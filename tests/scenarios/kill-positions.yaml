@@ -1,4 +1,4 @@
-# yaml-language-server: $schema=schema/scenario.json
+# yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: kill-positions
 description: |
   Three masters lose power and come back, one after the other: the one that initialized the cluster, the one with

@@ -1,0 +1,50 @@
+//! Type parameters that say which methods a value has. You rarely need to name them.
+
+/// Requests or writes to the Kubernetes API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Api {}
+
+/// Requests to a URL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Http {}
+
+/// Connections to a host and port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tcp {}
+
+/// DNS lookups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lookup {}
+
+/// The writes of all clients of an application.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Application {}
+
+/// The writes of the clients on some nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SomeClients {}
+
+/// A limit on what clients see.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Clients {}
+
+/// A command of yours.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Command {}
+
+/// An upgrade of Kubernetes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Upgrade {}
+
+/// The kinds of requests that have a connection.
+pub trait Connected {}
+
+impl Connected for Api {}
+impl Connected for Http {}
+impl Connected for Tcp {}
+
+/// The kinds of writes that can be read back.
+pub trait AllWrites {}
+
+impl AllWrites for Api {}
+impl AllWrites for Application {}
