@@ -7,4 +7,4 @@ if [[ $1 == docker ]]; then
   trap 'kill $! && wait' EXIT
   timeout 120 bash -c 'until docker info &> /dev/null; do sleep 1; done'
 fi
-quorate fetch --provider "$@" < /dev/null
+quorate setup fetch --provider "$@" < /dev/null

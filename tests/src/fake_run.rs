@@ -1,7 +1,9 @@
 //! Made-up event logs, to test the HTML report.
 
 use jiff::{SignedDuration, Timestamp};
-use quorate_model::event::{Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, Verdict, What};
+use quorate_model::event::{
+    Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, Verdict,
+};
 use quorate_model::{State, Verb};
 
 /// Builds the event log of a run. Events can be added in any order.
@@ -31,7 +33,7 @@ impl FakeRun {
         let version = "0.1.0".to_owned();
         log.add(
             0.0,
-            What::RunStarted {
+            EventKind::RunStarted {
                 test: None,
                 format: FORMAT,
                 run,
@@ -48,7 +50,7 @@ impl FakeRun {
     }
 
     /// Adds an event.
-    pub fn add(&mut self, at: f64, what: What) {
+    pub fn add(&mut self, at: f64, what: EventKind) {
         self.events.push(Event {
             at,
             wall: wall(at),
@@ -66,7 +68,7 @@ impl FakeRun {
         let expects = title.strip_prefix("expect ").map(str::to_owned);
         self.add(
             0.0,
-            What::StepPlanned {
+            EventKind::StepPlanned {
                 step,
                 title: title.clone(),
                 line,
@@ -76,7 +78,7 @@ impl FakeRun {
         let step = Some(step);
         self.add(
             times.0,
-            What::SpanStarted {
+            EventKind::SpanStarted {
                 span,
                 phase,
                 title,
@@ -87,7 +89,7 @@ impl FakeRun {
         let message = (verdict != Verdict::Passed).then(|| "master2 is still Ready".to_owned());
         self.add(
             times.1,
-            What::SpanEnded {
+            EventKind::SpanEnded {
                 span,
                 verdict,
                 took: times.1 - times.0,
@@ -103,7 +105,7 @@ impl FakeRun {
         let reverted = reverted.to_vec();
         self.add(
             at,
-            What::Fault {
+            EventKind::Fault {
                 step: None,
                 verb,
                 machine,
@@ -119,7 +121,7 @@ impl FakeRun {
         let machine = machine.to_owned();
         self.add(
             at,
-            What::Machine {
+            EventKind::Machine {
                 machine,
                 state,
                 proof: "seen".to_owned(),
@@ -139,7 +141,7 @@ impl FakeRun {
         let reason = reason.to_owned();
         self.add(
             at,
-            What::Node {
+            EventKind::Node {
                 node,
                 ready,
                 reason,
@@ -153,7 +155,7 @@ impl FakeRun {
         let error = (!ok).then(|| "connection refused".to_owned());
         self.add(
             at,
-            What::ApiSample {
+            EventKind::ApiSample {
                 ok,
                 status: ok.then_some(200),
                 latency_ms,
@@ -169,7 +171,7 @@ impl FakeRun {
         let machine = Some(machine.to_owned());
         self.add(
             at,
-            What::File {
+            EventKind::File {
                 path,
                 role,
                 machine,
@@ -182,7 +184,7 @@ impl FakeRun {
     pub fn end(&mut self, at: f64, verdict: Verdict, reason: &str) {
         self.add(
             at,
-            What::RunEnded {
+            EventKind::RunEnded {
                 verdict,
                 reason: reason.to_owned(),
                 violated: false,
@@ -256,8 +258,12 @@ pub fn short(verdict: Verdict) -> FakeRun {
 /// An hour-long run with 100,000 events and many changes in the cluster.
 pub fn hour() -> Vec<Event> {
     let mut run = short(Verdict::Failed);
-    run.events
-        .retain(|event| !matches!(event.what, What::RunEnded { .. } | What::ApiSample { .. }));
+    run.events.retain(|event| {
+        !matches!(
+            event.what,
+            EventKind::RunEnded { .. } | EventKind::ApiSample { .. }
+        )
+    });
     for n in 0..50_000_u32 {
         let at = 12.0 + f64::from(n) * 0.0714;
         let spread = f64::from(n * 7919 % 97);
@@ -272,7 +278,7 @@ pub fn hour() -> Vec<Event> {
         let node = format!("master{}", n % 3 + 1);
         run.add(
             at,
-            What::NodeLease {
+            EventKind::NodeLease {
                 node,
                 renewed: wall(at),
             },
@@ -290,7 +296,7 @@ pub fn hour() -> Vec<Event> {
         let revision = Some(u64::from(n));
         run.add(
             at,
-            What::Etcd(Etcd {
+            EventKind::Etcd(Etcd {
                 machine,
                 healthy,
                 member,
@@ -317,7 +323,7 @@ pub fn hour() -> Vec<Event> {
         let at = 20.0 + f64::from(n) * 0.0001;
         run.add(
             at,
-            What::Progress {
+            EventKind::Progress {
                 span,
                 message,
                 done: None,

@@ -29,7 +29,7 @@ use quorate_engine::scenario::load_topology;
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::network::{Reservation, reserve as reserve_network};
 use quorate_machines::machine::providers;
-use quorate_model::event::{Event, Verdict, What};
+use quorate_model::event::{Event, EventKind, Verdict};
 use quorate_model::history::log::read as read_log;
 use quorate_reports::report::Summary;
 use rustix::process::{Pid, Signal, kill_process};
@@ -371,7 +371,7 @@ impl Running<'_> {
     }
 
     /// Waits for an event.
-    pub fn wait_for_event(&mut self, description: &str, matches: impl Fn(&What) -> bool) {
+    pub fn wait_for_event(&mut self, description: &str, matches: impl Fn(&EventKind) -> bool) {
         let log = self.folder().join("events.jsonl");
         self.wait_for(description, move || {
             let log = read_log(&log).ok()?;
@@ -386,7 +386,7 @@ impl Running<'_> {
     pub fn wait_for_start(&mut self, title: &str) {
         self.wait_for_event(
             &format!("`{title}` started"),
-            |what| matches!(what, What::SpanStarted { title: started, .. } if started.starts_with(title)),
+            |what| matches!(what, EventKind::SpanStarted { title: started, .. } if started.starts_with(title)),
         );
     }
 
@@ -513,7 +513,7 @@ impl Finished {
             .iter()
             .rev()
             .find_map(|event| match &event.what {
-                What::SpanEnded {
+                EventKind::SpanEnded {
                     span,
                     verdict,
                     message,
@@ -550,7 +550,7 @@ impl Finished {
             self.details()
         );
         match self.events.last().map(|event| &event.what) {
-            Some(What::RunEnded {
+            Some(EventKind::RunEnded {
                 verdict: logged, ..
             }) => assert_eq!(*logged, verdict, "event log{}", self.details()),
             last => panic!(

@@ -35,7 +35,7 @@ pub(crate) struct Args {
     /// Check whether the machines can use this network, such as 172.27.12.0/24
     #[arg(long, env = "QUORATE_NETWORK", value_name = "CIDR", value_parser = crate::network)]
     network: Option<Ipv4Net>,
-    /// Print JSON, which `quorate generate schema doctor` describes
+    /// Print JSON, which `quorate setup schema doctor` describes
     #[arg(long)]
     json: bool,
     #[command(flatten, next_help_heading = "Software")]

@@ -1,4 +1,4 @@
-//! `quorate fetch`: downloads and builds everything that runs need.
+//! `quorate setup fetch`: downloads and builds everything that runs need.
 
 use std::error::Error;
 use std::pin::pin;
@@ -21,7 +21,7 @@ use crate::{Exit, fail};
 
 /// Download and build everything that runs need
 ///
-/// Later runs then work offline. If this is interrupted, the next `quorate fetch` continues where
+/// Later runs then work offline. If this is interrupted, the next `quorate setup fetch` continues where
 /// it stopped.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

@@ -1,4 +1,4 @@
-//! `quorate generate`: makes JSON Schemas, shell completions and manual pages.
+//! The subcommands of `quorate setup` that make JSON Schemas, shell completions and manual pages.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -6,23 +6,16 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Subcommand};
 use clap_complete::Shell;
 
-use crate::schema::Kind;
+use crate::schema::SchemaKind;
 use crate::{Cli, Exit};
 
-/// Generate JSON Schemas, shell completions or manual pages
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    what: What,
-}
-
 #[derive(Debug, Subcommand)]
-enum What {
+pub(crate) enum Output {
     /// Print the JSON Schema of a file format
     Schema {
         /// Format
         #[arg(value_enum, default_value = "scenario")]
-        kind: Kind,
+        kind: SchemaKind,
     },
     /// Print the completions for a shell
     Completions {
@@ -36,11 +29,11 @@ enum What {
     },
 }
 
-pub(crate) fn run(args: &Args) -> Exit {
-    match &args.what {
-        What::Schema { kind } => crate::print_text(&format!("{:#}\n", kind.schema())),
-        What::Completions { shell } => print_completions(*shell),
-        What::Manual { folder } => write_manual(folder),
+pub(crate) fn run(output: &Output) -> Exit {
+    match output {
+        Output::Schema { kind } => crate::print_text(&format!("{:#}\n", kind.schema())),
+        Output::Completions { shell } => print_completions(*shell),
+        Output::Manual { folder } => write_manual(folder),
     }
 }
 
@@ -51,10 +44,15 @@ fn print_completions(shell: Shell) -> Exit {
     crate::print_text(&String::from_utf8(script)?)
 }
 
+/// clap_mangen would leave out the description of every option that `-h` hides.
+fn without_hidden_options(command: clap::Command) -> clap::Command {
+    command
+        .mut_args(|arg| arg.hide_short_help(false))
+        .mut_subcommands(without_hidden_options)
+}
+
 fn write_manual(folder: &Path) -> Exit {
-    // clap_mangen would leave out the description of every option that `-h` hides.
-    let cli = Cli::command()
-        .mut_subcommands(|command| command.mut_args(|arg| arg.hide_short_help(false)));
+    let cli = without_hidden_options(Cli::command());
     std::fs::create_dir_all(folder)
         .and_then(|()| clap_mangen::generate_to(cli, folder))
         .map_err(|error| format!("cannot write to {}: {error}", folder.display()))?;

@@ -78,8 +78,6 @@ enum Command {
     Plan(Box<plan::Args>),
     Setup(setup::Args),
     Doctor(doctor::Args),
-    Fetch(fetch::Args),
-    Generate(generate::Args),
     Clean(clean::Args),
 }
 
@@ -133,10 +131,8 @@ pub fn main() -> ExitCode {
         Command::Init(args) => init::run(&args),
         Command::Validate(args) => validate::run(&args),
         Command::Plan(args) => block_on(plan::run(*args)),
-        Command::Setup(args) => block_on(setup::run(args)),
+        Command::Setup(args) => setup::run(args),
         Command::Doctor(args) => block_on(doctor::run(args)),
-        Command::Fetch(args) => block_on(fetch::run(args)),
-        Command::Generate(args) => generate::run(&args),
         Command::Clean(args) => block_on(clean::run(args)),
     };
     exit.unwrap_or_else(fail)

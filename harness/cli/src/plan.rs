@@ -30,7 +30,7 @@ pub(crate) struct Args {
     run: run::Args,
 }
 
-const JSON: &str = "Print one JSON document for each scenario or variant, which `quorate generate schema plan` describes";
+const JSON: &str = "Print one JSON document for each scenario or variant, which `quorate setup schema plan` describes";
 
 pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
     let Some(work) = args.work().await? else {

@@ -11,8 +11,10 @@ pub(crate) fn explain(error: &clap::Error) -> Option<Problem> {
         .to_string();
     let replacement = match word.as_str() {
         "baseline" => "quorate compare --save FILE RUN…",
+        "fetch" => "quorate setup fetch",
+        "generate" => "quorate setup",
         "ls" => "quorate runs --machines",
-        "schema" => "quorate generate schema",
+        "schema" => "quorate setup schema",
         "series" => "quorate report --series",
         "--kubernetes-from" => "--source kubernetes=SOURCE",
         "--etcd-from" => "--source etcd=SOURCE",

@@ -15,7 +15,7 @@ use serde_json::{Value as Json, json};
 
 /// What has a schema.
 #[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum Kind {
+pub(crate) enum SchemaKind {
     Scenario,
     Topology,
     Cluster,
@@ -29,7 +29,7 @@ pub(crate) enum Kind {
     Plan,
 }
 
-impl Kind {
+impl SchemaKind {
     pub(crate) fn schema(self) -> Json {
         let mut schema = match self {
             Self::Scenario => SCENARIO.schema(),
@@ -77,8 +77,11 @@ mod tests {
 
     #[test]
     fn checked_in_schemas_are_current() {
-        for kind in Kind::value_variants() {
-            let folder = if matches!(kind, Kind::Scenario | Kind::Topology | Kind::Cluster) {
+        for kind in SchemaKind::value_variants() {
+            let folder = if matches!(
+                kind,
+                SchemaKind::Scenario | SchemaKind::Topology | SchemaKind::Cluster
+            ) {
                 "scenarios"
             } else {
                 "docs"

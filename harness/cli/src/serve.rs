@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use quorate_machines::process::Signals;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
 use quorate_runner::run::images;
@@ -54,7 +54,7 @@ pub(crate) async fn run(args: Args) -> Exit {
             () = signals.next() => break,
             never = &mut provided => match never {},
             () = tokio::time::sleep(INTERVAL) => {}
-            Some(event) = events.recv() => if let What::Notice { message } = event.what {
+            Some(event) = events.recv() => if let EventKind::Notice { message } = event.what {
                 print_text(&format!("{message}\n"))?;
             },
         }

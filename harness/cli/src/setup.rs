@@ -13,7 +13,7 @@ use quorate_machines::process::Command;
 use quorate_model::output;
 use quorate_model::problem::Problem;
 
-use crate::Exit;
+use crate::{Exit, fetch, generate};
 
 /// Install what this host needs to build clusters
 ///
@@ -21,11 +21,14 @@ use crate::Exit;
 /// than Debian and Ubuntu, it only lists the packages. You do not need this to test a cluster that
 /// you already have.
 #[derive(Debug, clap::Args)]
-#[command(after_long_help = "\
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_long_help = "\
 Exit codes:
   0  this host is ready
   1  everything is installed, but `quorate doctor` finds a problem
-  2  something could not be installed, or you did not agree")]
+  2  something could not be installed, or you did not agree"
+)]
 pub(crate) struct Args {
     /// Do not ask
     #[arg(long, short)]
@@ -36,6 +39,16 @@ pub(crate) struct Args {
     /// Stop the Docker daemon if this command has started it, and install nothing
     #[arg(long, conflicts_with = "provider")]
     stop: bool,
+    #[command(subcommand)]
+    extra: Option<Extra>,
+}
+
+/// What a host can have in addition to what it needs.
+#[derive(Debug, clap::Subcommand)]
+enum Extra {
+    Fetch(Box<fetch::Args>),
+    #[command(flatten)]
+    Generate(generate::Output),
 }
 
 /// Reads `--provider`.
@@ -46,7 +59,15 @@ fn engine(name: &str) -> Result<Engine, &'static str> {
         .ok_or("write docker or libvirt. For VirtualBox, `quorate doctor` says what to install")
 }
 
-pub(crate) async fn run(args: Args) -> Exit {
+pub(crate) fn run(args: Args) -> Exit {
+    match args.extra {
+        Some(Extra::Fetch(args)) => crate::block_on(fetch::run(*args)),
+        Some(Extra::Generate(output)) => generate::run(&output),
+        None => crate::block_on(install(args)),
+    }
+}
+
+async fn install(args: Args) -> Exit {
     if args.stop {
         return crate::print_text(if setup::stop_docker()? {
             "stopped the Docker daemon\n"

@@ -261,7 +261,7 @@ fn random(alphabet: &[u8], length: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::event::What;
+    use quorate_model::event::EventKind;
 
     use crate::kubeadm::config;
     use crate::testing;
@@ -282,7 +282,7 @@ mod tests {
             "{kept}"
         );
         assert_eq!(kept.lines().count(), config.lines().count());
-        let What::File { text, .. } = recorded.try_recv().unwrap().what else {
+        let EventKind::File { text, .. } = recorded.try_recv().unwrap().what else {
             panic!("no file")
         };
         assert_eq!(text, Some(kept));

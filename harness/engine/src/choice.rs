@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::event::{Ready, What};
+use quorate_model::event::{EventKind, Ready};
 use quorate_model::history::History;
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
@@ -78,7 +78,7 @@ impl Engine<'_> {
         };
         span.progress(format!("chosen: {}", MachineName::list(&machines)));
         let names = machines.iter().map(ToString::to_string).collect();
-        self.recorder.record(What::Choice {
+        self.recorder.record(EventKind::Choice {
             step,
             part,
             name: name.clone(),
@@ -398,7 +398,7 @@ mod tests {
         ] {
             let mut history = History::default();
             for index in 0..members {
-                let what = What::Etcd(quorate_model::event::Etcd {
+                let what = EventKind::Etcd(quorate_model::event::Etcd {
                     machine: format!("master{index}"),
                     member: Some(index.to_string()),
                     leader: (index < followers).then(|| "0".to_owned()),

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_model::event::{Test, What};
+use quorate_model::event::{EventKind, Test};
 use quorate_steps::check::Check;
 use tokio_util::sync::CancellationToken;
 
@@ -41,7 +41,7 @@ impl Engine<'_> {
             let began = self.recorder.now();
             let history = self.monitor.history().clone();
             let (judgement, found) = self.world.test(check, history, cancel).await;
-            self.recorder.record(What::Test(Test {
+            self.recorder.record(EventKind::Test(Test {
                 check: check.inner().to_string(),
                 began,
                 judgement,

@@ -5,7 +5,7 @@ use std::any::Any;
 use std::fmt::Display;
 use std::time::Duration;
 
-use quorate_model::event::{INTERRUPTED, Verdict, What};
+use quorate_model::event::{EventKind, INTERRUPTED, Verdict};
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
 use quorate_model::{Doubt, Obstacle};
@@ -106,15 +106,15 @@ pub fn bug(panic: &(dyn Any + Send)) -> Failure {
 }
 
 /// The event that ends a run with this result.
-pub fn last_event(ended: Result<()>) -> What {
+pub fn last_event(ended: Result<()>) -> EventKind {
     let violated = matches!(ended, Err(Failure::Violated(_)));
     match ended {
-        Ok(()) => What::RunEnded {
+        Ok(()) => EventKind::RunEnded {
             verdict: Verdict::Passed,
             reason: "all checks passed".to_owned(),
             violated,
         },
-        Err(failure) => What::RunEnded {
+        Err(failure) => EventKind::RunEnded {
             verdict: failure.verdict(),
             reason: failure.reason(),
             violated,

@@ -3,7 +3,7 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::time::Duration;
 
-use quorate_model::event::{Phase, What, Window};
+use quorate_model::event::{EventKind, Phase, Window};
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
@@ -219,7 +219,7 @@ impl Engine<'_> {
     pub(super) fn note_breach(&self, watched: &Watched<'_>, breach: Breach) {
         watched.breach.get_or_init(|| {
             if let Breach::False(violation) = &breach {
-                self.recorder.record(What::Violation {
+                self.recorder.record(EventKind::Violation {
                     invariant: watched.always.to_string(),
                     message: violation.message.clone(),
                     since: violation.began,

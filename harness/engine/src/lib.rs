@@ -39,7 +39,7 @@ use failure::{Failure, Result, broken, end, unseen};
 use invariants::Watched;
 pub use monitor::Monitor;
 use monitor::Tracked;
-use quorate_model::event::{Marked, Phase, What};
+use quorate_model::event::{EventKind, Marked, Phase};
 use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
@@ -59,7 +59,7 @@ pub use world::{Inspection, World};
 use crate::scenario::{Action, Scenario, Step};
 
 /// How long a step whose time is up waits for requests that are under way.
-const LATE: Duration = Duration::from_secs(10);
+const PENDING_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A scenario and the cluster that it runs on.
 pub struct Engine<'a> {
@@ -118,7 +118,7 @@ pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
         scenario.steps.as_slice()
     };
     for (index, step) in steps.iter().enumerate() {
-        recorder.record(What::StepPlanned {
+        recorder.record(EventKind::StepPlanned {
             step: index,
             title: step.to_string(),
             line: step.line(),
@@ -127,7 +127,7 @@ pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
         record_known_failure(Marked::Step(index), step.known_failure.as_deref(), recorder);
     }
     for always in &scenario.always {
-        recorder.record(What::InvariantPlanned {
+        recorder.record(EventKind::InvariantPlanned {
             invariant: always.to_string(),
             line: always.line,
         });
@@ -138,7 +138,7 @@ pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
 
 fn record_known_failure(of: Marked, link: Option<&str>, recorder: &Recorder) {
     if let Some(link) = link.map(str::to_owned) {
-        recorder.record(What::KnownFailure { of, link });
+        recorder.record(EventKind::KnownFailure { of, link });
     }
 }
 
@@ -332,7 +332,7 @@ impl<'a> Engine<'a> {
         let held = self.test_during(&[check], held).await;
         let seconds = tracked.borrow().unseen;
         if seconds > 0.0 {
-            self.recorder.record(What::Unseen { step, seconds });
+            self.recorder.record(EventKind::Unseen { step, seconds });
         }
         held
     }
@@ -410,8 +410,10 @@ impl<'a> Engine<'a> {
                 })
             )
         };
-        self.wait(LATE * slowness(), |_| (!is_early()).then_some(()))
-            .await?;
+        self.wait(PENDING_REQUESTS_TIMEOUT * slowness(), |_| {
+            (!is_early()).then_some(())
+        })
+        .await?;
         let tracker = tracked.borrow();
         Err(if tracker.first_true.is_some() {
             unmet

@@ -7,7 +7,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use quorate_model::Topology;
-use quorate_model::event::{Event, What};
+use quorate_model::event::{Event, EventKind};
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
@@ -112,7 +112,7 @@ impl Monitor {
                 // Requests that ran into their time limit meanwhile may be in the log before this
                 // event.
                 history.stall(before, now);
-                self.recorder.record(What::Stall {
+                self.recorder.record(EventKind::Stall {
                     from: before,
                     to: now,
                 });

@@ -10,7 +10,7 @@ use std::panic::Location;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use quorate_model::event::{Marked, Verdict, What};
+use quorate_model::event::{EventKind, Marked, Verdict};
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
@@ -154,7 +154,7 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
             title: format!("{title}{elsewhere}"),
             is_known_to_fail: known_failure.is_some(),
         };
-        self.engine.recorder.record(What::StepPlanned {
+        self.engine.recorder.record(EventKind::StepPlanned {
             step: heading.index,
             title: heading.title.clone(),
             line,

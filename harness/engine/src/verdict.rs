@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_model::event::{
-    CHECK_INVARIANTS, InvariantOutcome, InvariantResult, LeftOut, Phase, Verdict, What, Window,
-    rounded,
+    CHECK_INVARIANTS, EventKind, InvariantOutcome, InvariantResult, LeftOut, Phase, Verdict,
+    Window, rounded,
 };
 use quorate_model::history::{History, between};
 use quorate_model::record::Span;
@@ -103,7 +103,7 @@ impl Engine<'_> {
             .await;
         ended = ended.and(waited.map_or(Err(Failure::Interrupted), |it| it.unwrap_or(Ok(()))));
         let history = self.monitor.judged();
-        self.recorder.record(What::Measured(window));
+        self.recorder.record(EventKind::Measured(window));
         let all = self.invariants.iter();
         Closing {
             ended,
@@ -189,7 +189,8 @@ impl Engine<'_> {
             let rank = rank(watched, &result, failure.as_ref(), is_first);
             reasons.extend(failure.map(|failure| (rank, failure)));
             let invariant = watched.always.to_string();
-            self.recorder.record(What::Judged { invariant, result });
+            self.recorder
+                .record(EventKind::Judged { invariant, result });
         }
         if let Err(failure @ Failure::Failed(_)) = &closing.ended {
             let is_known = !self.has_unexpected_failure(&closing.ended);

@@ -14,9 +14,9 @@ use quorate_model::problem::Problem;
 use serde_json::{Value, json};
 
 /// The time limit to connect.
-const CONNECT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time limit between two parts of an answer. The balancer cuts watches sooner.
-const READ: Duration = Duration::from_secs(15);
+const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What to do if the kubeconfig on a machine cannot be used.
 const OWN_KUBECONFIG: &str =
@@ -320,8 +320,8 @@ async fn connector(kubeconfig: Kubeconfig) -> Result<Connector, AccessError> {
 async fn client(kubeconfig: Kubeconfig) -> Result<Client, AccessError> {
     let mut config =
         Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
-    config.connect_timeout = Some(CONNECT);
-    config.read_timeout = Some(READ);
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.read_timeout = Some(READ_TIMEOUT);
     config.default_retry = false;
     config.proxy_url = None;
     Ok(Client::try_from(config)?)

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use http::Uri;
+use sha2::{Digest, Sha256};
 
 use crate::MachineName;
 
@@ -151,7 +152,13 @@ impl fmt::Display for Probe {
             Destination::Lookup(name) => write!(f, "the lookup of {name}")?,
         }
         for (name, value) in &self.headers {
-            write!(f, " ({name} {value})")?;
+            if name.eq_ignore_ascii_case("host") {
+                write!(f, " ({name} {value})")?;
+            } else {
+                // The value may be a secret, but clients that differ in it need different names.
+                let digest = Sha256::digest(value);
+                write!(f, " ({name} #{:02x}{:02x})", digest[0], digest[1])?;
+            }
         }
         if let Some(rate) = self.rate {
             write!(f, " ({rate} a second)")?;
@@ -163,5 +170,21 @@ impl fmt::Display for Probe {
             Some(node) => write!(f, " from a pod on {node}"),
             None => Ok(()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_client_depends_on_its_headers_but_does_not_show_their_values() {
+        let [first, second] = ["swordfish", "marlin"].map(|value| {
+            let mut probe = Probe::to(Destination::Http("http://master1/".to_owned()));
+            probe.headers.insert("X-Key".to_owned(), value.to_owned());
+            probe.to_string()
+        });
+        assert_ne!(first, second);
+        assert!(!first.contains("swordfish"), "{first}");
     }
 }

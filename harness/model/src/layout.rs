@@ -1,6 +1,6 @@
 //! Where the distributions of Kubernetes keep their services and files.
 
-use crate::{Keeper, Service};
+use crate::{Service, Supervisor};
 
 /// Where a distribution of Kubernetes keeps its services and files.
 #[derive(Debug, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub struct Layout {
     /// of a client. `HOST` stands for the machine's host name.
     pub etcd: (&'static str, [&'static str; 3]),
     /// The services that do not run as kubeadm runs them.
-    keepers: &'static [(Keeper, &'static [Service])],
+    keepers: &'static [(Supervisor, &'static [Service])],
 }
 
 /// All services of a master.
@@ -50,7 +50,7 @@ impl Layout {
                 "/etc/ssl/etcd/ssl",
                 ["ca.pem", "admin-HOST.pem", "admin-HOST-key.pem"],
             ),
-            keepers: &[(Keeper::Unit, &[Service::Etcd])],
+            keepers: &[(Supervisor::Unit, &[Service::Etcd])],
             ..*Self::KUBEADM
         },
         &Self {
@@ -62,7 +62,7 @@ impl Layout {
                 ["server-ca.crt", "client.crt", "client.key"],
             ),
             keepers: &[(
-                Keeper::Part("rke2-server"),
+                Supervisor::Part("rke2-server"),
                 &[Service::Kubelet, Service::Containerd],
             )],
         },
@@ -74,7 +74,7 @@ impl Layout {
                 "/var/lib/rancher/k3s/server/tls/etcd",
                 ["server-ca.crt", "client.crt", "client.key"],
             ),
-            keepers: &[(Keeper::Part("k3s"), MASTER)],
+            keepers: &[(Supervisor::Part("k3s"), MASTER)],
         },
         &Self {
             name: "k0s",
@@ -88,16 +88,16 @@ impl Layout {
                     "apiserver-etcd-client.key",
                 ],
             ),
-            keepers: &[(Keeper::Part("k0scontroller"), MASTER)],
+            keepers: &[(Supervisor::Part("k0scontroller"), MASTER)],
         },
     ];
 
     /// What runs a service.
-    pub fn keeper(&self, service: Service) -> Keeper {
+    pub fn supervisor(&self, service: Service) -> Supervisor {
         let own = self
             .keepers
             .iter()
             .find(|(_, services)| services.contains(&service));
-        own.map_or_else(|| service.keeper(), |(keeper, _)| *keeper)
+        own.map_or_else(|| service.supervisor(), |(supervisor, _)| *supervisor)
     }
 }

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::event::{Event, FileRole, Phase, SpanId, Verdict, What, rounded};
+use crate::event::{Event, EventKind, FileRole, Phase, SpanId, Verdict, rounded};
 use crate::secret;
 use crate::text::format_duration;
 
@@ -93,7 +93,7 @@ impl Recorder {
     }
 
     /// Records an event. Errors of the log are kept for [`Recorder::failure`].
-    pub fn record(&self, what: What) {
+    pub fn record(&self, what: EventKind) {
         let mut log = self.log();
         let event = Event {
             at: self.now(),
@@ -114,7 +114,7 @@ impl Recorder {
 
     /// Records a notice.
     pub fn notice(&self, message: impl Into<String>) {
-        self.record(What::Notice {
+        self.record(EventKind::Notice {
             message: message.into(),
         });
     }
@@ -123,7 +123,7 @@ impl Recorder {
     pub fn log_file(&self, path: impl Into<String>, role: FileRole, machine: Option<&str>) {
         let path = path.into();
         let machine = machine.map(str::to_owned);
-        self.record(What::File {
+        self.record(EventKind::File {
             path,
             role,
             machine,
@@ -135,7 +135,7 @@ impl Recorder {
     pub fn config_file(&self, path: impl Into<String>, machine: Option<&str>, text: &str) {
         let machine = machine.map(str::to_owned);
         let text = Some(text.to_owned());
-        self.record(What::File {
+        self.record(EventKind::File {
             path: path.into(),
             role: FileRole::Config,
             machine,
@@ -161,7 +161,7 @@ impl Recorder {
             log.spans += 1;
             SpanId(log.spans)
         };
-        self.record(What::SpanStarted {
+        self.record(EventKind::SpanStarted {
             span: id,
             phase,
             title,
@@ -192,7 +192,7 @@ fn write(file: &mut File, event: &Event) -> std::io::Result<()> {
 }
 
 /// Adds an event to the log of a run that has ended, and returns it.
-pub fn append(path: &Path, end: &Event, what: What) -> std::io::Result<Event> {
+pub fn append(path: &Path, end: &Event, what: EventKind) -> std::io::Result<Event> {
     let wall = Timestamp::now();
     let since = wall.duration_since(end.wall).as_secs_f64().max(0.0);
     let event = Event {
@@ -227,7 +227,7 @@ impl Span {
             return;
         }
         drop(last);
-        self.recorder.record(What::Progress {
+        self.recorder.record(EventKind::Progress {
             span: self.id,
             message,
             done: None,
@@ -251,7 +251,7 @@ impl Span {
     /// Reports how much is done.
     pub fn advance(&self, message: impl Into<String>, done: u64, total: Option<u64>, unit: &str) {
         let unit = Some(unit.to_owned());
-        self.recorder.record(What::Progress {
+        self.recorder.record(EventKind::Progress {
             span: self.id,
             message: message.into(),
             done: Some(done),
@@ -266,7 +266,7 @@ impl Span {
             return;
         }
         let took = self.started.elapsed().as_secs_f64();
-        self.recorder.record(What::SpanEnded {
+        self.recorder.record(EventKind::SpanEnded {
             span: self.id,
             verdict,
             took,
@@ -301,7 +301,7 @@ mod tests {
             let event = followed.try_recv().unwrap();
             assert_eq!(
                 event.what,
-                What::Notice {
+                EventKind::Notice {
                     message: number.to_string()
                 }
             );
@@ -364,7 +364,7 @@ mod tests {
         drop((one, two));
         let ends: Vec<_> = std::iter::from_fn(|| followed.try_recv().ok())
             .filter_map(|event| match event.what {
-                What::SpanEnded { span, verdict, .. } => Some((span, verdict)),
+                EventKind::SpanEnded { span, verdict, .. } => Some((span, verdict)),
                 _ => None,
             })
             .collect();

@@ -35,7 +35,7 @@ impl From<Service> for String {
 
 /// What runs a service on its machine, and restarts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keeper {
+pub enum Supervisor {
     /// kubelet, from a manifest.
     StaticPod,
     /// systemd.
@@ -56,13 +56,13 @@ impl Service {
     }
 
     /// What runs it in a cluster of kubeadm.
-    pub fn keeper(self) -> Keeper {
+    pub fn supervisor(self) -> Supervisor {
         match self {
             Self::Etcd
             | Self::KubeApiserver
             | Self::KubeControllerManager
-            | Self::KubeScheduler => Keeper::StaticPod,
-            Self::Kubelet | Self::Containerd | Self::Haproxy | Self::Nginx => Keeper::Unit,
+            | Self::KubeScheduler => Supervisor::StaticPod,
+            Self::Kubelet | Self::Containerd | Self::Haproxy | Self::Nginx => Supervisor::Unit,
         }
     }
 

@@ -20,7 +20,7 @@ use crate::error::{Error, Result};
 use crate::panic;
 
 /// The time limit for one attempt of [`Cluster::eventually`]. A request to a dead master hangs.
-const ATTEMPT: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -269,7 +269,7 @@ impl Cluster {
         let (report, progress) = watch::channel(String::new());
         let attempts = async move {
             loop {
-                let limit = ATTEMPT * slowness();
+                let limit = ATTEMPT_TIMEOUT * slowness();
                 let error = match tokio::time::timeout(limit, code()).await {
                     Ok(Ok(value)) => return Ok(value),
                     Ok(Err(error)) => error.reason().to_owned(),

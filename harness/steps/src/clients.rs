@@ -30,7 +30,7 @@ const MOST_WRITES: u32 = 1000;
 const DEFAULT_WRITES: u32 = 4;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for the pods of an `image` to start.
-const PODS: Duration = Duration::from_secs(300);
+const POD_START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// What a `command` has besides the variables of all commands.
 const VARIABLES: [&str; 3] = ["HOST", "PORT", "PASSWORD"];
@@ -358,7 +358,7 @@ fn pods(
         name: format!("the clients of {}", spec.name),
         source: WorkloadSource::Manifest(manifest),
         namespace: None,
-        within: PODS,
+        within: POD_START_TIMEOUT,
         place: image.place.clone(),
     })
 }

@@ -18,6 +18,9 @@ use crate::fault::Fault;
 use crate::written::kind;
 use crate::{fault, written};
 
+/// The time limit of a step without `within`.
+const DEFAULT_LIMIT: Duration = Duration::from_secs(600);
+
 /// A command of the user's that runs while the cluster is observed.
 #[derive(Debug, Clone, Default)]
 pub struct Procedure {
@@ -80,7 +83,7 @@ pub static PROCEDURE: Table = Table {
             "Bash commands, which stop at the first error. On `host`, it runs in the folder of this file. `./NAME` is a script in that folder, also for commands on machines",
             text_schema,
         ),
-        Field::required("within: 10m", "Time limit", duration::schema),
+        Field::optional("within: 2m", "Time limit. Default: 10m", duration::schema),
         Field::optional(
             "on: master1",
             "Machines to run it on as root, one after the other. Default: `host`, the one that Quorate runs on",
@@ -157,7 +160,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
     Some(Procedure {
         command: command?,
         on,
-        within: within?,
+        within: within.unwrap_or(DEFAULT_LIMIT),
         repairs,
         snapshot,
         ..common
@@ -185,12 +188,9 @@ impl written::Procedure<kind::Command> {
     /// have ten minutes unless you set [`within`](Self::within). `KUBECONFIG` gives them access to
     /// the cluster.
     ///
-    /// YAML: `run: { command: make, within: 10m }`
+    /// YAML: `run: { command: make }`
     pub fn command(command: impl Into<String>) -> Self {
-        Self(
-            json!({ "run": { "command": command.into(), "within": "10m" } }),
-            PhantomData,
-        )
+        Self(json!({ "run": { "command": command.into() } }), PhantomData)
     }
 
     /// Sets the time limit, from 1 ms to 24 h.
@@ -202,7 +202,7 @@ impl written::Procedure<kind::Command> {
 
     /// Runs it as root on these machines, one after the other.
     ///
-    /// YAML: `run: { command: make, within: 10m, on: master1 }`
+    /// YAML: `run: { command: make, on: master1 }`
     pub fn on(self, machines: impl Into<written::Target>) -> Self {
         self.with("on", machines.into())
     }
@@ -210,14 +210,14 @@ impl written::Procedure<kind::Command> {
     /// Says that the command ends the faults on these machines. It fails if one is still active
     /// afterwards.
     ///
-    /// YAML: `run: { command: make, within: 10m, repairs: master2 }`
+    /// YAML: `run: { command: make, repairs: master2 }`
     pub fn repairs(self, machines: impl Into<written::Target>) -> Self {
         self.with_only("repairs", machines.into())
     }
 
     /// Says that the command saves a snapshot of etcd.
     ///
-    /// YAML: `run: { command: make, within: 10m, snapshot: saved }`
+    /// YAML: `run: { command: make, snapshot: saved }`
     pub fn saves_snapshot(self) -> Self {
         self.with_only("snapshot", "saved")
     }
@@ -225,7 +225,7 @@ impl written::Procedure<kind::Command> {
     /// Says that the command restores the latest snapshot of etcd, so that writes to the API since
     /// that snapshot must be gone.
     ///
-    /// YAML: `run: { command: make, within: 10m, snapshot: restored }`
+    /// YAML: `run: { command: make, snapshot: restored }`
     pub fn restores_snapshot(self) -> Self {
         self.with_only("snapshot", "restored")
     }
@@ -234,14 +234,14 @@ impl written::Procedure<kind::Command> {
 impl<K> written::Procedure<K> {
     /// Begins on all machines at the same time.
     ///
-    /// YAML: `run: { command: make, within: 10m, at-once: true }`
+    /// YAML: `run: { command: make, at-once: true }`
     pub fn at_once(self) -> Self {
         self.with("at-once", true)
     }
 
     /// Expects an error with this text in the last lines of the output.
     ///
-    /// YAML: `run: { command: make, within: 10m, fails-with: no space left }`
+    /// YAML: `run: { command: make, fails-with: no space left }`
     pub fn fails_with(self, text: impl Into<String>) -> Self {
         self.with("fails-with", text.into())
     }
@@ -249,7 +249,7 @@ impl<K> written::Procedure<K> {
     /// Injects a fault just before the procedure, and reverts it right after it. A procedure can
     /// have only one such fault.
     ///
-    /// YAML: `run: { command: make, within: 10m, while: { isolate: master3 } }`
+    /// YAML: `run: { command: make, while: { isolate: master3 } }`
     pub fn during(self, fault: written::Fault) -> Self {
         self.with_only("while", fault)
     }

@@ -15,7 +15,9 @@ pub fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
 }
 
 fn parse(text: &str) -> Option<u64> {
-    unit::parse(text, SIZES).filter(|size| (1..=LARGEST).contains(size))
+    // Kubernetes writes `2Gi`.
+    let text = format!("{}B", text.strip_suffix('B').unwrap_or(text));
+    unit::parse(&text, SIZES).filter(|size| (1..=LARGEST).contains(size))
 }
 
 /// Reads a size, for options of the command line.
@@ -25,7 +27,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 
 /// The JSON Schema of a size.
 pub fn schema() -> Json {
-    json!({ "type": "string", "pattern": "^[0-9]+(KiB|MiB|GiB|TiB)$", "examples": ["512MiB", "2GiB"] })
+    json!({ "type": "string", "pattern": "^[0-9]+[KMGT]iB?$", "examples": ["512MiB", "2GiB"] })
 }
 
 #[cfg(test)]
@@ -40,6 +42,7 @@ mod tests {
         for (text, size) in [
             ("256MiB", 256 << 20),
             ("2GiB", 2 << 30),
+            ("2Gi", 2 << 30),
             ("1024KiB", 1 << 20),
             ("1TiB", 1 << 40),
         ] {

@@ -180,6 +180,9 @@ fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Pro
         _ if entry.key.replace('_', "-") == known_failure::KEY => {
             "write `known-failure: LINK` below the step or invariant that fails, indented like its first key".to_owned()
         }
+        _ if entry.key == "namespace" && what == "a check" => {
+            "put it before the name, for example `deployment: shop/web`".to_owned()
+        }
         _ if entry.key == "except" => {
             "write `except` below an entry of `always`, indented like its first key".to_owned()
         }

@@ -115,7 +115,7 @@ impl Scope {
         };
         let fix = similar.unwrap_or_else(|| {
             format!(
-                "set `workload` in the topology to a manifest that has it, or write `NAMESPACE/{name}` if it is not in `default`"
+                "set `workload` to a manifest that has it, or write `NAMESPACE/{name}` if it is not in `default`"
             )
         });
         let problem = format!(

@@ -16,7 +16,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let name = std::env::args().nth(2).unwrap_or_default();
-    let test = quorate::test("stacked-3").always(Writes::to_api().none_lost());
+    let test = quorate::test("single").always(Writes::to_api().none_lost());
     let ended = test.run(async |cluster| {
         create_the_only_config_map(&cluster).await?;
         let fault = cluster

@@ -59,7 +59,6 @@ fn longest_outage(url: &str, stopped: &AtomicBool) -> RangeInclusive<f64> {
     least.as_secs_f64()..=most.as_secs_f64()
 }
 
-
 #[test]
 fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
     let bench = Bench::new(QUORATE);

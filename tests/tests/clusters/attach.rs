@@ -8,7 +8,7 @@ use std::process::Output;
 use duct::{Expression, cmd};
 use quorate_machines::artifact::{Form, SoftwareRequest, node_image};
 use quorate_machines::machine::network::Reservation;
-use quorate_model::event::{Verdict, What};
+use quorate_model::event::{EventKind, Verdict};
 use quorate_model::record::Recorder;
 use quorate_scenarios::{Bench, fixture, free_network, host, workspace};
 use rustix::process::Signal;
@@ -275,7 +275,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
     let mut killed = bench.run_on(&fixture("portable-fault.yaml"), &file);
     killed.wait_for_event(
         "a machine was killed",
-        |what| matches!(what, What::Fault { machine, .. } if machine == "master3"),
+        |what| matches!(what, EventKind::Fault { machine, .. } if machine == "master3"),
     );
     // Until then, a second run keeps its hands off the cluster, even with a cluster file of its
     // own.
@@ -607,8 +607,7 @@ mod full {
 
         // Somebody repairs one of two faults of a killed run. `quorate clean` finds the other, and
         // keeps its hands off a cluster in use.
-        let partitioned =
-            |what: &What| matches!(what, What::Fault { machine, .. } if machine == "master2");
+        let partitioned = |what: &EventKind| matches!(what, EventKind::Fault { machine, .. } if machine == "master2");
         let mut killed = bench.run_on(&fixture("portable-partition.yaml"), &file);
         killed.wait_for_event("master2 is cut off", partitioned);
         killed.signal(Signal::KILL);
@@ -650,7 +649,7 @@ mod full {
         let mut killed = bench.run_on(&copy.path().join("portable.yaml"), &file);
         killed.wait_for_event(
             "master2 drops large packets",
-            |what| matches!(what, What::Fault { machine, .. } if machine == "master2"),
+            |what| matches!(what, EventKind::Fault { machine, .. } if machine == "master2"),
         );
         killed.signal(Signal::KILL);
         killed.finish();
@@ -675,8 +674,7 @@ mod full {
         let file = attach(&tutorial, &bench);
         let before = on_masters(&tutorial, "master-state.sh");
         let mut run = bench.run_on(&fixture("portable-partition.yaml"), &file);
-        let partitioned =
-            |what: &What| matches!(what, What::Fault { machine, .. } if machine == "master2");
+        let partitioned = |what: &EventKind| matches!(what, EventKind::Fault { machine, .. } if machine == "master2");
         run.wait_for_event("master2 is cut off", partitioned);
         let unplugged = Unplugged::from(&tutorial);
         std::thread::sleep(LEASE + Duration::from_secs(20));

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_model::event::{Verdict, What};
+use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::host::{Foreign, SmallDisk};
 use quorate_scenarios::{Bench, fixture, free_network, host, label};
 use rustix::process::Signal;
@@ -100,7 +100,7 @@ fn runs_that_start_at_the_same_time_use_different_networks() {
     };
     let runs = [start(), start()].map(|mut run| {
         run.wait_for_event("a machine started", |what| {
-            matches!(what, What::Machine { .. })
+            matches!(what, EventKind::Machine { .. })
         });
         run.signal(Signal::INT);
         run.finish()
@@ -207,7 +207,7 @@ fn a_full_disk_ends_the_run_but_machines_are_still_removed() {
     let mut run = bench.start(&fixture("hold-single.yaml"), &["--provider", "docker"]);
     let label = label(&run.folder());
     run.wait_for_event("a machine started", |what| {
-        matches!(what, What::Machine { .. })
+        matches!(what, EventKind::Machine { .. })
     });
     let filler = disk.fill();
     let run = run.finish();

@@ -3,9 +3,7 @@
 mod full {
     use std::time::Duration;
 
-    use quorate::{
-        Client, Clients, Endpoint, Fault, Outcome, ReadError, Target, Verdict, Writes,
-    };
+    use quorate::{Client, Clients, Endpoint, Fault, Outcome, ReadError, Target, Verdict, Writes};
     use quorate_scenarios::registry::image;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpStream;

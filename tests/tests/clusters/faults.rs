@@ -16,7 +16,10 @@ fn assert_fails(file: &str, reason: &[&str]) -> Finished {
 
 #[test]
 fn the_remaining_faults_begin_and_end_and_a_master_without_a_pod_is_named() {
-    assert_fails("faults/remaining.yaml", &["step 24", "master3 has no such pod"]);
+    assert_fails(
+        "faults/remaining.yaml",
+        &["step 24", "master3 has no such pod"],
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests that runs can reuse the cluster of an earlier run.
 
-use quorate_model::event::{Event, Verdict, What};
+use quorate_model::event::{Event, EventKind, Verdict};
 use quorate_reports::report::Summary;
 use quorate_reports::report::numbers::Name;
 use quorate_scenarios::{Bench, Running, fixture};
@@ -27,7 +27,7 @@ fn run_twice(disturb: impl FnOnce(&mut Running<'_>)) -> Vec<Event> {
 fn has_span(events: &[Event], wanted: &str) -> bool {
     events
         .iter()
-        .any(|event| matches!(&event.what, What::SpanStarted { title, .. } if title == wanted))
+        .any(|event| matches!(&event.what, EventKind::SpanStarted { title, .. } if title == wanted))
 }
 
 #[test]
@@ -123,7 +123,7 @@ mod full {
             );
         });
         assert!(has_span(&second, "reuse the cluster") && has_span(&second, "start the machines"));
-        let explains = |event: &Event| matches!(&event.what, What::Notice { message } if message.contains("the old one is unhealthy"));
+        let explains = |event: &Event| matches!(&event.what, EventKind::Notice { message } if message.contains("the old one is unhealthy"));
         assert!(
             second.iter().any(explains),
             "no event explains why the cluster was replaced"

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::State;
-use quorate_model::event::{Verdict, What};
+use quorate_model::event::{EventKind, Verdict};
 use quorate_model::history::log::read as read_log;
 use quorate_reports::report::Summary;
 use quorate_scenarios::host::Foreign;
@@ -81,7 +81,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded() {
 
     let log = read_log(&run.folder().join("events.jsonl")).unwrap();
     let last_state = log.events.iter().rev().find_map(|event| match &event.what {
-        What::Machine { machine, state, .. } if machine == "master1" => Some(*state),
+        EventKind::Machine { machine, state, .. } if machine == "master1" => Some(*state),
         _ => None,
     });
     assert_eq!(last_state, Some(State::Running), "{}", run.details());

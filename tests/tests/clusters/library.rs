@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use quorate::Verdict;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_scenarios::{Bench, Finished, Running, host, label};
 use rustix::process::Signal;
 
@@ -22,7 +22,9 @@ fn start<'a>(bench: &'a Bench, test: &str) -> Running<'a> {
 /// The titles of the faults and reverts, without their machines.
 fn verbs(run: &Finished) -> Vec<String> {
     let verbs = run.events.iter().filter_map(|event| match &event.what {
-        What::Fault { verb, .. } => Some(serde_json::to_value(verb).unwrap()["verb"].to_string()),
+        EventKind::Fault { verb, .. } => {
+            Some(serde_json::to_value(verb).unwrap()["verb"].to_string())
+        }
         _ => None,
     });
     verbs.map(|verb| verb.replace('"', "")).collect()

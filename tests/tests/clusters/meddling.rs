@@ -1,6 +1,6 @@
 //! Changes a cluster behind Quorate's back. Quorate must notice, and must not blame the scenario.
 
-use quorate_model::event::{Verdict, What};
+use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::{Bench, Running, fixture, host};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
@@ -31,7 +31,7 @@ fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks
     exec(&mut run, "master1", &["pkill", "-KILL", "-x", "etcd"]);
     run.wait_for_event(
         "it reported the stopped member",
-        |what| matches!(what, What::Unexplained { machine, message } if machine == "master1" && message.contains("etcd member")),
+        |what| matches!(what, EventKind::Unexplained { machine, message } if machine == "master1" && message.contains("etcd member")),
     );
     host::output("docker", &["kill", &format!("{}-master2", run.label())]);
     let run = run.finish();
@@ -101,7 +101,7 @@ mod full {
             .assert_clean(&bench);
         for master in ["master1", "master3"] {
             let reported = run.events.iter().any(|event| {
-                matches!(&event.what, What::Fault { machine, proof, .. }
+                matches!(&event.what, EventKind::Fault { machine, proof, .. }
                     if machine == master && proof.contains("the fault did not last"))
             });
             assert!(
@@ -125,7 +125,7 @@ mod full {
         assert!(
             !run.events
                 .iter()
-                .any(|event| matches!(event.what, What::Fault { .. })),
+                .any(|event| matches!(event.what, EventKind::Fault { .. })),
             "{}",
             run.details()
         );

@@ -29,27 +29,46 @@ fn the_users_own_checks_pass_until_an_open_connection_hangs() {
     );
 }
 
-
 #[test]
 fn with_a_stopped_balancer_and_after_other_failures_on_one_cluster_each_reason_is_named() {
     let bench = Bench::new(QUORATE);
     let cases: [(&str, &[&str]); 4] = [
-        ("leader-in-spite-of-all.yaml", &["step 1", "the etcd member on master1 leads"]),
-        ("balancer-stopped.yaml", &["step 3", "the API does not answer through the balancer", "efused"]),
-        ("watch-cut-for-long.yaml", &["the watch through the balancer delivered nothing for", "(limit 5s)"]),
-        ("procedure-fails.yaml", &["step 5 (line 15, ", "there is no member master9"]),
+        (
+            "leader-in-spite-of-all.yaml",
+            &["step 1", "the etcd member on master1 leads"],
+        ),
+        (
+            "balancer-stopped.yaml",
+            &[
+                "step 3",
+                "the API does not answer through the balancer",
+                "efused",
+            ],
+        ),
+        (
+            "watch-cut-for-long.yaml",
+            &[
+                "the watch through the balancer delivered nothing for",
+                "(limit 5s)",
+            ],
+        ),
+        (
+            "procedure-fails.yaml",
+            &["step 5 (line 15, ", "there is no member master9"],
+        ),
     ];
     let files = cases.map(|(file, _)| fixture(file));
     let others = files[1..].iter().map(|it| it.to_str().unwrap());
     let first = bench.run(&files[0], &others.chain(DOCKER).collect::<Vec<_>>());
     assert_eq!(bench.runs().len(), cases.len(), "{}", first.details());
     for (folder, (_, reason)) in bench.runs().iter().zip(cases) {
-        first.other_run(folder).assert(Verdict::Failed).assert_reason(reason).assert_clean(&bench);
+        first
+            .other_run(folder)
+            .assert(Verdict::Failed)
+            .assert_reason(reason)
+            .assert_clean(&bench);
     }
 }
-
-
-
 
 #[test]
 fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault() {
@@ -80,7 +99,7 @@ fn a_killed_etcd_machine_is_named() {
 
 /// Only `--profile full` runs these tests.
 mod full {
-    use quorate_model::event::What;
+    use quorate_model::event::EventKind;
     use quorate_model::history::History;
     use quorate_scenarios::workspace;
 
@@ -345,7 +364,7 @@ mod full {
         let killed = run
             .events
             .iter()
-            .find(|event| matches!(event.what, What::Fault { .. }))
+            .find(|event| matches!(event.what, EventKind::Fault { .. }))
             .unwrap()
             .wall;
         let pods = History::of(&run.events).pods;

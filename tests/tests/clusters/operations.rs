@@ -1,7 +1,7 @@
 //! Steps that do more than break a machine: units, certificates, commands during a fault, and what
 //! runs at the end.
 
-use quorate_model::event::{Verdict, What};
+use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
@@ -24,7 +24,7 @@ fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_d
         log("finally-1.log")
     );
     let notices = run.events.iter().filter_map(|event| match &event.what {
-        What::Notice { message } => message
+        EventKind::Notice { message } => message
             .strip_prefix("background load: ")?
             .split(' ')
             .next()?
@@ -153,7 +153,7 @@ mod full {
         );
         run.assert(Verdict::Passed).assert_clean(&bench);
         let mut seen = run.events.iter().filter_map(|event| match &event.what {
-            What::Test(test) if test.check.starts_with("all certificates valid") => {
+            EventKind::Test(test) if test.check.starts_with("all certificates valid") => {
                 test.found.as_object()
             }
             _ => None,

@@ -10,7 +10,7 @@ fn no_secret_is_in_the_evidence_however_a_run_ends() {
     let bench = Bench::new(QUORATE);
     assert!(
         bench
-            .quorate(&["fetch", "--provider", "docker"])
+            .quorate(&["setup", "fetch", "--provider", "docker"])
             .status
             .success()
     );

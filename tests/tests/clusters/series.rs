@@ -1,6 +1,6 @@
 //! Runs series on real clusters: after `kill -9`, as variants, and as an exploration.
 
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_model::history::log::read as read_log;
 use quorate_scenarios::{Bench, fixture};
 use rustix::process::Signal;
@@ -34,7 +34,8 @@ fn a_series_goes_on_after_it_was_killed() {
     let mut killed = bench.start(&first, &args);
     killed.wait_for("the second run had begun its steps", || {
         let log = read_log(&bench.runs().get(1)?.join("events.jsonl")).ok()?;
-        let is_step = |what: &What| matches!(what, What::SpanStarted { step: Some(_), .. });
+        let is_step =
+            |what: &EventKind| matches!(what, EventKind::SpanStarted { step: Some(_), .. });
         log.events.iter().any(|it| is_step(&it.what)).then_some(())
     });
     killed.signal(Signal::KILL);

@@ -1,7 +1,7 @@
 //! Installs a chart, a Kustomize folder and a network plugin, and reuses the cluster with them.
 
 use quorate_machines::process::is_on_path;
-use quorate_model::event::{Verdict, What};
+use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::registry::{MIRROR, Registry};
 use quorate_scenarios::{Bench, Finished, fixture};
 
@@ -23,7 +23,7 @@ fn run(bench: &Bench, name: &str) -> Finished {
 #[track_caller]
 fn assert_reused(run: &Finished, expected: bool) {
     let builds = run.events.iter().any(
-        |event| matches!(&event.what, What::SpanStarted { title, .. } if title == "start the machines"),
+        |event| matches!(&event.what, EventKind::SpanStarted { title, .. } if title == "start the machines"),
     );
     assert_eq!(!builds, expected, "{}", run.details());
 }

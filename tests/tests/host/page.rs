@@ -483,7 +483,7 @@ fn a_link_opens_a_log_at_the_right_time() {
     let mut run = short(Verdict::Failed);
     run.add(
         1.0,
-        quorate_model::event::What::Notice {
+        quorate_model::event::EventKind::Notice {
             message: "the logs of this run are made up".to_owned(),
         },
     );

@@ -55,7 +55,7 @@ enum Format {
     /// For the summary page of a CI job
     #[value(alias = "md")]
     Markdown,
-    /// For programs; `quorate generate schema` describes it
+    /// For programs; `quorate setup schema` describes it
     Json,
     /// For CI systems, with one test case per step
     Junit,

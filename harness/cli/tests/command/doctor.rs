@@ -574,7 +574,7 @@ fn the_exit_code_says_whether_a_run_can_start() {
     let output = quorate(&fake, &["doctor", "--json"]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let schema = quorate(&fake, &["generate", "schema", "doctor"]).stdout;
+    let schema = quorate(&fake, &["setup", "schema", "doctor"]).stdout;
     let mut schemas = boon::Schemas::new();
     let mut compiler = boon::Compiler::new();
     compiler

@@ -191,7 +191,7 @@ fn the_suite_ignores_files_of_the_user() {
 #[test]
 fn an_upgrade_that_skips_a_release_is_neither_run_nor_fetched() {
     let folder = tempfile::tempdir().unwrap();
-    for command in [&["run", "upgrade"][..], &["fetch"]] {
+    for command in [&["run", "upgrade"][..], &["setup", "fetch"]] {
         let printed = error(
             &folder,
             &[command, &["--from", "1.31", "--kubernetes-version", "1.34"]].concat(),

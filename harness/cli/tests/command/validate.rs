@@ -1,4 +1,4 @@
-//! Tests `quorate validate` and `quorate generate schema`.
+//! Tests `quorate validate` and `quorate setup schema`.
 
 use std::process::Output;
 
@@ -168,7 +168,7 @@ fn files_outside_of_the_repository_are_refused_and_never_quoted() {
 #[test]
 fn schemas_are_valid_json() {
     for kind in ["scenario", "topology"] {
-        let output = quorate(&["generate", "schema", kind]);
+        let output = quorate(&["setup", "schema", kind]);
         let schema: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
         assert_eq!(schema["title"], format!("Quorate {kind}"));
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_machines::access::only_certificates;
 use quorate_model::Machine;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 
 use super::config;
 use crate::provisioner::{Provisioner, Result, save};
@@ -52,7 +52,7 @@ pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
         .step("initialize the cluster", Some(machine), DEADLINE, work)
         .await?;
     let path = provisioner.access.kubeconfig().display().to_string();
-    provisioner.recorder.record(What::Kubeconfig { path });
+    provisioner.recorder.record(EventKind::Kubeconfig { path });
     Ok(ca_hash)
 }
 

@@ -33,7 +33,7 @@ try_scripts() {
       echo "the script ${script%% *} of keepalived fails although nothing is broken: $(tail -n 1 <<< "${said:-it printed nothing}")" >&2
       return 1
     fi
-  done < <(sed -nE 's/^([^#!]*\{)?\s*script\s+("(.*)"|(\S+)).*/\3\4/p' /etc/keepalived/keepalived.conf)
+  done < <(sed -nE 's/^([^#!]*\{)?\s*script\s+("((\\.|[^"\\])*)"|\x27([^\x27]*)\x27|(\S+)).*/\3\5\6/p' /etc/keepalived/keepalived.conf)
 }
 
 # Repeats a command until it succeeds. If that takes too long, a script is the likely reason.

@@ -31,7 +31,7 @@ const SOCKET: &str = ".registry";
 const RETRY: Duration = Duration::from_millis(500);
 /// How long a machine may refuse to forward the port. It does so until it notices that an earlier
 /// connection has ended.
-const REFUSAL: Duration = Duration::from_secs(20);
+const FORWARDING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A registry that is running. It stops when it is dropped.
 #[derive(Debug)]
@@ -150,7 +150,9 @@ impl Server {
                 refused_since = None;
                 continue;
             };
-            if refused_since.get_or_insert_with(Instant::now).elapsed() > REFUSAL * slowness() {
+            if refused_since.get_or_insert_with(Instant::now).elapsed()
+                > FORWARDING_TIMEOUT * slowness()
+            {
                 self.report(machine, format!("{machine} cannot pull images: {error}"));
             }
         }

@@ -1,7 +1,7 @@
 //! Targets and checks that are about the user's applications.
 
+use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
-use quorate_model::event::What;
 
 use super::world::Trouble::{ApiDown, AppDown, NotReady, ScriptsFail, TestsFail};
 use super::{assert_verdict, events, scenario};
@@ -19,7 +19,7 @@ fn hit(steps: &str) -> String {
     assert_eq!(refusal(steps), "");
     let events = events(&with_steps(steps), &[]).into_iter();
     let machines = events.filter_map(|event| match event.what {
-        What::Fault { machine, .. } => Some(machine),
+        EventKind::Fault { machine, .. } => Some(machine),
         _ => None,
     });
     machines.collect::<Vec<_>>().join(" ")

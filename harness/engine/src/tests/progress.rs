@@ -1,6 +1,6 @@
 //! What the event log says while a run waits.
 
-use quorate_model::event::{Event, Verdict, What};
+use quorate_model::event::{Event, EventKind, Verdict};
 
 use super::world::Timeline;
 use super::world::Trouble::*;
@@ -13,7 +13,7 @@ fn log(text: &str, timeline: &Timeline) -> Vec<Event> {
 
 /// When the run reported progress with these words.
 fn reports(log: &[Event], words: &str) -> Vec<f64> {
-    let says = |event: &&Event| matches!(&event.what, What::Progress { message, .. } if message.contains(words));
+    let says = |event: &&Event| matches!(&event.what, EventKind::Progress { message, .. } if message.contains(words));
     log.iter().filter(says).map(|event| event.at).collect()
 }
 
@@ -30,7 +30,7 @@ fn a_reason_to_wait_is_reported_once() {
     assert_eq!(reports(&log, "worker1 has been NotReady").len(), 1);
     assert_eq!(reports(&log, "Workload is unwell").len(), 1);
     assert!(log.iter().any(
-        |it| matches!(&it.what, What::SpanStarted { title, .. } if title == "check the workload")
+        |it| matches!(&it.what, EventKind::SpanStarted { title, .. } if title == "check the workload")
     ));
 }
 
@@ -42,7 +42,7 @@ fn a_wait_for_more_requests_is_reported_once_after_a_second() {
     );
     let ended = log
         .iter()
-        .find(|event| matches!(event.what, What::Fault { .. }))
+        .find(|event| matches!(event.what, EventKind::Fault { .. }))
         .unwrap()
         .at;
     let waited: Vec<f64> = reports(&log, "waiting for `less than 1 %")
@@ -58,7 +58,7 @@ fn a_stall_is_recorded_if_it_lasts_more_than_a_second() {
         let log = log("steps: [{ hold: 5s }]", &[(2.0..end, Stall)]);
         assert_eq!(
             log.iter()
-                .filter(|event| matches!(event.what, What::Stall { .. }))
+                .filter(|event| matches!(event.what, EventKind::Stall { .. }))
                 .count(),
             expected,
             "{end}"
@@ -74,14 +74,14 @@ fn a_fault_that_is_injected_despite_an_interrupt_is_recorded_as_done() {
     );
     let mut later = log
         .iter()
-        .skip_while(|event| !matches!(event.what, What::Fault { .. }));
+        .skip_while(|event| !matches!(event.what, EventKind::Fault { .. }));
     let end = later
-        .find(|event| matches!(event.what, What::SpanEnded { .. }))
+        .find(|event| matches!(event.what, EventKind::SpanEnded { .. }))
         .unwrap();
     assert!(
         matches!(
             end.what,
-            What::SpanEnded {
+            EventKind::SpanEnded {
                 verdict: Verdict::Passed,
                 ..
             }

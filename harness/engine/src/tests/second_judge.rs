@@ -10,7 +10,7 @@ use std::path::Path;
 
 use quorate_cluster::topology::LoadOptions;
 use quorate_judge::{Clock, Review};
-use quorate_model::event::{Event, Verdict, What};
+use quorate_model::event::{Event, EventKind, Verdict};
 use quorate_reports::report::Summary;
 use quorate_steps::check::registry;
 use serde_json::json;
@@ -81,10 +81,10 @@ fn log(scenario: &Scenario, events: &[Event]) -> String {
     let needed = events.iter().filter(|it| {
         !matches!(
             it.what,
-            What::Pod(_)
-                | What::Progress { .. }
-                | What::ComponentLease { .. }
-                | What::VirtualAddress { .. }
+            EventKind::Pod(_)
+                | EventKind::Progress { .. }
+                | EventKind::ComponentLease { .. }
+                | EventKind::VirtualAddress { .. }
         )
     });
     lines.extend(needed.map(|it| serde_json::to_string(it).unwrap()));

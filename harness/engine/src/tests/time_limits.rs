@@ -1,7 +1,7 @@
 //! How long the engine waits, and what it says when the time is up.
 
+use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
-use quorate_model::event::What;
 use quorate_model::slowness::slowness;
 use quorate_model::{Attachment, Origin};
 
@@ -155,7 +155,7 @@ fn a_slow_host_gets_more_time_for_everything() {
     );
     assert!(
         !log.iter()
-            .any(|event| matches!(event.what, What::Stall { .. }))
+            .any(|event| matches!(event.what, EventKind::Stall { .. }))
     );
     let silent = &[(1.0..EVER, Silent)];
     assert_verdict(

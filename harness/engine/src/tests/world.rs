@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use quorate_model::event::{
-    Etcd, EtcdHash, Exit, Pod, Ready, Readyz, Silence, StreamState, What, WriteOutcome,
+    Etcd, EtcdHash, EventKind, Exit, Pod, Ready, Readyz, Silence, StreamState, WriteOutcome,
     WritesAudit, names,
 };
 use quorate_model::history::History;
@@ -253,7 +253,7 @@ impl<'a> Script<'a> {
         }
         if !self.exits.borrow().is_empty() && self.is_api_up() && !self.has(Trouble::ApiFrozen) {
             for exit in self.exits.take() {
-                self.recorder.record(What::Exit(exit));
+                self.recorder.record(EventKind::Exit(exit));
             }
         }
     }
@@ -365,7 +365,7 @@ impl<'a> Script<'a> {
                     if (app.is_in_pod() || matches!(app, App::Client(..)))
                         && self.has(Trouble::ScriptsFail) =>
                 {
-                    self.recorder.record(What::Unsent {
+                    self.recorder.record(EventKind::Unsent {
                         client: app.to_string(),
                         doubt: script_error(),
                     });
@@ -441,7 +441,7 @@ impl<'a> Script<'a> {
                     .nth(number % 6)
                     .filter(|_| ok)
                     .map(|it| it.name.to_string());
-                What::ApiSample {
+                EventKind::ApiSample {
                     ok,
                     status: None,
                     latency_ms,
@@ -452,7 +452,7 @@ impl<'a> Script<'a> {
             Client::Writer => {
                 self.acknowledged
                     .set(self.acknowledged.get() + usize::from(ok));
-                What::Write {
+                EventKind::Write {
                     seq: number as u64,
                     object: String::new(),
                     acknowledged: ok,
@@ -461,7 +461,7 @@ impl<'a> Script<'a> {
                     error,
                 }
             }
-            Client::App(App::Client(of, from)) => What::ClientWrite {
+            Client::App(App::Client(of, from)) => EventKind::ClientWrite {
                 of: of.clone(),
                 from: from.clone(),
                 outcome: if ok {
@@ -473,7 +473,7 @@ impl<'a> Script<'a> {
                 server: None,
                 error,
             },
-            Client::App(app) => What::AppSample {
+            Client::App(app) => EventKind::AppSample {
                 app: app.to_string(),
                 ok,
                 latency_ms,
@@ -507,7 +507,7 @@ impl<'a> Script<'a> {
                 .iter()
                 .any(|(time, it)| *it == Trouble::WatchErrs && time.start <= now),
         );
-        let stream = What::Stream {
+        let stream = EventKind::Stream {
             state,
             gap,
             revision: 1,
@@ -522,7 +522,7 @@ impl<'a> Script<'a> {
 
     /// Records the states that have changed, and all of them every five seconds and after a
     /// refresh.
-    fn report(&self, tick: usize, reported: &mut Vec<What>) {
+    fn report(&self, tick: usize, reported: &mut Vec<EventKind>) {
         let is_due = self.is_refreshed.take() || tick.is_multiple_of(20);
         let changes = self.changes();
         let is_changing = self.reported_changes.replace(changes) != changes;
@@ -531,10 +531,10 @@ impl<'a> Script<'a> {
         }
         let states = [self.servers(), self.objects()].concat();
         // Watches say that they are up to date, but do not repeat their objects.
-        let is_repeated = |state: &What| {
+        let is_repeated = |state: &EventKind| {
             !matches!(
                 state,
-                What::Node { .. } | What::Pod(_) | What::NodeLease { .. }
+                EventKind::Node { .. } | EventKind::Pod(_) | EventKind::NodeLease { .. }
             )
         };
         for (index, state) in states.iter().enumerate() {
@@ -546,7 +546,7 @@ impl<'a> Script<'a> {
     }
 
     /// What Quorate sees without the API.
-    fn servers(&self) -> Vec<What> {
+    fn servers(&self) -> Vec<EventKind> {
         let topology = &self.scenario.topology;
         let mut states = Vec::new();
         let mut hash = EtcdHash {
@@ -562,7 +562,7 @@ impl<'a> Script<'a> {
                 machine: name.to_string(),
                 ..Etcd::default()
             };
-            states.push(What::Etcd(
+            states.push(EventKind::Etcd(
                 if self.is_off(name) || self.has(Trouble::EtcdUnreached) {
                     silent(Silence::Unreached, "no answer within 2s")
                 } else if self.runs(Service::Etcd, name) {
@@ -582,7 +582,7 @@ impl<'a> Script<'a> {
                 },
             ));
         }
-        states.push(What::EtcdHash(hash));
+        states.push(EventKind::EtcdHash(hash));
         states.extend(topology.masters().map(|machine| {
             let is_stopping = self.timeline.iter().any(|(_, trouble)| {
                 matches!(trouble, Trouble::Unready(name) if *name == machine.name.as_str())
@@ -591,7 +591,7 @@ impl<'a> Script<'a> {
             let ready = self.runs(Service::KubeApiserver, &machine.name)
                 && self.leader().is_some()
                 && !is_stopping;
-            What::Readyz(Readyz {
+            EventKind::Readyz(Readyz {
                 machine: machine.name.to_string(),
                 ready,
                 status: None,
@@ -601,15 +601,19 @@ impl<'a> Script<'a> {
         let running = topology
             .address_candidates()
             .filter(|it| topology.virtual_address().is_some() && !self.is_off(&it.name));
-        states.extend((0..).zip(running).map(|(index, it)| What::VirtualAddress {
-            machine: it.name.to_string(),
-            held: index == 0,
-        }));
+        states.extend(
+            (0..)
+                .zip(running)
+                .map(|(index, it)| EventKind::VirtualAddress {
+                    machine: it.name.to_string(),
+                    held: index == 0,
+                }),
+        );
         states
     }
 
     /// What the watches see.
-    fn objects(&self) -> Vec<What> {
+    fn objects(&self) -> Vec<EventKind> {
         let watches = [
             names::NODES,
             names::LEASES,
@@ -620,7 +624,7 @@ impl<'a> Script<'a> {
             names::CONTAINERS,
         ];
         let watches = |error: Option<&str>| {
-            watches.map(|of| What::Watch {
+            watches.map(|of| EventKind::Watch {
                 of: of.into(),
                 connected: error.is_none(),
                 error: error.map(str::to_owned),
@@ -641,7 +645,7 @@ impl<'a> Script<'a> {
         .concat()
     }
 
-    fn nodes(&self) -> Vec<What> {
+    fn nodes(&self) -> Vec<EventKind> {
         let now = self.recorder.now();
         let each = self.scenario.topology.nodes().flat_map(|machine| {
             let name = &machine.name;
@@ -664,13 +668,13 @@ impl<'a> Script<'a> {
             // Every ten seconds.
             let age = now - (stopped.unwrap_or(now) / 10.0).floor() * 10.0;
             [
-                What::Node {
+                EventKind::Node {
                     node: name.to_string(),
                     ready,
                     reason: "scripted".to_owned(),
                     roles: Vec::new(),
                 },
-                What::NodeLease {
+                EventKind::NodeLease {
                     node: name.to_string(),
                     renewed: self.recorder.wall()
                         - Duration::from_millis((age * 1e3).round() as u64),
@@ -680,7 +684,7 @@ impl<'a> Script<'a> {
         each.collect()
     }
 
-    fn leases(&self) -> Vec<What> {
+    fn leases(&self) -> Vec<EventKind> {
         let each = [Service::KubeControllerManager, Service::KubeScheduler].map(|service| {
             // They begin at different ends, so that nobody can confuse them.
             let mut running = self
@@ -694,7 +698,7 @@ impl<'a> Script<'a> {
                 running.next()
             };
             let machine = holder.map(|machine| machine.name.to_string());
-            What::ComponentLease {
+            EventKind::ComponentLease {
                 component: service.to_string(),
                 machine,
                 holder: String::new(),
@@ -702,7 +706,7 @@ impl<'a> Script<'a> {
                 acquired: None,
             }
         });
-        let own = What::Lease {
+        let own = EventKind::Lease {
             lease: "operators/my-lease".to_owned(),
             holder: self.lease_holder().map(ToString::to_string),
         };
@@ -715,11 +719,11 @@ impl<'a> Script<'a> {
     }
 
     /// `sh-cgi` runs on each master. All other workloads have four pods on the workers.
-    fn pods(&self) -> Vec<What> {
+    fn pods(&self) -> Vec<EventKind> {
         let pod = |owner: &str, index: usize, on: &MachineName, phase: &str| {
             let booted = self.last(on, boots).unwrap_or(0.0);
             let age = Duration::from_millis(((self.recorder.now() - booted) * 1e3).round() as u64);
-            What::Pod(Pod {
+            EventKind::Pod(Pod {
                 owner: owner.to_owned(),
                 pod: format!("{owner}-{index}"),
                 node: Some(on.to_string()),
@@ -731,7 +735,7 @@ impl<'a> Script<'a> {
             })
         };
         let topology = &self.scenario.topology;
-        let mut pods = vec![What::DaemonSet {
+        let mut pods = vec![EventKind::DaemonSet {
             name: "sh-cgi".to_owned(),
             exists: true,
             desired: 0,
@@ -859,7 +863,7 @@ impl World for Script<'_> {
                 } else {
                     State::Stopped
                 };
-                self.recorder.record(What::Machine {
+                self.recorder.record(EventKind::Machine {
                     machine: name.to_string(),
                     state,
                     proof: String::new(),
@@ -867,7 +871,7 @@ impl World for Script<'_> {
                 });
             }
             let machine = name.to_string();
-            self.recorder.record(What::Fault {
+            self.recorder.record(EventKind::Fault {
                 step: Some(step),
                 machine,
                 verb: verb.clone(),
@@ -931,7 +935,7 @@ impl World for Script<'_> {
             .run_until_cancelled(sleep(Duration::from_secs_f64(seconds)))
             .await;
         let all: Vec<_> = self.scenario.topology.machines.keys().cloned().collect();
-        self.recorder.record(What::Procedure {
+        self.recorder.record(EventKind::Procedure {
             machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect(),
         });
         ended.ok_or(Failure::Interrupted)?;
@@ -1033,7 +1037,7 @@ impl World for Script<'_> {
             ..WritesAudit::default()
         };
         if !self.has(Trouble::Silent) {
-            self.recorder.record(What::WritesAudit(audit));
+            self.recorder.record(EventKind::WritesAudit(audit));
         }
         Ok(())
     }

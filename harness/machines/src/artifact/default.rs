@@ -131,7 +131,7 @@ impl DefaultSources<'_> {
             if let Some(version) = downloaded(&wanted, folder, context).await? {
                 let reason = format!(
                     "downloaded earlier from {source}. To look for a newer one, run \
-                     `quorate fetch --source kubernetes=upstream`"
+                     `quorate setup fetch --source kubernetes=upstream`"
                 );
                 return Ok(Some(DefaultKubernetes {
                     version,

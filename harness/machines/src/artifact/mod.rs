@@ -25,7 +25,7 @@ pub(crate) mod vagrant;
 
 use std::path::PathBuf;
 
-use quorate_model::event::{Artifact, What};
+use quorate_model::event::{Artifact, EventKind};
 use quorate_model::record::Recorder;
 use quorate_model::{CalicoRelease, ImageName, KubernetesVersion, WrittenVersions};
 use semver::Version;
@@ -102,7 +102,7 @@ impl SoftwareRequest {
                 return Ok(found);
             }
             context.recorder.notice(format!(
-                "Kubernetes {version} is not available. To see why, run `quorate fetch --kubernetes-version {version}`"
+                "Kubernetes {version} is not available. To see why, run `quorate setup fetch --kubernetes-version {version}`"
             ));
         }
         Ok(None)
@@ -301,7 +301,7 @@ pub async fn node_image(
             sha256,
             ..
         } = programs.clone();
-        recorder.record(What::Artifact(Artifact {
+        recorder.record(EventKind::Artifact(Artifact {
             name: name.into(),
             version: version.to_string(),
             wanted,
@@ -327,7 +327,7 @@ pub async fn node_image(
     for (name, programs) in software.programs() {
         record(name, programs, request.unmet(name, &software));
     }
-    recorder.record(What::Artifact(Artifact {
+    recorder.record(EventKind::Artifact(Artifact {
         name: form.title().replace(' ', "-"),
         version: reference
             .rsplit([':', '-'])

@@ -465,7 +465,7 @@ pub(super) async fn coredns(
     if found.is_none() {
         context.recorder.notice(
             "the cluster has no DNS, because this host has no CoreDNS. To get it, run \
-             `quorate fetch --source coredns=upstream,conda-forge`",
+             `quorate setup fetch --source coredns=upstream,conda-forge`",
         );
     }
     Ok(found)

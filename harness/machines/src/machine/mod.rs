@@ -42,7 +42,7 @@ use finding::Finding;
 use jiff::Timestamp;
 use power::{Link, MachineState, Power, Switch, Together};
 use provider::Provider;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
@@ -61,7 +61,7 @@ const LOGIN: Duration = Duration::from_secs(120);
 /// The time limit for logging in with the configuration that worked before.
 const RETRY: Duration = Duration::from_secs(15);
 /// How long a machine may then take to answer on the private network.
-const REACHABLE: Duration = Duration::from_secs(15);
+const NETWORK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Why something could not be done with machines or their provider, and how to fix it.
 #[derive(Debug, thiserror::Error)]
@@ -457,7 +457,7 @@ impl Fleet {
             }
             Ok(())
         };
-        let limit = self.timeout(vagrant::HALT) + grace.unwrap_or_default();
+        let limit = self.timeout(vagrant::HALT_TIMEOUT) + grace.unwrap_or_default();
         let stopped = tokio::time::timeout(limit, stopped).await;
         self.disconnect(name).await;
         stopped.unwrap_or_else(|_| {
@@ -606,7 +606,7 @@ impl Fleet {
         let before = recorded.insert(name.clone(), Timestamp::now());
         // Providers report when a machine was started, even if it has been paused since then.
         let since = since.filter(|since| before.is_none_or(|before| *since > before));
-        self.recorder.record(What::Machine {
+        self.recorder.record(EventKind::Machine {
             machine: name.to_string(),
             state,
             proof,
@@ -635,7 +635,7 @@ impl Fleet {
                     tokio::time::sleep(Duration::from_millis(200)).await;
                 }
             };
-            let reached = tokio::time::timeout(self.timeout(REACHABLE), reached);
+            let reached = tokio::time::timeout(self.timeout(NETWORK_TIMEOUT), reached);
             let Some(Err(_)) = cancel.run_until_cancelled(reached).await else { return Ok(()) };
             let fix = "check the firewall of this host";
             let problem = format!("cannot reach {} at {} from this host, but it is running", machine.name, machine.ip);

@@ -18,11 +18,11 @@ use crate::process::{Command, ProcessError};
 const TEMPLATE: &str = include_str!("../../Vagrantfile.tmpl");
 
 /// How long `vagrant up` may take. Containers take a few seconds.
-const UP: Duration = Duration::from_secs(600);
+const UP_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a machine may take to shut down.
-pub(super) const HALT: Duration = Duration::from_secs(150);
+pub(super) const HALT_TIMEOUT: Duration = Duration::from_secs(150);
 /// How long `vagrant destroy` may take.
-const DESTROY: Duration = Duration::from_secs(120);
+const DESTROY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the download of a box may take.
 const DOWNLOAD: Duration = Duration::from_secs(3600);
 
@@ -103,7 +103,7 @@ impl Vagrant {
             Some(machine) => up.arg(machine.as_str()),
             None => up.env("QUORATE_CREATES", "1"),
         };
-        up.deadline(UP * slowness())
+        up.deadline(UP_TIMEOUT * slowness())
             .run_async(cancel)
             .await
             .map(drop)
@@ -116,7 +116,7 @@ impl Vagrant {
         cancel: &CancellationToken,
     ) -> Result<(), ProcessError> {
         let halt = self.command("halt").arg(machine.as_str());
-        halt.deadline(HALT * slowness())
+        halt.deadline(HALT_TIMEOUT * slowness())
             .run_async(cancel)
             .await
             .map(drop)
@@ -128,7 +128,7 @@ impl Vagrant {
             .command("destroy")
             .args(["--force", "--parallel"])
             .env("QUORATE_STOP_TIMEOUT", "0");
-        destroy.deadline(DESTROY).output().await.map(drop)
+        destroy.deadline(DESTROY_TIMEOUT).output().await.map(drop)
     }
 
     /// Checks the Vagrantfile. The provider does not have to work on this host.

@@ -50,22 +50,22 @@ pub struct Event {
     pub wall: Timestamp,
     /// What happened.
     #[serde(flatten)]
-    pub what: What,
+    pub what: EventKind,
 }
 
 impl Event {
     /// When the reported change began, in seconds since the run started. Faults and state changes
     /// are reported after they happened.
     pub fn began(&self) -> f64 {
-        let (What::Fault { begun, .. }
-        | What::Machine {
+        let (EventKind::Fault { begun, .. }
+        | EventKind::Machine {
             since: Some(begun), ..
         }
-        | What::Restart {
+        | EventKind::Restart {
             since: Some(begun), ..
         }
-        | What::Crash(Crash { since: begun, .. })
-        | What::Warning { since: begun, .. }) = &self.what
+        | EventKind::Crash(Crash { since: begun, .. })
+        | EventKind::Warning { since: begun, .. }) = &self.what
         else {
             return self.at;
         };
@@ -453,7 +453,7 @@ impl fmt::Display for Exit {
     rename_all = "kebab-case",
     rename_all_fields = "kebab-case"
 )]
-pub enum What {
+pub enum EventKind {
     /// Always the first event.
     RunStarted {
         /// [`FORMAT`] of the writer.
@@ -508,7 +508,7 @@ pub enum What {
     },
     /// An invariant of the scenario. All are recorded before the run starts.
     InvariantPlanned {
-        /// Its title. [`What::Violation`] repeats it.
+        /// Its title. [`EventKind::Violation`] repeats it.
         invariant: String,
         /// Its line in the scenario file, from 1.
         line: u32,
@@ -697,7 +697,7 @@ pub enum What {
         /// What went wrong, if anything.
         error: Option<String>,
     },
-    /// One attempt to use an application, or the API in another way than [`What::ApiSample`].
+    /// One attempt to use an application, or the API in another way than [`EventKind::ApiSample`].
     AppSample {
         /// What was used.
         app: String,
@@ -833,7 +833,7 @@ pub enum What {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pending: bool,
     },
-    /// An invariant was seen to be violated. [`What::Judged`] has its final number.
+    /// An invariant was seen to be violated. [`EventKind::Judged`] has its final number.
     Violation {
         /// The invariant in words.
         invariant: String,
@@ -844,7 +844,7 @@ pub enum What {
     },
     /// Quorate has stopped measuring.
     Measured(Window),
-    /// The result of an invariant. They come in the order of [`What::InvariantPlanned`].
+    /// The result of an invariant. They come in the order of [`EventKind::InvariantPlanned`].
     Judged {
         /// The invariant in words.
         invariant: String,

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Periods;
-use crate::event::{Event, What, WriteOutcome, rounded};
+use crate::event::{Event, EventKind, WriteOutcome, rounded};
 use crate::slowness::slowness;
 
 /// Clients send four requests a second. A shorter time without an answer is one failed or slow
@@ -42,26 +42,26 @@ impl Request {
     /// The request in an event, unless Quorate stalled while it failed.
     pub(super) fn of(event: &Event, stalls: &[(f64, f64)]) -> Option<Self> {
         let (ok, latency_ms, server, error) = match &event.what {
-            What::ApiSample {
+            EventKind::ApiSample {
                 ok,
                 latency_ms,
                 server,
                 error,
                 ..
             } => (ok, latency_ms, server, error),
-            What::AppSample {
+            EventKind::AppSample {
                 ok,
                 latency_ms,
                 error,
                 ..
             }
-            | What::Write {
+            | EventKind::Write {
                 acknowledged: ok,
                 latency_ms,
                 error,
                 ..
             } => (ok, latency_ms, &None, error),
-            What::ClientWrite {
+            EventKind::ClientWrite {
                 outcome,
                 latency_ms,
                 server,

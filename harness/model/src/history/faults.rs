@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::{History, Periods};
-use crate::event::{Event, What};
+use crate::event::{Event, EventKind};
 use crate::{Machine, State, Topology, Verb};
 
 /// A fault that a step injected. Times are in seconds since the start of the run.
@@ -102,7 +102,7 @@ impl History {
 
 /// Adds a step that acted on a machine.
 pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
-    let What::Fault {
+    let EventKind::Fault {
         verb,
         machine,
         reverted,

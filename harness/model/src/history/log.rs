@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-use crate::event::{Event, FORMAT, What, Window};
+use crate::event::{Event, EventKind, FORMAT, Window};
 
 /// The event log of a run. If the run was killed while it wrote a line, this line is missing.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Log {
-    /// The complete events, in order. Never empty, and the first is [`What::RunStarted`].
+    /// The complete events, in order. Never empty, and the first is [`EventKind::RunStarted`].
     pub events: Vec<Event>,
 }
 
@@ -75,28 +75,28 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
     const LONGEST: f64 = 100.0 * 366.0 * 86400.0;
     const STEPS: usize = 1 << 20;
     let (time, step) = match &event.what {
-        What::StepPlanned { step, .. } | What::Choice { step, .. } => (None, Some(*step)),
-        What::SpanStarted { step, .. } | What::Fault { step, .. } => (None, *step),
-        What::Violation { since, .. } => (*since, None),
-        What::Judged { result, .. } => (result.since, None),
-        What::Unseen { step, seconds } => (Some(*seconds), Some(*step)),
-        What::Stall { from, to } | What::Measured(Window { from, to, .. }) => {
+        EventKind::StepPlanned { step, .. } | EventKind::Choice { step, .. } => (None, Some(*step)),
+        EventKind::SpanStarted { step, .. } | EventKind::Fault { step, .. } => (None, *step),
+        EventKind::Violation { since, .. } => (*since, None),
+        EventKind::Judged { result, .. } => (result.since, None),
+        EventKind::Unseen { step, seconds } => (Some(*seconds), Some(*step)),
+        EventKind::Stall { from, to } | EventKind::Measured(Window { from, to, .. }) => {
             (Some(from.abs().max(to.abs())), None)
         }
-        What::SpanEnded { took: time, .. }
-        | What::ApiSample {
+        EventKind::SpanEnded { took: time, .. }
+        | EventKind::ApiSample {
             latency_ms: time, ..
         }
-        | What::AppSample {
+        | EventKind::AppSample {
             latency_ms: time, ..
         }
-        | What::ClientWrite {
+        | EventKind::ClientWrite {
             latency_ms: time, ..
         }
-        | What::Write {
+        | EventKind::Write {
             latency_ms: time, ..
         }
-        | What::Stream { gap: time, .. } => (Some(*time), None),
+        | EventKind::Stream { gap: time, .. } => (Some(*time), None),
         _ => (None, None),
     };
     if event.at.abs().max(time.unwrap_or(0.0).abs()) > LONGEST
@@ -112,10 +112,10 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
 fn check_start(event: &Event, path: &Path) -> Result<(), String> {
     let path = path.display();
     match event.what {
-        What::RunStarted { format, .. } if format != FORMAT => Err(format!(
+        EventKind::RunStarted { format, .. } if format != FORMAT => Err(format!(
             "{path} has format {format}, but this version reads only format {FORMAT}: use the version that wrote it"
         )),
-        What::RunStarted { .. } => Ok(()),
+        EventKind::RunStarted { .. } => Ok(()),
         _ => Err(format!(
             "{path} does not begin with `run-started`: it is not a complete log of a run"
         )),

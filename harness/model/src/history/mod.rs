@@ -17,7 +17,8 @@ pub use log::Log;
 pub use periods::Periods;
 
 use crate::event::{
-    Etcd, EtcdHash, Event, Exit, Pod, Ready, Readyz, Silence, StreamState, Test, What, WritesAudit,
+    Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StreamState, Test,
+    WritesAudit,
 };
 use crate::{App, Doubt, Judgement, Peers, State, Verb};
 
@@ -371,88 +372,88 @@ impl History {
     pub fn apply(&mut self, event: &Event) {
         self.now = self.now.max(event.at);
         match &event.what {
-            What::Node {
+            EventKind::Node {
                 node,
                 ready,
                 reason,
                 ..
             } => self.node(event.at, node, *ready, reason),
-            What::NodeLease { node, renewed } => self.lease(event, node, *renewed),
-            What::Pod(pod) if pod.phase == "absent" => _ = self.pods.remove(&pod.pod),
-            What::Pod(pod) => _ = self.pods.insert(pod.pod.clone(), pod.clone()),
-            What::Exit(exit) => self.exit(event, exit),
-            What::DaemonSet {
+            EventKind::NodeLease { node, renewed } => self.lease(event, node, *renewed),
+            EventKind::Pod(pod) if pod.phase == "absent" => _ = self.pods.remove(&pod.pod),
+            EventKind::Pod(pod) => _ = self.pods.insert(pod.pod.clone(), pod.clone()),
+            EventKind::Exit(exit) => self.exit(event, exit),
+            EventKind::DaemonSet {
                 name, exists: true, ..
             } => _ = self.daemon_sets.insert(name.clone()),
-            What::DaemonSet {
+            EventKind::DaemonSet {
                 name,
                 exists: false,
                 ..
             } => _ = self.daemon_sets.remove(name),
-            What::ComponentLease {
+            EventKind::ComponentLease {
                 component, machine, ..
             } => self.leader(event.wall, component, machine.as_deref()),
-            What::Lease { lease, holder } => {
+            EventKind::Lease { lease, holder } => {
                 let holders = self.holders.entry(lease.clone()).or_default();
                 holders.push((event.wall, holder.clone()));
             }
-            What::VirtualAddress { machine, held } => {
+            EventKind::VirtualAddress { machine, held } => {
                 self.addressed
                     .insert(machine.clone(), Seen::new(event.at, held));
                 if *held && self.moves.last().is_none_or(|(_, last)| last != machine) {
                     self.moves.push((event.at, machine.clone()));
                 }
             }
-            What::Choice { machines, name, .. } => {
+            EventKind::Choice { machines, name, .. } => {
                 self.chosen.clone_from(machines);
                 self.named_choices
                     .extend(name.iter().map(|name| (name.clone(), machines.clone())));
             }
-            What::Watch {
+            EventKind::Watch {
                 of,
                 connected,
                 error,
             } => self.watch(event.at, of, *connected, error.as_ref()),
-            What::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
-            What::AppSample { app, .. } => self.app_request(event, app),
-            What::Unsent { client, doubt } => {
+            EventKind::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
+            EventKind::AppSample { app, .. } => self.app_request(event, app),
+            EventKind::Unsent { client, doubt } => {
                 self.unsent
                     .entry(client.clone())
                     .or_default()
                     .push(Seen::new(event.at, doubt));
             }
-            What::Stall { from, to } => self.stall(*from, *to),
-            What::Etcd(etcd) => self.etcd(event.at, etcd),
-            What::EtcdHash(hash) => self.hash = Some(Seen::new(event.at, hash)),
-            What::Readyz(server) => {
+            EventKind::Stall { from, to } => self.stall(*from, *to),
+            EventKind::Etcd(etcd) => self.etcd(event.at, etcd),
+            EventKind::EtcdHash(hash) => self.hash = Some(Seen::new(event.at, hash)),
+            EventKind::Readyz(server) => {
                 Seen::new(event.at, server).replace(&server.machine, &mut self.servers);
             }
-            What::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
-            What::ClientWrite { of, from, .. } => {
+            EventKind::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
+            EventKind::ClientWrite { of, from, .. } => {
                 let client = App::Client(of.clone(), from.clone());
                 self.app_request(event, &client.to_string());
                 self.clients.entry(of.clone()).or_default().insert(client);
             }
-            What::WritesAudit(audit) => {
+            EventKind::WritesAudit(audit) => {
                 self.audits
                     .insert(audit.of.clone(), Seen::new(event.at, audit));
             }
-            What::Stream { .. } => self.stream(event.at, &event.what),
-            What::Test(test) if !self.has_stalled(test.began, event.at) => {
+            EventKind::Stream { .. } => self.stream(event.at, &event.what),
+            EventKind::Test(test) if !self.has_stalled(test.began, event.at) => {
                 let is_evidence = !matches!(test.judgement, Judgement::Unknown(_));
                 Seen::after(self.tests.get(&test.check), event.at, test, is_evidence)
                     .replace(&test.check, &mut self.tests);
             }
-            What::Machine { machine, state, .. } => {
+            EventKind::Machine { machine, state, .. } => {
                 self.machines.insert(machine.clone(), *state);
                 faults::machine_is(&mut self.faults, machine, *state, event.began());
             }
-            What::Procedure { machines } => {
+            EventKind::Procedure { machines } => {
                 for machine in machines {
                     self.disturbed.entry(machine.clone()).or_default().wall = event.wall;
                 }
             }
-            What::Fault { machine, .. } => {
+            EventKind::Fault { machine, .. } => {
                 faults::apply(&mut self.faults, event);
                 self.forget_while_off(machine);
                 self.disturb(event);
@@ -568,7 +569,7 @@ impl History {
     }
 
     fn disturb(&mut self, event: &Event) {
-        let What::Fault {
+        let EventKind::Fault {
             step,
             verb,
             machine,
@@ -648,8 +649,8 @@ impl History {
         self.etcd.insert(etcd.machine.clone(), seen);
     }
 
-    fn stream(&mut self, at: f64, what: &What) {
-        let What::Stream {
+    fn stream(&mut self, at: f64, what: &EventKind) {
+        let EventKind::Stream {
             state,
             gap,
             missed,

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::join_all;
-use quorate_model::event::{FileRole, Loss, What, WriteOutcome, WritesAudit};
+use quorate_model::event::{EventKind, FileRole, Loss, WriteOutcome, WritesAudit};
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
 use quorate_model::{Doubt, MachineName, Obstacle};
@@ -203,7 +203,7 @@ impl Application {
             found = self.read_all(&readers).await?;
             audit = self.compare(&ended, &found);
         }
-        self.recorder.record(What::WritesAudit(audit.clone()));
+        self.recorder.record(EventKind::WritesAudit(audit.clone()));
         Ok(audit)
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_machines::process::Command;
-use quorate_model::event::{Phase, What, WritesAudit};
+use quorate_model::event::{EventKind, Phase, WritesAudit};
 use quorate_model::record::Recorder;
 use quorate_model::{Doubt, MachineName};
 use tempfile::TempDir;
@@ -258,7 +258,7 @@ async fn a_fast_client_logs_every_write_but_records_few_events() {
     bench.start().await.unwrap();
     sleep(Duration::from_secs(10)).await;
     let events = std::iter::from_fn(|| events.try_recv().ok());
-    let events = events.filter(|it| matches!(it.what, What::ClientWrite { .. }));
+    let events = events.filter(|it| matches!(it.what, EventKind::ClientWrite { .. }));
     assert!((40..60).contains(&events.count()));
     let log = bench.folder.path().join("logs/writes-db-worker1.log");
     assert!(std::fs::read_to_string(log).unwrap().lines().count() > 1900);

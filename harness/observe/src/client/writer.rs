@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_model::event::{What, WriteOutcome};
+use quorate_model::event::{EventKind, WriteOutcome};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
@@ -25,7 +25,7 @@ const SAMPLE: f64 = 0.2;
 /// The pause after a write that has failed. The next one usually needs a new connection.
 const BACK_OFF: Duration = Duration::from_millis(400);
 /// The time limit for reading all numbers.
-const READ: Duration = Duration::from_secs(45);
+const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// A write that has ended.
 #[derive(Debug, Clone, Copy)]
@@ -177,7 +177,7 @@ impl Writer {
 
     /// Reads all numbers over a new connection, and sorts them.
     pub(super) async fn read(&self) -> Result<Vec<u64>, Unread> {
-        let limit = self.timeout.max(READ * slowness());
+        let limit = self.timeout.max(READ_TIMEOUT * slowness());
         let mut client = self.new_client();
         let (obstacle, why) = match self.call(limit, client.read()).await {
             (Some(Ok(Ok(mut numbers))), _) => {
@@ -227,11 +227,11 @@ impl Writer {
         };
         lock(&self.last_error).clone_from(&error);
         self.recorder.record(match unreached {
-            Some(why) => What::Unsent {
+            Some(why) => EventKind::Unsent {
                 client: self.name(),
                 doubt: Doubt::new(Obstacle::Quorate, format!("{} is gone: {why}", self.name())),
             },
-            None => What::ClientWrite {
+            None => EventKind::ClientWrite {
                 of: self.application.clone(),
                 from: self.node.clone(),
                 outcome: kind,

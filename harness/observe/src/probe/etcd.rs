@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_connector::{Connection, Connector, RequestError};
-use quorate_model::event::{Etcd, Silence, What};
+use quorate_model::event::{Etcd, EventKind, Silence};
 use quorate_model::slowness::slowness;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -187,8 +187,8 @@ impl Poller {
 
 #[async_trait]
 impl Server for Poller {
-    async fn ask(&mut self) -> Option<What> {
-        Some(What::Etcd(self.status().await.unwrap_or_else(
+    async fn ask(&mut self) -> Option<EventKind> {
+        Some(EventKind::Etcd(self.status().await.unwrap_or_else(
             |(silence, reason)| Etcd {
                 machine: self.member.machine.clone(),
                 error: Some(reason),
@@ -198,13 +198,13 @@ impl Server for Poller {
         )))
     }
 
-    fn is_same(earlier: &What, later: &What) -> bool {
+    fn is_same(earlier: &EventKind, later: &EventKind) -> bool {
         match (earlier, later) {
-            (What::Etcd(earlier), What::Etcd(later)) if later.silence.is_some() => {
+            (EventKind::Etcd(earlier), EventKind::Etcd(later)) if later.silence.is_some() => {
                 earlier.silence == later.silence
             }
             // Every write changes the revision.
-            (What::Etcd(earlier), What::Etcd(later)) => {
+            (EventKind::Etcd(earlier), EventKind::Etcd(later)) => {
                 *earlier
                     == Etcd {
                         revision: earlier.revision,

@@ -28,7 +28,7 @@ try() {
   # Every account may ask for /livez, which fails without etcd. The kubelet replaces the token, so it is read each time.
   kubernetes:*) get --cacert "$account/ca.crt" --header @- "https://${1#*:}/livez" <<< "Authorization: Bearer $(< "$account/token")" ;;
   *:*) timeout 4 bash -c ': > "/dev/tcp/$1/$2"' bash "${1%:*}" "${1##*:}" ;;
-  *) timeout 4 getent --service dns ahosts "$1" > /dev/null || { status=$?; [ $status != 2 ] || echo "no address found"; return $status; } ;;
+  *) timeout 4 getent --service dns ahosts "$1" > /dev/null || { status=$?; [ "$status" != 2 ] || echo "no address found"; return "$status"; } ;;
   esac
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_connector::RequestError;
-use quorate_model::event::{EtcdHash, What};
+use quorate_model::event::{EtcdHash, EventKind};
 use quorate_model::slowness::slowness;
 use tokio::time::{Instant, timeout_at};
 
@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// The time limit for members to report their revision, and then again to reach the newest one.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The time until the next comparison if a member was missing.
-const AGAIN: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Compares until cancelled: regularly, and after each refresh.
@@ -36,9 +36,9 @@ pub(super) async fn compare(members: Vec<Member>, mut context: ObserverContext) 
                 if let Some(compared) = compared {
                     // A member that sent no hash may be back in a moment, and a step may be waiting for it.
                     if compared.hashes.len() < members.len() {
-                        ticks.reset_after(AGAIN * slowness());
+                        ticks.reset_after(RETRY_INTERVAL * slowness());
                     }
-                    context.recorder.record(What::EtcdHash(compared));
+                    context.recorder.record(EventKind::EtcdHash(compared));
                 }
             }
         }

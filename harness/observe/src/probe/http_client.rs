@@ -59,12 +59,14 @@ impl HttpClient {
     }
 
     /// Replaces a connection that the server has closed. One must be open when a fault begins.
-    pub(super) async fn stay_connected(&mut self) {
+    pub(super) async fn stay_connected(&mut self) -> Result<(), RequestError> {
         if let Some(connection) = &mut self.open
             && !connection.is_reusable().await
         {
-            self.open = self.connect().await.ok();
+            self.open = None;
+            self.open = Some(self.connect().await?);
         }
+        Ok(())
     }
 
     async fn connect(&self) -> Result<Connection, RequestError> {
@@ -119,7 +121,7 @@ mod tests {
                 (connection, lines.concat().as_str()),
                 (expected, "host: shop.example.com")
             );
-            client.stay_connected().await;
+            client.stay_connected().await.unwrap();
         }
     }
 

@@ -36,7 +36,7 @@ use kube::Client;
 use quorate_machines::access::{Access, AccessError};
 use quorate_machines::machine::Fleet;
 use quorate_machines::process::ProcessError;
-use quorate_model::event::{What, WritesAudit};
+use quorate_model::event::{EventKind, WritesAudit};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::{App, Destination, Doubt, MachineName, Probe, Role, Topology};
@@ -346,7 +346,7 @@ impl Observers {
         })?;
         self.context
             .recorder
-            .record(What::WritesAudit(audit.clone()));
+            .record(EventKind::WritesAudit(audit.clone()));
         Ok(audit)
     }
 

@@ -9,7 +9,7 @@ use kube::{Api, Client};
 use quorate_connector::Opening;
 use quorate_machines::machine::Fleet;
 use quorate_machines::process::{Command, ProcessError};
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_model::{App, Destination, Doubt, MachineName, Obstacle, Probe};
 
 use super::answer::{NO_POD, RelayFailed};
@@ -53,7 +53,7 @@ pub(super) async fn sample(app: &App, address: &str, fleet: &Fleet, context: &Ob
             fleet,
             context.record_attempts(app),
             |error| {
-                context.recorder.record(What::Unsent {
+                context.recorder.record(EventKind::Unsent {
                     client: app.to_string(),
                     doubt: doubt(machine, &error),
                 });
@@ -73,7 +73,7 @@ async fn keep_alive_here(app: &App, address: &str, context: &ObserverContext) {
         if let Err(error) = client.run_async(&context.cancel).await
             && !error.is_cancelled()
         {
-            context.recorder.record(What::Unsent {
+            context.recorder.record(EventKind::Unsent {
                 client: app.to_string(),
                 doubt: Doubt::new(Obstacle::Quorate, error.to_string()),
             });
@@ -112,7 +112,7 @@ impl ObserverContext {
                 return;
             };
             let error = Some(error.to_owned()).filter(|error| !error.is_empty());
-            recorder.record(What::AppSample {
+            recorder.record(EventKind::AppSample {
                 app: app.clone(),
                 ok: error.is_none(),
                 latency_ms,

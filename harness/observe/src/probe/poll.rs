@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 
 use super::ObserverContext;
 
@@ -14,10 +14,10 @@ pub(super) trait Server: Send {
     /// none. `None` if this host could not ask.
     ///
     /// If this is cancelled, the connection is closed, because its answer would be out of date.
-    async fn ask(&mut self) -> Option<What>;
+    async fn ask(&mut self) -> Option<EventKind>;
 
     /// Whether an event says nothing new. Errors may be worded differently each time.
-    fn is_same(earlier: &What, later: &What) -> bool;
+    fn is_same(earlier: &EventKind, later: &EventKind) -> bool;
 
     /// Clears cached data, so that the next answer is up to date.
     fn forget(&mut self) {}
@@ -31,7 +31,7 @@ pub(super) async fn poll<S: Server>(
     mut context: ObserverContext,
 ) {
     let mut ticks = context.ticks(interval);
-    let mut last: Option<(What, u64)> = None;
+    let mut last: Option<(EventKind, u64)> = None;
     let mut due = false;
     loop {
         let answer = tokio::select! {

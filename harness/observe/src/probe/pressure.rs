@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_model::event::{PRESSURE_INTERVAL, What};
+use quorate_model::event::{EventKind, PRESSURE_INTERVAL};
 
 use super::ObserverContext;
 
@@ -22,7 +22,7 @@ impl Waited {
         })
     }
 
-    fn pressure_since(&self, before: &Self) -> What {
+    fn pressure_since(&self, before: &Self) -> EventKind {
         let elapsed = self.at - before.at;
         let [cpu, io] = [
             self.cpu.saturating_sub(before.cpu),
@@ -33,7 +33,7 @@ impl Waited {
                 .round()
                 .min(100.0) as u8
         });
-        What::Pressure { cpu, io }
+        EventKind::Pressure { cpu, io }
     }
 }
 

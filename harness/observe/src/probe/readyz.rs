@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use http::StatusCode;
 use quorate_connector::{Connection, Connector, RequestError};
-use quorate_model::event::{Readyz, What};
+use quorate_model::event::{EventKind, Readyz};
 use quorate_model::slowness::slowness;
 
 use super::answer::{NoAnswerCause, within};
@@ -47,13 +47,13 @@ impl ApiServer {
 
 #[async_trait]
 impl Server for ApiServer {
-    async fn ask(&mut self) -> Option<What> {
+    async fn ask(&mut self) -> Option<EventKind> {
         let (status, error) = match within(TIMEOUT * slowness(), "answer", self.readiness()).await {
             Ok((status, problem)) => (Some(status.as_u16()), problem),
             Err(error) if error.cause == NoAnswerCause::Host => return None,
             Err(error) => (None, Some(error.reason)),
         };
-        Some(What::Readyz(Readyz {
+        Some(EventKind::Readyz(Readyz {
             machine: self.machine.clone(),
             ready: error.is_none(),
             status,
@@ -61,8 +61,9 @@ impl Server for ApiServer {
         }))
     }
 
-    fn is_same(earlier: &What, later: &What) -> bool {
-        let is_unanswered = |what: &What| matches!(what, What::Readyz(Readyz { status: None, .. }));
+    fn is_same(earlier: &EventKind, later: &EventKind) -> bool {
+        let is_unanswered =
+            |what: &EventKind| matches!(what, EventKind::Readyz(Readyz { status: None, .. }));
         earlier == later || is_unanswered(earlier) && is_unanswered(later)
     }
 }

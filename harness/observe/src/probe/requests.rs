@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_connector::{Connector, RequestError, ReusedConnection};
-use quorate_model::event::{What, names};
+use quorate_model::event::{EventKind, names};
 use quorate_model::slowness::slowness;
 use quorate_model::{Destination, Probe};
 use tokio::net::{TcpStream, lookup_host};
@@ -86,12 +86,27 @@ impl Sampler {
                         started += interval;
                     }
                 };
-                self.record(started, None, answer.map_err(|error| NoAnswer::of(&error)));
-                // If this takes longer, the next attempt connects, and records the result.
-                let _ = tokio::time::timeout(interval, client.stay_connected()).await;
+                match answer {
+                    Ok(status) => self.record(started, None, Ok(status)),
+                    Err(error) => self.record_failures(started, &error),
+                }
+                let started = Instant::now();
+                if let Err(error) = client.stay_connected().await {
+                    self.record_failures(started, &error);
+                }
             }
         };
         self.context.cancel.run_until_cancelled(work).await;
+    }
+
+    /// Records an attempt that has failed, and those that have waited behind it. Otherwise, slow
+    /// failures would weigh less than quick successes.
+    fn record_failures(&self, started: Instant, error: &RequestError) {
+        let interval = self.probe.interval() * slowness();
+        let attempts = started.elapsed().div_duration_f64(interval) as u32;
+        for index in 0..attempts.max(1) {
+            self.record(started + interval * index, None, Err(NoAnswer::of(error)));
+        }
     }
 
     async fn request(self: Arc<Self>, endpoint: Arc<Endpoint>) {
@@ -124,7 +139,7 @@ impl Sampler {
             Ok(status) if status < first_error => (Some(status), None),
             Ok(status) => (Some(status), Some(format!("HTTP status {status}"))),
             Err(error) if error.was_not_sent() => {
-                return recorder.record(What::Unsent {
+                return recorder.record(EventKind::Unsent {
                     client: app,
                     doubt: error.doubt(),
                 });
@@ -133,14 +148,14 @@ impl Sampler {
         };
         let ok = error.is_none();
         recorder.record(match app.as_str() {
-            names::API => What::ApiSample {
+            names::API => EventKind::ApiSample {
                 ok,
                 status,
                 latency_ms,
                 server,
                 error,
             },
-            _ => What::AppSample {
+            _ => EventKind::AppSample {
                 app,
                 ok,
                 latency_ms,

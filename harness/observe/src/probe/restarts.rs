@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use quorate_machines::machine::Fleet;
-use quorate_model::event::What;
-use quorate_model::{Keeper, Layout, MachineName, Service};
+use quorate_model::event::EventKind;
+use quorate_model::{Layout, MachineName, Service, Supervisor};
 
 use super::ObserverContext;
 
@@ -42,7 +42,7 @@ pub(super) async fn watch(
             .insert(service, state.to_owned());
         if before.is_some_and(|before| before != state) {
             let since = age(times).and_then(|age| Timestamp::now().checked_sub(age).ok());
-            recorder.record(What::Restart {
+            recorder.record(EventKind::Restart {
                 machine: name.clone(),
                 service,
                 since,
@@ -70,9 +70,9 @@ fn age(times: &str) -> Option<Duration> {
 
 /// The file that changes when a service is stopped or replaced.
 fn file(layout: &Layout, service: Service) -> Option<String> {
-    match layout.keeper(service) {
-        Keeper::StaticPod => Some(format!("{}/{service}.yaml", layout.manifests)),
-        Keeper::Unit => Some(format!("/run/systemd/units/invocation:{service}.service")),
-        Keeper::Part(_) => None,
+    match layout.supervisor(service) {
+        Supervisor::StaticPod => Some(format!("{}/{service}.yaml", layout.manifests)),
+        Supervisor::Unit => Some(format!("/run/systemd/units/invocation:{service}.service")),
+        Supervisor::Part(_) => None,
     }
 }

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{ListParams, WatchEvent, WatchParams};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client};
-use quorate_model::event::{StreamState, What};
+use quorate_model::event::{EventKind, StreamState};
 use quorate_model::slowness::slowness;
 use tokio_util::sync::CancellationToken;
 
@@ -270,7 +270,7 @@ impl LongWatch {
         let gap = self.gap.map_or(0.0, |since| {
             (since.elapsed().as_secs_f64() * 1e3).round() / 1e3
         });
-        self.context.recorder.record(What::Stream {
+        self.context.recorder.record(EventKind::Stream {
             state: self.state,
             gap,
             revision: latest,

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_machines::machine::Fleet;
 use quorate_model::MachineName;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 
 use super::ObserverContext;
 
@@ -33,7 +33,7 @@ pub(super) async fn watch(
             now,
         ) != now
         {
-            reporter.recorder.record(What::VirtualAddress {
+            reporter.recorder.record(EventKind::VirtualAddress {
                 machine: name.clone(),
                 held,
             });

@@ -13,7 +13,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use quorate_model::event::names::{
     COMPONENT_LEASES, CONTAINERS, DAEMON_SETS, LEASES, NODES, OTHER_LEASES, PODS,
 };
-use quorate_model::event::{Ready, What};
+use quorate_model::event::{EventKind, Ready};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::{Replicated, Service, event};
@@ -98,14 +98,14 @@ type ToEvents<K, E> = fn(&K, bool) -> E;
 
 /// All objects of a kind, each with its last events.
 struct WatchedObjects<K, E> {
-    known: BTreeMap<String, (K, Vec<What>)>,
+    known: BTreeMap<String, (K, Vec<EventKind>)>,
     to_events: ToEvents<K, E>,
     recorder: Recorder,
 }
 
 /// Watches until cancelled. Lists all objects again after each refresh and each disconnect, and
 /// reports now and then that it is up to date.
-async fn watch<K, E: IntoIterator<Item = What>>(
+async fn watch<K, E: IntoIterator<Item = EventKind>>(
     of: &'static str,
     api: Api<K>,
     to_events: ToEvents<K, E>,
@@ -115,7 +115,7 @@ async fn watch<K, E: IntoIterator<Item = What>>(
 {
     let recorder = context.recorder.clone();
     let connected = |error: Option<String>| {
-        recorder.record(What::Watch {
+        recorder.record(EventKind::Watch {
             of: of.into(),
             connected: error.is_none(),
             error,
@@ -169,7 +169,7 @@ async fn watch<K, E: IntoIterator<Item = What>>(
     }
 }
 
-impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = What>> WatchedObjects<K, E> {
+impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = EventKind>> WatchedObjects<K, E> {
     fn apply(&mut self, object: K) {
         let events = Vec::from_iter((self.to_events)(&object, false));
         let last = self.known.insert(key(&object), (object, events.clone()));
@@ -217,7 +217,7 @@ pub fn machine(node: &str) -> String {
     node.split('.').next().unwrap_or(node).to_owned()
 }
 
-fn node(node: &Node, deleted: bool) -> Option<What> {
+fn node(node: &Node, deleted: bool) -> Option<EventKind> {
     let conditions = node
         .status
         .as_ref()
@@ -242,7 +242,7 @@ fn node(node: &Node, deleted: bool) -> Option<What> {
         .filter_map(|label| label.strip_prefix("node-role.kubernetes.io/"))
         .map(str::to_owned)
         .collect();
-    Some(What::Node {
+    Some(EventKind::Node {
         node: machine(&node.name_any()),
         ready,
         reason,
@@ -250,9 +250,9 @@ fn node(node: &Node, deleted: bool) -> Option<What> {
     })
 }
 
-fn lease(lease: &Lease, deleted: bool) -> Option<What> {
+fn lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
     let renewed = lease.spec.as_ref()?.renew_time.as_ref()?.0;
-    (!deleted).then(|| What::NodeLease {
+    (!deleted).then(|| EventKind::NodeLease {
         node: machine(&lease.name_any()),
         renewed,
     })
@@ -261,7 +261,7 @@ fn lease(lease: &Lease, deleted: bool) -> Option<What> {
 /// The holder of a lease is the name of its host, an underscore and a random id.
 /// Source: cmd/kube-scheduler/app/server.go and
 /// cmd/kube-controller-manager/app/controllermanager.go of Kubernetes.
-fn component_lease(lease: &Lease, deleted: bool) -> Option<What> {
+fn component_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
     // Each API server has a lease of its own, which elects no leader.
     let spec = lease.spec.as_ref().filter(|_| {
         !lease
@@ -276,7 +276,7 @@ fn component_lease(lease: &Lease, deleted: bool) -> Option<What> {
         .as_deref()
         .and_then(|holder| holder.rsplit_once('_'))
         .map(|(host, _)| host);
-    Some(What::ComponentLease {
+    Some(EventKind::ComponentLease {
         component: lease.name_any(),
         machine: host.map(machine),
         holder: holder.unwrap_or_default(),
@@ -285,7 +285,7 @@ fn component_lease(lease: &Lease, deleted: bool) -> Option<What> {
     })
 }
 
-fn other_lease(lease: &Lease, deleted: bool) -> Option<What> {
+fn other_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
     let name = key(lease);
     let is_component = COMPONENTS
         .iter()
@@ -296,7 +296,7 @@ fn other_lease(lease: &Lease, deleted: bool) -> Option<What> {
             .contains_key("apiserver.kubernetes.io/identity");
     let holder = lease.spec.as_ref()?.holder_identity.as_deref();
     let holder = holder.filter(|holder| !deleted && !holder.is_empty());
-    (!is_component && !elects_nobody).then(|| What::Lease {
+    (!is_component && !elects_nobody).then(|| EventKind::Lease {
         lease: name,
         holder: holder.map(|it| without_uuid(it, '_').to_owned()),
     })
@@ -311,11 +311,11 @@ pub fn without_uuid(identity: &str, separator: char) -> &str {
     end.map_or(identity, |end| &identity[..end])
 }
 
-fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<What> {
+fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<EventKind> {
     let status = daemon_set.status.as_ref();
     let desired = status.map_or(0, |status| status.desired_number_scheduled);
     let ready = status.map_or(0, |status| status.number_ready);
-    Some(What::DaemonSet {
+    Some(EventKind::DaemonSet {
         name: qualified(daemon_set, &daemon_set.name_any()),
         exists: !deleted,
         desired,
@@ -341,7 +341,7 @@ pub fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
 }
 
 /// The last end of each container of a pod that kubelet has started again, sidecars included.
-fn exit(pod: &Pod, deleted: bool) -> Vec<What> {
+fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
     let status = pod.status.iter().filter(|_| !deleted);
     let lists = status.flat_map(|it| [&it.init_container_statuses, &it.container_statuses]);
     let exits = lists.flatten().flatten().filter_map(|container| {
@@ -356,10 +356,10 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<What> {
             ended: last.finished_at.as_ref()?.0,
         })
     });
-    exits.map(What::Exit).collect()
+    exits.map(EventKind::Exit).collect()
 }
 
-fn pod(pod: &Pod, deleted: bool) -> Option<What> {
+fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
     let (kind, name) = workload(pod)?;
     let owner = kind.map_or_else(|| name.clone(), |kind| kind.owner(&name));
     let status = pod.status.as_ref();
@@ -386,7 +386,7 @@ fn pod(pod: &Pod, deleted: bool) -> Option<What> {
                 .0,
         )
     });
-    Some(What::Pod(event::Pod {
+    Some(EventKind::Pod(event::Pod {
         owner,
         pod: key(pod),
         node: pod
@@ -421,7 +421,7 @@ mod tests {
         }))
         .unwrap();
         match pod(&described, false)? {
-            What::Pod(event::Pod { owner, .. }) => Some(owner),
+            EventKind::Pod(event::Pod { owner, .. }) => Some(owner),
             other => panic!("{other:?}"),
         }
     }
@@ -483,7 +483,7 @@ mod tests {
             let event = event
                 .unwrap_or_else(|_| panic!("nothing after {reported:?}"))
                 .unwrap();
-            reported.extend(if let What::Watch { connected, .. } = event.what {
+            reported.extend(if let EventKind::Watch { connected, .. } = event.what {
                 Some(connected)
             } else {
                 None
@@ -503,7 +503,7 @@ mod tests {
                 &serde_json::from_value(serde_json::json!({ "metadata": metadata })).unwrap(),
                 false,
             ) {
-                Some(What::Pod(event::Pod { pod, .. })) => pod,
+                Some(EventKind::Pod(event::Pod { pod, .. })) => pod,
                 other => panic!("{other:?}"),
             }
         };

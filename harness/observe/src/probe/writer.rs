@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};
-use quorate_model::event::{What, names};
+use quorate_model::event::{EventKind, names};
 use quorate_model::slowness::slowness;
 use tokio_util::sync::CancellationToken;
 
@@ -145,7 +145,7 @@ impl Writer {
             }
         };
         let acknowledged = revision.is_some();
-        self.context.recorder.record(What::Write {
+        self.context.recorder.record(EventKind::Write {
             seq,
             object: object(seq),
             acknowledged,
@@ -156,7 +156,7 @@ impl Writer {
     }
 
     fn unsent(&self, error: NoAnswer) {
-        self.context.recorder.record(What::Unsent {
+        self.context.recorder.record(EventKind::Unsent {
             client: names::WRITES.to_owned(),
             doubt: error.doubt(),
         });

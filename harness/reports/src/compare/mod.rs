@@ -2,7 +2,7 @@
 //!
 //! A run has `figure`s: its numbers, each with a unit and the direction in which it gets worse. A
 //! [`baseline`] stores the figures of several runs. [`judge`] compares two baselines;
-//! `docs/explanation/statistics.md` explains the method. The result is a [`Comparison`], which the
+//! `docs/explanation/statistics.md` explains the method. The result is a `Comparison`, which the
 //! event log of the new runs stores.
 
 pub mod baseline;

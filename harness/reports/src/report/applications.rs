@@ -154,7 +154,7 @@ fn overlap(one: &Term<'_>, other: &Term<'_>) -> Option<SplitBrain> {
 #[cfg(test)]
 mod tests {
     use quorate_model::MachineName;
-    use quorate_model::event::{What, WriteOutcome};
+    use quorate_model::event::{EventKind, WriteOutcome};
 
     use super::*;
     use crate::report::testing::LogBuilder;
@@ -166,7 +166,7 @@ mod tests {
         for (index, writes) in clients.iter().enumerate() {
             for (second, server) in (1..).zip(writes.chars()) {
                 let is_acknowledged = server != '-';
-                let write = What::ClientWrite {
+                let write = EventKind::ClientWrite {
                     of: "db".to_owned(),
                     from: Some(MachineName(format!("worker{index}"))),
                     outcome: match is_acknowledged {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_model::Service;
-use quorate_model::event::{Crash, Event, Verdict, What, names};
+use quorate_model::event::{Crash, Event, EventKind, Verdict, names};
 use quorate_model::history::History;
 
 use super::span::Fault;
@@ -140,7 +140,7 @@ impl<'a> Symptom<'a> {
             .iter()
             .filter(|event| event.at >= self.at)
             .filter_map(|event| {
-                let What::Crash(crash) = &event.what else {
+                let EventKind::Crash(crash) = &event.what else {
                     return None;
                 };
                 let in_run =
@@ -223,7 +223,7 @@ impl<'a> Symptom<'a> {
 
     fn balancer_setting(&self, name: &str) -> Option<&str> {
         self.events.iter().find_map(|event| match &event.what {
-            What::Settings { settings } => {
+            EventKind::Settings { settings } => {
                 Some(settings.get(&format!("load-balancer.{name}"))?.as_str())
             }
             _ => None,
@@ -284,7 +284,7 @@ impl<'a> Symptom<'a> {
     fn api_down_since(&self) -> Option<f64> {
         let before = self.events.iter().filter(|event| event.at <= self.at);
         let samples = before.filter_map(|event| match event.what {
-            What::ApiSample { ok, latency_ms, .. } => Some((ok, event.at - latency_ms / 1e3)),
+            EventKind::ApiSample { ok, latency_ms, .. } => Some((ok, event.at - latency_ms / 1e3)),
             _ => None,
         });
         samples
@@ -301,7 +301,7 @@ impl<'a> Symptom<'a> {
             .events
             .iter()
             .filter(|event| (fault.begun..=self.at).contains(&event.at));
-        later.any(|event| matches!(&event.what, What::Procedure { machines } if machines.contains(&fault.machine)))
+        later.any(|event| matches!(&event.what, EventKind::Procedure { machines } if machines.contains(&fault.machine)))
     }
 
     /// The restarts that were under way when an invariant was violated.
@@ -369,10 +369,10 @@ impl<'a> Symptom<'a> {
 /// The machines of the run that a message names.
 pub(super) fn machines_in<'a>(message: &str, events: &'a [Event]) -> BTreeSet<&'a str> {
     let all = events.iter().filter_map(|event| match &event.what {
-        What::Machine { machine, .. }
-        | What::Fault { machine, .. }
-        | What::Node { node: machine, .. }
-        | What::Crash(Crash { machine, .. }) => Some(machine.as_str()),
+        EventKind::Machine { machine, .. }
+        | EventKind::Fault { machine, .. }
+        | EventKind::Node { node: machine, .. }
+        | EventKind::Crash(Crash { machine, .. }) => Some(machine.as_str()),
         _ => None,
     });
     let words: BTreeSet<&str> = message

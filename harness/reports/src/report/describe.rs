@@ -6,7 +6,8 @@ use std::mem::{Discriminant, discriminant};
 
 use quorate_model::Judgement;
 use quorate_model::event::{
-    Etcd, EtcdHash, Event, Provider, Ready, Readyz, Silence, StreamState, Test, What, WritesAudit,
+    Etcd, EtcdHash, Event, EventKind, Provider, Ready, Readyz, Silence, StreamState, Test,
+    WritesAudit,
 };
 use quorate_model::history::History;
 use quorate_model::output::without_number;
@@ -26,7 +27,7 @@ pub(super) struct Describer {
     /// The machine of each etcd member, by its id.
     members: BTreeMap<String, String>,
     /// What was last reported, by the kind of event and its subject.
-    reported: HashMap<(Discriminant<What>, String), Option<String>>,
+    reported: HashMap<(Discriminant<EventKind>, String), Option<String>>,
 }
 
 /// An event as a line of text.
@@ -49,7 +50,7 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<EventLine> {
     // The kubeconfig is only useful while the machines exist.
     let lasting = events
         .iter()
-        .filter(|event| !matches!(event.what, What::Kubeconfig { .. }));
+        .filter(|event| !matches!(event.what, EventKind::Kubeconfig { .. }));
     let line = |event: &Event| {
         Some(EventLine {
             at: event.began(),
@@ -113,14 +114,17 @@ pub(super) fn highlights(events: &[Event], summary: &Summary) -> Vec<EventLine> 
     listed.map(|(_, line)| line).collect()
 }
 
-fn class(what: &What) -> &'static str {
+fn class(what: &EventKind) -> &'static str {
     match what {
-        What::Fault { verb, .. } if verb.reverts() => "revert",
-        What::Fault { .. } => "fault",
-        What::Violation { .. } | What::Unexplained { .. } | What::Crash(_) => "failed",
-        What::Choice { .. } | What::Notice { .. } | What::Caveat { .. } | What::Stall { .. } => {
-            "note"
+        EventKind::Fault { verb, .. } if verb.reverts() => "revert",
+        EventKind::Fault { .. } => "fault",
+        EventKind::Violation { .. } | EventKind::Unexplained { .. } | EventKind::Crash(_) => {
+            "failed"
         }
+        EventKind::Choice { .. }
+        | EventKind::Notice { .. }
+        | EventKind::Caveat { .. }
+        | EventKind::Stall { .. } => "note",
         _ => "",
     }
 }
@@ -129,7 +133,7 @@ impl Describer {
     /// Describes an event, unless it repeats what was last reported about its subject.
     pub(super) fn news(&mut self, event: &Event) -> Option<String> {
         let what = &event.what;
-        if let What::Etcd(Etcd {
+        if let EventKind::Etcd(Etcd {
             machine,
             member: Some(member),
             ..
@@ -139,16 +143,16 @@ impl Describer {
         }
         let text = self.describe(what);
         let (subject, state) = match what {
-            What::Etcd(Etcd { machine, .. })
-            | What::Readyz(Readyz { machine, .. })
-            | What::VirtualAddress { machine, .. } => (machine.as_str(), text.clone()),
-            What::Test(Test { check: subject, .. })
-            | What::Unsent {
+            EventKind::Etcd(Etcd { machine, .. })
+            | EventKind::Readyz(Readyz { machine, .. })
+            | EventKind::VirtualAddress { machine, .. } => (machine.as_str(), text.clone()),
+            EventKind::Test(Test { check: subject, .. })
+            | EventKind::Unsent {
                 client: subject, ..
             } => (subject.as_str(), text.clone()),
             // An error that cuts one watch usually cuts all of them, and repeats with every attempt
             // to reconnect.
-            What::Watch {
+            EventKind::Watch {
                 connected, error, ..
             } => ("", (!connected).then(|| error.clone().unwrap_or_default())),
             _ => return text,
@@ -160,19 +164,21 @@ impl Describer {
     }
 
     /// Describes an event. Routine events have no description.
-    pub(super) fn describe(&self, what: &What) -> Option<String> {
+    pub(super) fn describe(&self, what: &EventKind) -> Option<String> {
         Some(match what {
-            What::Provider(Provider { name, reason }) => format!("using {name}: {reason}"),
-            What::Artifact(it) => format!("using {} {} from {}", it.name, it.version, it.source),
-            What::Kubeconfig { path } => {
+            EventKind::Provider(Provider { name, reason }) => format!("using {name}: {reason}"),
+            EventKind::Artifact(it) => {
+                format!("using {} {} from {}", it.name, it.version, it.source)
+            }
+            EventKind::Kubeconfig { path } => {
                 format!("to use the cluster, run: kubectl --kubeconfig {path} get nodes")
             }
-            What::Machine { machine, state, .. } => format!("machine {machine} is {state}"),
-            What::VirtualAddress { machine, held } => {
+            EventKind::Machine { machine, state, .. } => format!("machine {machine} is {state}"),
+            EventKind::VirtualAddress { machine, held } => {
                 let has = if *held { "has" } else { "does not have" };
                 format!("{machine} {has} the virtual address")
             }
-            What::Fault {
+            EventKind::Fault {
                 verb,
                 machine,
                 reverted,
@@ -183,7 +189,7 @@ impl Describer {
                 // The title of a fault of the user's begins with the same word.
                 format!("{kind}: {}", title.strip_prefix("fault ").unwrap_or(&title))
             }
-            What::Choice {
+            EventKind::Choice {
                 part,
                 name,
                 machines,
@@ -193,7 +199,7 @@ impl Describer {
                 let name = name.as_deref().unwrap_or(part.as_str());
                 format!("chose {} as {name}: {why}", machines.join(", "))
             }
-            What::Node {
+            EventKind::Node {
                 node,
                 ready,
                 reason,
@@ -203,12 +209,12 @@ impl Describer {
                 Ready::Absent => format!("node {node} does not exist"),
                 Ready::False | Ready::Unknown => format!("node {node} is NotReady ({reason})"),
             },
-            What::DaemonSet {
+            EventKind::DaemonSet {
                 name,
                 exists: false,
                 ..
             } => format!("DaemonSet {name} does not exist"),
-            What::DaemonSet {
+            EventKind::DaemonSet {
                 name,
                 desired,
                 ready,
@@ -216,46 +222,48 @@ impl Describer {
             } => {
                 format!("DaemonSet {name}: {ready} of {desired} pods ready")
             }
-            What::ComponentLease {
+            EventKind::ComponentLease {
                 component,
                 machine: Some(machine),
                 ..
             } => {
                 format!("{component} on {machine} is the leader")
             }
-            What::ComponentLease { component, .. } => format!("{component} has no leader"),
-            What::Lease { lease, holder } => {
+            EventKind::ComponentLease { component, .. } => format!("{component} has no leader"),
+            EventKind::Lease { lease, holder } => {
                 format!(
                     "{} holds the Lease {lease}",
                     holder.as_deref().unwrap_or("nobody")
                 )
             }
-            What::Exit(exit) => exit.to_string(),
-            What::Etcd(etcd) => self.describe_etcd(etcd),
-            What::EtcdHash(hash) => describe_hash(hash)?,
-            What::Readyz(server) => describe_api_server(server),
-            What::Watch {
+            EventKind::Exit(exit) => exit.to_string(),
+            EventKind::Etcd(etcd) => self.describe_etcd(etcd),
+            EventKind::EtcdHash(hash) => describe_hash(hash)?,
+            EventKind::Readyz(server) => describe_api_server(server),
+            EventKind::Watch {
                 of,
                 connected: false,
                 error,
             } => format!("the watch on {of} was interrupted{}", because(error)),
-            What::Stream {
+            EventKind::Stream {
                 state, gap, error, ..
             } => describe_stream(*state, *gap, error)?,
-            What::WritesAudit(audit) => describe_audit(audit),
-            What::Test(test) => describe_test(test),
-            What::Unsent { client, doubt } => {
+            EventKind::WritesAudit(audit) => describe_audit(audit),
+            EventKind::Test(test) => describe_test(test),
+            EventKind::Unsent { client, doubt } => {
                 format!("no request for {client}: {}", shorten(&doubt.reason))
             }
-            What::Stall { from, to } => format!(
+            EventKind::Stall { from, to } => format!(
                 "note: the host did not let Quorate run for {}",
                 time(to - from)
             ),
-            What::Violation { invariant, .. } => format!("violated: {invariant}"),
-            What::Notice { message } | What::Caveat { message } => format!("note: {message}"),
-            What::Unexplained { message, .. } => format!("unexplained: {message}"),
-            What::Crash(crash) => crash.to_string(),
-            What::Warning {
+            EventKind::Violation { invariant, .. } => format!("violated: {invariant}"),
+            EventKind::Notice { message } | EventKind::Caveat { message } => {
+                format!("note: {message}")
+            }
+            EventKind::Unexplained { message, .. } => format!("unexplained: {message}"),
+            EventKind::Crash(crash) => crash.to_string(),
+            EventKind::Warning {
                 object,
                 reason,
                 message,
@@ -477,7 +485,7 @@ mod tests {
         ] {
             log.add(
                 at,
-                What::VirtualAddress {
+                EventKind::VirtualAddress {
                     machine: machine.to_owned(),
                     held,
                 },
@@ -506,7 +514,7 @@ mod tests {
         let alarms = vec!["NOSPACE".to_owned()];
         log.add(
             2.0,
-            What::Etcd(Etcd {
+            EventKind::Etcd(Etcd {
                 machine,
                 member,
                 leader,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::slice;
 
-use quorate_model::event::{CHECK_SETTINGS, Event, FileRole, Phase, Verdict, What, rounded};
+use quorate_model::event::{CHECK_SETTINGS, Event, EventKind, FileRole, Phase, Verdict, rounded};
 use quorate_model::{Adaptation, paths};
 
 use super::cause::{Cause, Symptom, machines_in};
@@ -92,7 +92,8 @@ fn decisive_violation<'a>(
     events: &[Event],
     summary: &'a Summary,
 ) -> Option<(&'a Always, Violation)> {
-    let ends_violated = |event: &Event| matches!(event.what, What::RunEnded { violated: true, .. });
+    let ends_violated =
+        |event: &Event| matches!(event.what, EventKind::RunEnded { violated: true, .. });
     if !events.iter().any(ends_violated) {
         return None;
     }
@@ -304,7 +305,7 @@ fn warnings(symptom: &Symptom<'_>, from: f64) -> Vec<String> {
     let mut found = Vec::new();
     // Earlier warnings belong to a cluster that was replaced.
     for event in symptom.events.iter().filter(|event| event.at >= from) {
-        let What::Warning {
+        let EventKind::Warning {
             object,
             reason,
             message,
@@ -352,7 +353,7 @@ fn machine(events: &[Event], message: &str, active: &[&Fault], all: &[Fault]) ->
         .split(|c: char| !c.is_alphanumeric() && c != '-')
         .collect();
     let logged = events.iter().filter_map(|event| match &event.what {
-        What::File {
+        EventKind::File {
             machine,
             role: FileRole::Journal | FileRole::PodLogs,
             ..
@@ -453,7 +454,7 @@ mod tests {
         let verdict = Verdict::Failed;
         let reason = "the API does not answer".to_owned();
         no_quorum.push(Event {
-            what: What::RunEnded {
+            what: EventKind::RunEnded {
                 verdict,
                 reason,
                 violated: false,
@@ -501,7 +502,7 @@ mod tests {
                 restarts: None,
                 message: message.to_owned(),
             };
-            log.add(at, What::Crash(crash));
+            log.add(at, EventKind::Crash(crash));
         };
         crash(9.0, "master2", "of a cluster that was replaced");
         crash(
@@ -531,7 +532,7 @@ mod tests {
     fn the_logs_of_the_machine_that_is_most_involved_come_first() {
         let machine = |machines: &[&str]| {
             let mut events = testing::failed();
-            events.retain(|event| !matches!(event.what, What::File { .. }));
+            events.retain(|event| !matches!(event.what, EventKind::File { .. }));
             let mut log = LogBuilder::new("files");
             for machine in machines {
                 log.file(

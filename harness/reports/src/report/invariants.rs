@@ -81,7 +81,7 @@ impl Summary {
 mod tests {
     use std::path::Path;
 
-    use quorate_model::event::{InvariantResult, Measurement, Unit, What};
+    use quorate_model::event::{EventKind, InvariantResult, Measurement, Unit};
     use quorate_model::history::Log;
 
     use super::*;
@@ -108,7 +108,7 @@ mod tests {
             ..InvariantResult::default()
         };
         let mut judged = events.last().unwrap().clone();
-        judged.what = What::Judged {
+        judged.what = EventKind::Judged {
             invariant: String::new(),
             result,
         };

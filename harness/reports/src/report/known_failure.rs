@@ -3,7 +3,7 @@
 //! The verdict is about the cluster, and stays what it is. A known failure changes only what the
 //! run counts as: for the exit code, for a test, and in JUnit.
 
-use quorate_model::event::{Event, InvariantOutcome, Marked, Phase, Verdict, What};
+use quorate_model::event::{Event, EventKind, InvariantOutcome, Marked, Phase, Verdict};
 
 use super::span::{Outcome, Span};
 use super::summary::{KnownFailure, Reproduction, Summary};
@@ -14,8 +14,8 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
     let mut violated = false;
     for event in events {
         match &event.what {
-            What::KnownFailure { of, link } => marks.push((of, link)),
-            What::RunEnded { violated: it, .. } => violated = *it,
+            EventKind::KnownFailure { of, link } => marks.push((of, link)),
+            EventKind::RunEnded { violated: it, .. } => violated = *it,
             _ => {}
         }
     }
@@ -144,7 +144,7 @@ mod tests {
     const LINK: &str = "https://example.com/issues/1";
 
     fn marked(mut events: Vec<Event>, step: usize) -> Vec<Event> {
-        let what = What::KnownFailure {
+        let what = EventKind::KnownFailure {
             of: Marked::Step(step),
             link: LINK.to_owned(),
         };
@@ -214,7 +214,7 @@ mod tests {
     fn a_known_failure_does_not_hide_a_cleanup_that_went_wrong() {
         let mut events = reproduced();
         let last = events.iter_mut().rev().find_map(|it| match &mut it.what {
-            What::SpanEnded { verdict, .. } => Some(verdict),
+            EventKind::SpanEnded { verdict, .. } => Some(verdict),
             _ => None,
         });
         *last.unwrap() = Verdict::Broken;

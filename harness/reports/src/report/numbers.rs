@@ -200,7 +200,7 @@ fn lease_renewal(history: &History) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::event::{Verdict, What};
+    use quorate_model::event::{EventKind, Verdict};
 
     use super::*;
     use crate::report::Summary;
@@ -396,7 +396,7 @@ mod tests {
         ] {
             log.add(
                 at,
-                What::VirtualAddress {
+                EventKind::VirtualAddress {
                     machine: machine.to_owned(),
                     held,
                 },

@@ -136,7 +136,7 @@ pub(super) fn watch(history: &History, from: f64, to: f64) -> Watch {
 #[cfg(test)]
 mod tests {
     use quorate_model::event::StreamState::{Cut, Delivers};
-    use quorate_model::event::{Etcd, What, WritesAudit};
+    use quorate_model::event::{Etcd, EventKind, WritesAudit};
 
     use super::*;
     use crate::report::testing::LogBuilder;
@@ -170,7 +170,7 @@ mod tests {
             examples,
             ..WritesAudit::default()
         };
-        log.add(15.0, What::WritesAudit(audit));
+        log.add(15.0, EventKind::WritesAudit(audit));
         let observed = observed(&History::of(&log.finish()), 10.0, 20.0, 10.0);
         let acknowledged = 2;
         let unacknowledged = 1;
@@ -217,7 +217,7 @@ mod tests {
                     Some(leader) => log.etcd(at, machine, "a", leader),
                     None => log.add(
                         at,
-                        What::Etcd(Etcd {
+                        EventKind::Etcd(Etcd {
                             machine: machine.to_owned(),
                             ..Etcd::default()
                         }),

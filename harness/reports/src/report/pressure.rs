@@ -1,6 +1,6 @@
 //! A starved host makes a sound cluster miss its time limits, so the report must say so.
 
-use quorate_model::event::{Event, PRESSURE_INTERVAL, Verdict, What};
+use quorate_model::event::{Event, EventKind, PRESSURE_INTERVAL, Verdict};
 
 use super::Summary;
 
@@ -28,7 +28,7 @@ pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
     let (cpu, io): (Vec<usize>, Vec<usize>) = events
         .iter()
         .filter_map(|event| match event.what {
-            What::Pressure { cpu, io } if time.contains(&event.at) => {
+            EventKind::Pressure { cpu, io } if time.contains(&event.at) => {
                 Some((usize::from(cpu), usize::from(io)))
             }
             _ => None,
@@ -66,7 +66,7 @@ mod tests {
             let samples = [4.0, 2.0, 0.0].map(|ago| Event {
                 at: until - ago,
                 wall: events[0].wall,
-                what: What::Pressure { cpu, io },
+                what: EventKind::Pressure { cpu, io },
             });
             events.splice(1..1, samples);
             let notes = Summary::of(&events).caveats;

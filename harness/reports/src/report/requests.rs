@@ -162,7 +162,7 @@ fn latency(good: &[&Request]) -> Option<Latency> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::event::What;
+    use quorate_model::event::EventKind;
     use quorate_model::history::History;
 
     use super::*;
@@ -208,7 +208,7 @@ mod tests {
             let status = (!ok).then_some(500);
             log.add(
                 at,
-                What::ApiSample {
+                EventKind::ApiSample {
                     ok,
                     status,
                     latency_ms: 5.0,

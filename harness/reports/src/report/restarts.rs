@@ -1,7 +1,7 @@
 //! The phases of upgrades and other procedures: which service was restarted where, and what clients
 //! saw meanwhile.
 
-use quorate_model::event::{Event, What};
+use quorate_model::event::{Event, EventKind};
 use quorate_model::history::{History, Request};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -45,12 +45,12 @@ pub(super) fn restarts(events: &[Event], history: &History, from: f64, to: f64) 
             .iter()
             .filter(|event| from < event.at && event.at <= to)
     };
-    if !events().any(|event| matches!(event.what, What::Procedure { .. })) {
+    if !events().any(|event| matches!(event.what, EventKind::Procedure { .. })) {
         return Vec::new();
     }
     let mut begun = Vec::new();
     for event in events() {
-        let What::Restart {
+        let EventKind::Restart {
             machine, service, ..
         } = &event.what
         else {
@@ -117,7 +117,7 @@ mod tests {
         for (at, machine, service) in seen {
             log.add(
                 at,
-                What::Restart {
+                EventKind::Restart {
                     machine: machine.to_owned(),
                     service,
                     since: None,
@@ -128,7 +128,7 @@ mod tests {
         log.sample(13.0, true, 5.0);
         log.add(
             20.0,
-            What::Procedure {
+            EventKind::Procedure {
                 machines: Vec::new(),
             },
         );

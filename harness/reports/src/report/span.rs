@@ -2,7 +2,7 @@
 //! HTML page shows these titles beside each step.
 
 use jiff::Timestamp;
-use quorate_model::event::{Event, Phase, SpanId, Verdict, What};
+use quorate_model::event::{Event, EventKind, Phase, SpanId, Verdict};
 use quorate_model::history::History;
 use quorate_model::named::named;
 use quorate_model::{Service, Verb};
@@ -164,7 +164,7 @@ fn led(history: &History, machine: &str, at: f64, wall: Timestamp) -> Vec<String
 /// All faults and reverts, in the order in which they began.
 pub(super) fn faults(events: &[Event], history: &History) -> Vec<Fault> {
     let fault = |event: &Event| {
-        let What::Fault {
+        let EventKind::Fault {
             step,
             verb,
             machine,

@@ -1,7 +1,7 @@
 //! Computes the summary of a run from its events.
 
 use quorate_model::event::{
-    CHECK_INVARIANTS, Event, InvariantOutcome, InvariantResult, Phase, Verdict, What, rounded,
+    CHECK_INVARIANTS, Event, EventKind, InvariantOutcome, InvariantResult, Phase, Verdict, rounded,
 };
 use quorate_model::history::{History, Request};
 use quorate_model::text::time;
@@ -78,7 +78,7 @@ impl Summary {
     /// recorded only violations.
     fn add_results(&mut self, events: &[Event]) {
         let mut results = events.iter().filter_map(|event| match &event.what {
-            What::Judged { result, .. } => Some(result.clone()),
+            EventKind::Judged { result, .. } => Some(result.clone()),
             _ => None,
         });
         for always in &mut self.always {
@@ -142,11 +142,11 @@ impl Summary {
     fn add(&mut self, event: &Event) {
         let at = event.at;
         // Comparisons are appended later.
-        if !matches!(event.what, What::Compared { .. }) {
+        if !matches!(event.what, EventKind::Compared { .. }) {
             self.run.seconds = at;
         }
         match event.what.clone() {
-            What::RunStarted {
+            EventKind::RunStarted {
                 run,
                 version,
                 scenario,
@@ -170,20 +170,20 @@ impl Summary {
                     ..Run::default()
                 };
             }
-            What::Measured(window) => self.window = Some(window),
-            What::Unseen { step, seconds } => {
+            EventKind::Measured(window) => self.window = Some(window),
+            EventKind::Unseen { step, seconds } => {
                 self.caveats.push(format!(
                     "step {} had no evidence for up to {}",
                     step + 1,
                     time(seconds)
                 ));
             }
-            What::Provider(provider) => self.provider = Some(provider),
-            What::Artifact(artifact) => self.artifacts.push(artifact),
-            What::Settings { settings } => self.settings = settings,
-            What::Adapted { adaptations } => self.adaptations = adaptations,
-            What::Compared { comparison } => self.comparisons.push(comparison),
-            What::InvariantPlanned {
+            EventKind::Provider(provider) => self.provider = Some(provider),
+            EventKind::Artifact(artifact) => self.artifacts.push(artifact),
+            EventKind::Settings { settings } => self.settings = settings,
+            EventKind::Adapted { adaptations } => self.adaptations = adaptations,
+            EventKind::Compared { comparison } => self.comparisons.push(comparison),
+            EventKind::InvariantPlanned {
                 invariant, line, ..
             } => {
                 self.always.push(Always {
@@ -193,7 +193,7 @@ impl Summary {
                     violation: None,
                 });
             }
-            What::Violation {
+            EventKind::Violation {
                 invariant,
                 message,
                 since,
@@ -201,7 +201,7 @@ impl Summary {
                 let begun = since.map_or(at, rounded);
                 self.add_violation(&invariant, Violation { begun, at, message });
             }
-            What::StepPlanned {
+            EventKind::StepPlanned {
                 step,
                 title,
                 line,
@@ -215,7 +215,7 @@ impl Summary {
                     ..Step::default()
                 });
             }
-            What::SpanStarted {
+            EventKind::SpanStarted {
                 span: id,
                 phase,
                 title,
@@ -235,7 +235,7 @@ impl Summary {
                     message: None,
                 });
             }
-            What::SpanEnded {
+            EventKind::SpanEnded {
                 span: id,
                 verdict,
                 took,
@@ -248,7 +248,7 @@ impl Summary {
                     span.message = message;
                 }
             }
-            What::RunEnded {
+            EventKind::RunEnded {
                 verdict, reason, ..
             } => {
                 self.verdict = verdict;
@@ -309,7 +309,7 @@ fn caveats(summary: &Summary) -> Vec<String> {
 /// The caveats that the run has recorded, each once.
 fn recorded_caveats(events: &[Event]) -> std::collections::BTreeSet<String> {
     let messages = events.iter().filter_map(|event| match &event.what {
-        What::Caveat { message } => Some(message.clone()),
+        EventKind::Caveat { message } => Some(message.clone()),
         _ => None,
     });
     messages.collect()
@@ -421,7 +421,7 @@ mod tests {
         for (invariant, line) in [("writes: none-lost", 3), ("api: outage-below 15s", 4)] {
             log.add(
                 0.0,
-                What::InvariantPlanned {
+                EventKind::InvariantPlanned {
                     invariant: invariant.to_owned(),
                     line,
                 },
@@ -432,7 +432,7 @@ mod tests {
             let message = format!("seen at {at}");
             log.add(
                 at,
-                What::Violation {
+                EventKind::Violation {
                     invariant,
                     message,
                     since: None,

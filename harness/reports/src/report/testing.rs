@@ -10,7 +10,7 @@ use quorate_model::comparison::{
     Comparison, Conclusion, Difference, FigureResult, Side, Spread, Unit,
 };
 use quorate_model::event::{
-    Etcd, Event, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, What, rounded,
+    Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, rounded,
 };
 use quorate_model::history::log;
 use quorate_model::{State, Verb};
@@ -62,7 +62,7 @@ impl LogBuilder {
         };
         log.add(
             0.0,
-            What::RunStarted {
+            EventKind::RunStarted {
                 test: None,
                 format: FORMAT,
                 run: "20261123-0601-k3x9".to_owned(),
@@ -78,7 +78,7 @@ impl LogBuilder {
         log
     }
 
-    pub(crate) fn add(&mut self, at: f64, what: What) {
+    pub(crate) fn add(&mut self, at: f64, what: EventKind) {
         self.events.push(Event {
             at: rounded(at),
             wall: wall(at),
@@ -109,7 +109,7 @@ impl LogBuilder {
         let message = message.map(str::to_owned);
         self.add(
             *from,
-            What::SpanStarted {
+            EventKind::SpanStarted {
                 span,
                 phase,
                 title,
@@ -119,7 +119,7 @@ impl LogBuilder {
         );
         self.add(
             *to,
-            What::SpanEnded {
+            EventKind::SpanEnded {
                 span,
                 verdict,
                 took: to - from,
@@ -132,7 +132,7 @@ impl LogBuilder {
         let error = (!ok).then(|| "connection reset by peer".to_owned());
         self.add(
             at,
-            What::ApiSample {
+            EventKind::ApiSample {
                 ok,
                 status: ok.then_some(200),
                 latency_ms,
@@ -147,7 +147,7 @@ impl LogBuilder {
         let object = "w-1".to_owned();
         self.add(
             at,
-            What::Write {
+            EventKind::Write {
                 seq,
                 object,
                 acknowledged,
@@ -164,7 +164,7 @@ impl LogBuilder {
         let delivered = 7;
         self.add(
             at,
-            What::Stream {
+            EventKind::Stream {
                 state,
                 gap,
                 revision,
@@ -188,7 +188,7 @@ impl LogBuilder {
         let path = path.to_owned();
         self.add(
             at,
-            What::File {
+            EventKind::File {
                 path,
                 role,
                 machine: machine.map(str::to_owned),
@@ -207,7 +207,7 @@ impl LogBuilder {
         let roles = vec!["control-plane".to_owned()];
         self.add(
             at,
-            What::Node {
+            EventKind::Node {
                 node: node.to_owned(),
                 ready,
                 reason,
@@ -223,7 +223,7 @@ impl LogBuilder {
         let error = error.map(str::to_owned);
         self.add(
             at,
-            What::Watch {
+            EventKind::Watch {
                 of,
                 connected,
                 error,
@@ -234,7 +234,7 @@ impl LogBuilder {
     pub(crate) fn lease(&mut self, at: f64, node: &str, renewed: f64) {
         self.add(
             at,
-            What::NodeLease {
+            EventKind::NodeLease {
                 node: node.to_owned(),
                 renewed: wall(renewed),
             },
@@ -249,7 +249,7 @@ impl LogBuilder {
         let leader = Some(leader.to_owned());
         self.add(
             at,
-            What::Etcd(Etcd {
+            EventKind::Etcd(Etcd {
                 machine,
                 healthy: true,
                 member,
@@ -271,7 +271,7 @@ impl LogBuilder {
         let proof = "seen".to_owned();
         self.add(
             at,
-            What::Fault {
+            EventKind::Fault {
                 step: None,
                 verb,
                 machine,
@@ -285,7 +285,7 @@ impl LogBuilder {
     pub(crate) fn machine(&mut self, at: f64, machine: &str, state: State) {
         self.add(
             at,
-            What::Machine {
+            EventKind::Machine {
                 machine: machine.to_owned(),
                 state,
                 proof: "seen".to_owned(),
@@ -298,7 +298,7 @@ impl LogBuilder {
         let [object, reason, message] = [object, reason, message].map(str::to_owned);
         self.add(
             at,
-            What::Warning {
+            EventKind::Warning {
                 object,
                 reason,
                 message,
@@ -311,7 +311,7 @@ impl LogBuilder {
     pub(crate) fn end(&mut self, at: f64, verdict: Verdict, reason: &str) {
         self.add(
             at,
-            What::RunEnded {
+            EventKind::RunEnded {
                 verdict,
                 reason: reason.to_owned(),
                 violated: false,
@@ -325,7 +325,7 @@ impl LogBuilder {
             .sort_by(|one, other| one.at.total_cmp(&other.at));
         let mut active: Vec<(String, Verb)> = Vec::new();
         for event in &mut self.events {
-            let What::Fault {
+            let EventKind::Fault {
                 machine,
                 verb,
                 reverted,
@@ -354,7 +354,7 @@ impl LogBuilder {
         let expects = title.strip_prefix("expect ").map(str::to_owned);
         self.add(
             0.0,
-            What::StepPlanned {
+            EventKind::StepPlanned {
                 step,
                 title: title.to_owned(),
                 line: 1,
@@ -480,7 +480,7 @@ pub(crate) fn regressed() -> Vec<Event> {
     events.push(Event {
         at,
         wall: wall(at),
-        what: What::Compared { comparison },
+        what: EventKind::Compared { comparison },
     });
     events
 }

@@ -17,7 +17,7 @@ pub(crate) fn note(summary: &Summary) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::event::{Artifact, Verdict, What};
+    use quorate_model::event::{Artifact, EventKind, Verdict};
 
     use super::*;
     use crate::report::testing::LogBuilder;
@@ -49,7 +49,7 @@ mod tests {
                     source: String::new(),
                     sha256: [].into(),
                 };
-                log.add(1.0, What::Artifact(artifact));
+                log.add(1.0, EventKind::Artifact(artifact));
             }
             log.end(2.0, Verdict::Passed, "");
             let notes = Summary::of(&log.finish()).caveats;

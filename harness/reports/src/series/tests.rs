@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use console::strip_ansi_codes;
-use quorate_model::event::{Event, What};
+use quorate_model::event::{Event, EventKind};
 use quorate_model::record::EVENTS;
 use serde_json::json;
 
@@ -61,7 +61,7 @@ fn lost_writes_of_an_application_come_before_everything_else() {
     let end = lossy.len() - 1;
     let write =
         json!({ "kind": "client-write", "of": "db", "outcome": "acknowledged", "latency-ms": 1.0 });
-    let audit = What::WritesAudit(quorate_model::event::WritesAudit {
+    let audit = EventKind::WritesAudit(quorate_model::event::WritesAudit {
         of: Some("db".to_owned()),
         acknowledged: 9,
         lost: 2,
@@ -215,7 +215,7 @@ fn no_balancer_is_blamed_if_quorate_chooses_the_master() {
     for (name, value) in [("api", "masters"), ("load-balancer.on", "workers")] {
         let mut events = recorded("frozen-tcp");
         for event in &mut events {
-            if let What::Settings { settings } = &mut event.what {
+            if let EventKind::Settings { settings } = &mut event.what {
                 settings.insert(name.to_owned(), value.to_owned());
             }
         }

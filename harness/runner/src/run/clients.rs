@@ -24,9 +24,9 @@ use super::store::Entry;
 use super::testbed::Testbed;
 
 /// How long the clients may take for their first read and write.
-const START: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time limit for looking at a Service and a Secret again.
-const LOOK: Duration = Duration::from_secs(5);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the API is asked again.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -68,7 +68,13 @@ pub(super) async fn start(
         }
         Ok(())
     };
-    let ended = within(testbed.fleet.timeout(START), &span, &testbed.cancel, work).await;
+    let ended = within(
+        testbed.fleet.timeout(START_TIMEOUT),
+        &span,
+        &testbed.cancel,
+        work,
+    )
+    .await;
     end(&span, ended).map_err(|it| it.map(|reason| format!("cannot start the clients: {reason}")))
 }
 
@@ -100,7 +106,7 @@ async fn refuse_moved(testbed: &Testbed, api: &Client, applications: &[Applicati
     let span = Recorder::unwritten().span(Phase::CleanUp, "");
     for (spec, application) in testbed.scenario.clients.iter().zip(applications) {
         let now = timeout(
-            testbed.fleet.timeout(LOOK),
+            testbed.fleet.timeout(LOOKUP_TIMEOUT),
             endpoint(testbed, api, spec, &span),
         );
         if matches!(now.await, Ok(Ok(now)) if now != application.endpoint) {

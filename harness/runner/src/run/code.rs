@@ -11,7 +11,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, stopped, within};
 use quorate_engine::scenario::{Action, RustTest, Scenario, Step};
 use quorate_engine::{Engine, Server, TestRequest};
-use quorate_model::event::{Phase, What};
+use quorate_model::event::{EventKind, Phase};
 use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
 use quorate_model::{Target, Topology};
@@ -172,7 +172,7 @@ pub(super) fn refuse_or_note(problems: &Problems, recorder: &Recorder) -> Result
     }
     for warning in problems.iter() {
         let message = warning.message().to_owned();
-        recorder.record(What::Caveat { message });
+        recorder.record(EventKind::Caveat { message });
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result};
-use quorate_model::event::{Crash, Phase, Verdict, What};
+use quorate_model::event::{Crash, EventKind, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, State};
 use tokio_util::sync::CancellationToken;
@@ -18,9 +18,9 @@ use tokio_util::sync::CancellationToken;
 use super::testbed::Testbed;
 
 /// The time limit for asking the API. It is short, because the faults are still active.
-const ASK: Duration = Duration::from_secs(8);
+const API_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time limit for looking at a machine.
-const LOOK: Duration = Duration::from_secs(40);
+const MACHINE_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Records the warnings of Kubernetes, and crashes if the run has failed or is broken. What cannot
 /// be found out does not fail the run.
@@ -49,7 +49,7 @@ async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Err
     if fleet.state(name, &cancel).await?.state != State::Running {
         return Ok(());
     }
-    let deadline = fleet.timeout(LOOK);
+    let deadline = fleet.timeout(MACHINE_TIMEOUT);
     let session =
         tokio::time::timeout(deadline, fleet.connect_to(name, deadline, &cancel)).await??;
     let command = session
@@ -64,7 +64,7 @@ async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Err
         let is_starting =
             testbed.proven.get() && crash.restarts.is_none() && crash.message.lines().count() == 1;
         if !is_starting {
-            testbed.recorder.record(What::Crash(crash));
+            testbed.recorder.record(EventKind::Crash(crash));
         }
     }
     Ok(())
@@ -119,7 +119,7 @@ async fn ask_any_server(testbed: &Testbed) -> Result<(Vec<Event>, Vec<Pod>), Err
             .into_iter()
             .map(|client| Box::pin(warnings_and_pending_pods(client))),
     );
-    let (answer, _) = tokio::time::timeout(testbed.fleet.timeout(ASK), first).await??;
+    let (answer, _) = tokio::time::timeout(testbed.fleet.timeout(API_TIMEOUT), first).await??;
     Ok(answer)
 }
 
@@ -134,7 +134,7 @@ async fn warnings_and_pending_pods(client: Client) -> kube::Result<(Vec<Event>, 
 
 /// A problem that Kubernetes has reported since the run `started`, or that still keeps one of the
 /// `pending` pods from starting.
-fn warning(event: Event, pending: &[Pod], started: Timestamp) -> Option<What> {
+fn warning(event: Event, pending: &[Pod], started: Timestamp) -> Option<EventKind> {
     let Event {
         involved_object: object,
         reason,
@@ -164,7 +164,7 @@ fn warning(event: Event, pending: &[Pod], started: Timestamp) -> Option<What> {
         object.name.unwrap_or_default()
     );
     let message = message.unwrap_or_default();
-    (pending || since >= started).then_some(What::Warning {
+    (pending || since >= started).then_some(EventKind::Warning {
         object,
         reason,
         message,
@@ -234,7 +234,7 @@ mod tests {
                 "2026-12-23T16:10:00Z".parse().unwrap(),
             );
             assert_eq!(
-                matches!(found, Some(What::Warning { pending: true, .. })),
+                matches!(found, Some(EventKind::Warning { pending: true, .. })),
                 is_kept,
                 "{uid} {reason}"
             );

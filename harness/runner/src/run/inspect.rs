@@ -13,9 +13,9 @@ use quorate_engine::failure::{Failure, Result, broken, unseen};
 use quorate_machines::machine::Fleet;
 use quorate_machines::machine::clock::Clock;
 use quorate_machines::process::ProcessError;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
-use quorate_model::{Judgement, Keeper, Machine, MachineName, Service, Topology};
+use quorate_model::{Judgement, Machine, MachineName, Service, Supervisor, Topology};
 use quorate_steps::check::{Check, DnsResolves};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -48,7 +48,7 @@ async fn clock(testbed: &Testbed, machine: &MachineName) -> Result<(), Error> {
     let mut clock = fleet.clock(machine, cancel).await?;
     if clock.is_wrong(SKEW) && fleet.is_built() {
         let message = format!("the clock of {machine} was {clock}, so Quorate has set it");
-        testbed.recorder.record(What::Caveat { message });
+        testbed.recorder.record(EventKind::Caveat { message });
         Clock::set(&fleet.ssh(machine)?, cancel).await?;
         clock = fleet.clock(machine, cancel).await?;
     }
@@ -185,7 +185,7 @@ async fn run(
 /// The services that a machine runs as static pods.
 fn static_pods(topology: &Topology, machine: &Machine) -> Vec<&'static str> {
     let here = |(_, service): &&(&str, Service)| {
-        topology.layout.keeper(*service) == Keeper::StaticPod
+        topology.layout.supervisor(*service) == Supervisor::StaticPod
             && service.roles(topology.roles()).contains(&machine.role)
     };
     Service::WORDS

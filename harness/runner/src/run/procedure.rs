@@ -6,7 +6,7 @@ use futures::future::join_all;
 use quorate_engine::failure::{Failure, Result, broken};
 use quorate_machines::process::{Command, ProcessError};
 use quorate_model::MachineName;
-use quorate_model::event::{FileRole, What};
+use quorate_model::event::{EventKind, FileRole};
 use quorate_model::problem::{Error, Problem};
 use quorate_steps::procedure::Procedure;
 use quorate_syntax::command;
@@ -49,7 +49,7 @@ pub(super) async fn run(
     let ended = work.await;
     testbed.active.touch(all.iter(), false);
     let machines = on.unwrap_or(&all).iter().map(ToString::to_string).collect();
-    testbed.recorder.record(What::Procedure { machines });
+    testbed.recorder.record(EventKind::Procedure { machines });
     ended
 }
 

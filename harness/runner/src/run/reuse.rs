@@ -21,7 +21,7 @@ use super::workload::foreign;
 use super::{code, workload};
 
 /// The time limit for deleting what the previous run wrote.
-const CLEAR: Duration = Duration::from_secs(60);
+const CLEAR_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause before a failed request is repeated.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How many objects are deleted at a time.
@@ -38,7 +38,7 @@ pub(super) enum Clear {
 
 /// Connects to the machines, and deletes what the previous run wrote.
 pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
-    let deadline = testbed.fleet.timeout(CLEAR);
+    let deadline = testbed.fleet.timeout(CLEAR_TIMEOUT);
     let span = testbed.recorder.span(Phase::BringUp, "reuse the cluster");
     let work = async {
         testbed

@@ -10,7 +10,7 @@ use quorate_engine::failure::{Result, broken, bug, end, last_event};
 use quorate_engine::record_plan;
 use quorate_engine::scenario::Scenario;
 use quorate_machines::artifact::images::Images;
-use quorate_model::event::{FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, What};
+use quorate_model::event::{EventKind, FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES};
 use quorate_model::paths;
 use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::slowness::slowness;
@@ -174,7 +174,7 @@ impl Session {
     }
 
     fn announce(&self) {
-        self.recorder.record(What::RunStarted {
+        self.recorder.record(EventKind::RunStarted {
             format: FORMAT,
             run: self.own.run().to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -200,7 +200,7 @@ impl Session {
             && !recipe.adaptations.is_empty()
         {
             let adaptations = recipe.adaptations.clone();
-            self.recorder.record(What::Adapted { adaptations });
+            self.recorder.record(EventKind::Adapted { adaptations });
         }
         record_plan(&self.scenario, &self.recorder);
     }

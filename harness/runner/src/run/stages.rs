@@ -15,7 +15,7 @@ use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::providers::ChosenProvider;
 use quorate_machines::machine::site::{Site, VmBox};
 use quorate_machines::machine::{Fleet, network, providers};
-use quorate_model::event::{FileRole, Phase, REMOVE_MACHINES, What};
+use quorate_model::event::{EventKind, FileRole, Phase, REMOVE_MACHINES};
 use quorate_model::{Attachment, Kubernetes, Origin, Recipe, event};
 use quorate_observe::client::Application;
 use quorate_observe::probe::Observers;
@@ -201,7 +201,7 @@ impl Session {
             let name = provider.name().to_owned();
             let reason = reason.to_owned();
             self.recorder
-                .record(What::Provider(event::Provider { name, reason }));
+                .record(EventKind::Provider(event::Provider { name, reason }));
             self.refuse_unsupported(Some(provider.as_ref())).await?;
             Ok(provider)
         };
@@ -312,7 +312,7 @@ impl Session {
         let mut settings = settings::of(scenario);
         settings.extend(self.workloads.settings());
         settings.extend(setting.map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
-        recorder.record(What::Settings { settings });
+        recorder.record(EventKind::Settings { settings });
         let topology = &scenario.topology;
         let testbed = Testbed {
             scenario: scenario.clone(),

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use quorate_machines::machine::{MachineError, providers, site};
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_model::history::log;
 use quorate_model::named::named;
 use quorate_model::problem::Problem;
@@ -261,7 +261,7 @@ impl Folder {
     /// The scenario of the run, from the first event of its log.
     pub fn scenario(&self) -> Option<String> {
         match log::first(&self.path.join(EVENTS)).ok()?.what {
-            What::RunStarted { scenario, .. } => Some(scenario),
+            EventKind::RunStarted { scenario, .. } => Some(scenario),
             _ => None,
         }
     }

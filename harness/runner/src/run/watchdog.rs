@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use quorate_engine::failure::{Failure, Result};
-use quorate_model::event::{Etcd, Silence, What};
+use quorate_model::event::{Etcd, EventKind, Silence};
 use quorate_model::problem::Problem;
 use quorate_model::{MachineName, State};
 
@@ -131,7 +131,7 @@ async fn unexpected_change<'a>(
                 observed.proof
             );
             fleet.record_state(name, observed);
-            testbed.recorder.record(What::Unexplained {
+            testbed.recorder.record(EventKind::Unexplained {
                 machine: name.to_string(),
                 message: message.clone(),
             });
@@ -154,7 +154,7 @@ async fn report_stopped_members(testbed: &Testbed) -> Infallible {
     // Observers repeat what they see, but only the moment when a member stops is news.
     let mut stopped = BTreeSet::new();
     while let Some(event) = events.recv().await {
-        let What::Etcd(Etcd {
+        let EventKind::Etcd(Etcd {
             machine,
             error,
             silence,
@@ -184,7 +184,7 @@ async fn report_stopped_members(testbed: &Testbed) -> Infallible {
             let message = format!(
                 "the etcd member on {machine} stopped, but this scenario did not stop it: {error}"
             );
-            recorder.record(What::Unexplained { machine, message });
+            recorder.record(EventKind::Unexplained { machine, message });
         }
     }
     std::future::pending().await

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use quorate_model::comparison::Comparison;
-use quorate_model::event::{Verdict, What};
+use quorate_model::event::{EventKind, Verdict};
 use quorate_model::history::log;
 use quorate_model::record::EVENTS;
 use quorate_model::{output, record};
@@ -228,7 +228,7 @@ impl Series {
                 && let Some(end) = log::read(&path)?.events.last()
             {
                 let comparison = comparison.clone();
-                record::append(&path, end, What::Compared { comparison })?;
+                record::append(&path, end, EventKind::Compared { comparison })?;
                 write_reports(&run.folder)?;
                 *run = Finished::read(&run.folder)?;
             }
@@ -262,7 +262,7 @@ impl Series {
     ) -> Result<(), Box<dyn Error>> {
         if mode == Mode::Json {
             if let Some(comparison) = comparison {
-                let event = What::Compared {
+                let event = EventKind::Compared {
                     comparison: comparison.clone(),
                 };
                 writeln!(output::stdout(), "{}", serde_json::to_string(&event)?)?;

@@ -12,7 +12,7 @@ use quorate_syntax::target::Scope;
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, IN_A_STEP, targeted};
-use super::key::{Given, Key};
+use super::key::{CheckFields, Key};
 use super::statement::Check;
 use super::{answers, app, clients, evidence, key};
 use crate::written;
@@ -54,7 +54,7 @@ pub(super) static KEY: Key = Key {
     decode: |given, problems| clients::API.read(given, problems, decode),
 };
 
-fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
     let probe = app::decode(&clients::API.check, &given.fields, given.scope, problems)?;
     if probe != Probe::to(Destination::Api) || given.get("from").is_some() {
         if let Some(on) = given.get("on") {

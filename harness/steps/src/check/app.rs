@@ -126,6 +126,12 @@ fn decode_address(
             .fix(format!("for example, write `{}`", subject.example));
         return None;
     }
+    if uri.authority().is_some_and(|it| it.as_str().contains('@')) {
+        problems
+            .error(&node.place, format!("this {what} contains a user name"))
+            .fix("remove it. To log in over HTTP, add `Authorization` to `headers`");
+        return None;
+    }
     // Pods also know the names of Services.
     let is_service = fields.get("from").is_some() && host.contains(".svc");
     let is_inside = scope.has_machine(host) || host.parse::<IpAddr>().is_ok() || is_service;

@@ -9,7 +9,7 @@ use quorate_syntax::{
 };
 use serde_json::{Value as Json, json};
 
-use super::key::Given;
+use super::key::CheckFields;
 
 /// The most requests that a client sends in a second.
 pub(super) const MOST_REQUESTS: u32 = 20;
@@ -228,7 +228,9 @@ impl Shape {
     pub(super) fn is_check(&self, value: &Node) -> bool {
         let short = (self.check.fields[0].schema)();
         match (value.entries(), short["enum"].as_array()) {
-            (Some(entries), _) => !entries.is_empty() && entries.iter().all(|it| self.check.has(&it.key)),
+            (Some(entries), _) => {
+                !entries.is_empty() && entries.iter().all(|it| self.check.has(&it.key))
+            }
             (None, Some(words)) => words.contains(&json!(value.scalar())),
             (None, None) => true,
         }
@@ -237,9 +239,9 @@ impl Shape {
     /// Checks the value of a check, and lets `decode` read its keys.
     pub(super) fn read<T>(
         &self,
-        given: &Given<'_>,
+        given: &CheckFields<'_>,
         problems: &mut Problems,
-        decode: impl FnOnce(&Given<'_>, &mut Problems) -> Option<T>,
+        decode: impl FnOnce(&CheckFields<'_>, &mut Problems) -> Option<T>,
     ) -> Option<T> {
         let node = given.get(given.key)?.or_value_of(self.check.fields[0].name);
         let mut entries = node.entries()?.iter();
@@ -254,7 +256,7 @@ impl Shape {
             return None;
         }
         let fields = self.check.open(&node, problems)?;
-        decode(&Given { fields, ..*given }, problems)
+        decode(&CheckFields { fields, ..*given }, problems)
     }
 }
 

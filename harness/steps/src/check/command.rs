@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
-use super::key::{Given, Key};
+use super::key::{CheckFields, Key};
 use super::statement::Check;
 use crate::written;
 
@@ -36,7 +36,7 @@ pub(super) static KEY: Key = Key {
     decode,
 };
 
-fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
     let machines = given.get("on").filter(|node| node.scalar() != Some(HOST));
     let on = machines.and_then(|_| given.machines("on", &Role::ALL, problems));
     let runs = machines.map_or(Runs::OnHost, |_| Runs::OnMachines);

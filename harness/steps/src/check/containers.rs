@@ -108,7 +108,7 @@ mod tests {
 
     use jiff::{SignedDuration, Timestamp};
     use quorate_model::Verb;
-    use quorate_model::event::{Event, Exit, What};
+    use quorate_model::event::{Event, EventKind, Exit};
 
     use super::*;
     use crate::check::except::During;
@@ -121,7 +121,7 @@ mod tests {
     /// Whether the end of a scheduler on master1 counts. The steps begin at 10.5 s, and the fault
     /// hits master1 from 20 s to 21 s.
     fn counts(verb: Verb, ran: std::ops::Range<i64>, except: &[Exception]) -> bool {
-        let fault = What::Fault {
+        let fault = EventKind::Fault {
             step: Some(0),
             verb,
             machine: "master1".to_owned(),
@@ -129,7 +129,7 @@ mod tests {
             reverted: Vec::new(),
             proof: String::new(),
         };
-        let exit = What::Exit(Exit {
+        let exit = EventKind::Exit(Exit {
             pod: "kube-system/kube-scheduler-master1".to_owned(),
             container: "kube-scheduler".to_owned(),
             node: "master1".to_owned(),

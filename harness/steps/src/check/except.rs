@@ -101,6 +101,12 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Exc
             .error(&node.place, "`except` does not say which time to leave out")
             .fix("add for example `during: any-fault`");
     }
+    if let Some(times) = fields.get("during").filter(|it| it.items().is_some()) {
+        times.expected("one time to leave out", problems).fix(
+            "write a list of exceptions: `except: [{ during: cut-off }, { during: start-up }]`",
+        );
+        return None;
+    }
     let on = fields.read("on", problems, |n, p| decode_machines(n, scope, p));
     let containers = fields.read("containers", problems, decode_containers);
     Some(Exception {

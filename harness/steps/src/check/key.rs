@@ -13,11 +13,11 @@ use super::statement::Check;
 /// reads them.
 pub(crate) struct Key {
     pub(super) fields: &'static [Field],
-    pub(super) decode: fn(&Given<'_>, &mut Problems) -> Option<Check>,
+    pub(super) decode: fn(&CheckFields<'_>, &mut Problems) -> Option<Check>,
 }
 
 /// The mapping of a check.
-pub(super) struct Given<'a> {
+pub(super) struct CheckFields<'a> {
     /// The key that names the check.
     pub(super) key: &'static str,
     pub(super) scope: &'a Scope,
@@ -28,7 +28,7 @@ pub(super) const MASTERS: &[Role] = &[Role::Master];
 /// The roles of nodes.
 pub(super) const NODES: &[Role] = &[Role::Master, Role::Worker];
 
-impl<'a> Given<'a> {
+impl<'a> CheckFields<'a> {
     /// The value of a key.
     pub(super) fn get(&self, key: &'static str) -> Option<&'a Node> {
         self.fields.get(key)

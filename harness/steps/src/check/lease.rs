@@ -13,7 +13,7 @@ use quorate_syntax::{Node, Problems, name};
 use serde_json::{Value as Json, json};
 
 use super::definition::{CheckSpec, Definition, IN_A_STEP};
-use super::key::{Given, Key};
+use super::key::{CheckFields, Key};
 use super::statement::Check;
 use crate::fault::VerbExt;
 use crate::written;
@@ -56,7 +56,7 @@ fn schema() -> Json {
     schema
 }
 
-fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
     let check = given.read("lease", problems, decode_lease);
     given.word("is", &MOVED, problems)?;
     check

@@ -12,7 +12,7 @@ use quorate_syntax::{Problems, name, selector};
 use serde_json::{Value as Json, json};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested};
-use super::key::{Given, Key};
+use super::key::{CheckFields, Key};
 use super::statement::Check;
 use super::wanted::Wanted;
 use crate::written;
@@ -38,7 +38,7 @@ pub(super) static KEY: Key = Key {
     decode,
 };
 
-fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
     let object = given.read("object", problems, |node, problems| {
         let fix = "write `KIND/NAME`, such as `deployment/web`, or a kind and labels, such as `pods app=db`; a namespace goes into `namespace`";
         node.parse("an object", fix, problems, parse)

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_model::event::{Pod, Ready, What, names};
+use quorate_model::event::{EventKind, Pod, Ready, names};
 use quorate_model::{
     Direction, Judgement, MachineName, Obstacle, Part, Peers, Replicated, Service, State, Target,
     Verb,
@@ -306,7 +306,7 @@ fn pods_are_where_they_should_be_and_nowhere_else() {
 
 #[test]
 fn pods_of_other_daemonsets_do_not_count() {
-    let other = What::Pod(Pod {
+    let other = EventKind::Pod(Pod {
         owner: "other".into(),
         pod: "other-1".into(),
         node: Some("master1".into()),
@@ -486,7 +486,7 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
         let machines = machines.iter().map(ToString::to_string).collect();
         story.add(
             11.0,
-            What::Choice {
+            EventKind::Choice {
                 step: 1,
                 part: Part::Minority,
                 name: name.map(str::to_owned),
@@ -613,7 +613,7 @@ fn exactly_one_running_machine_must_have_the_virtual_address() {
     let said = |story: Story, machine: &str, held| {
         story.add(
             12.0,
-            What::VirtualAddress {
+            EventKind::VirtualAddress {
                 machine: machine.into(),
                 held,
             },
@@ -815,7 +815,7 @@ fn a_procedure_may_have_silenced_kubelets() {
     let story = Story::healthy()
         .add(
             11.0,
-            What::Procedure {
+            EventKind::Procedure {
                 machines: vec!["master3".into()],
             },
         )

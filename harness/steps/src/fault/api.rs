@@ -14,13 +14,13 @@ use super::error::{FaultError, Result};
 use super::tools::FaultTools;
 
 /// How long pods may take to leave. Their grace period is a part of that.
-pub(super) const LEAVE: Duration = Duration::from_secs(300);
+pub(super) const EVICTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// The pause before the API is asked again.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
 /// How long the API may be away, for example because another fault has just ended.
 const PATIENCE: Duration = Duration::from_secs(40);
 /// The time limit of a request.
-const ANSWER: Duration = Duration::from_secs(10);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl FaultTools<'_> {
     /// Repeats a request until an API server answers it, or until it is clear that none will.
@@ -36,7 +36,7 @@ impl FaultTools<'_> {
                     Some(client) => client,
                     None => self.client().await?,
                 };
-                let limit = self.fleet.timeout(ANSWER);
+                let limit = self.fleet.timeout(ANSWER_TIMEOUT);
                 let answer = within(limit, "answer", request(client.clone())).await;
                 answer.inspect(|_| self.answering.set(Some(client)))
             };
@@ -70,7 +70,12 @@ impl FaultTools<'_> {
                 Ok::<_, kube::Error>(client)
             })
         });
-        let first = within(self.fleet.timeout(ANSWER), "answer", select_ok(working)).await;
+        let first = within(
+            self.fleet.timeout(ANSWER_TIMEOUT),
+            "answer",
+            select_ok(working),
+        )
+        .await;
         first.map(|(client, _)| client)
     }
 

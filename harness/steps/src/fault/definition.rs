@@ -64,8 +64,11 @@ pub struct FaultSpec {
 }
 
 /// Acts on a machine, and reads back what it has done.
-type Act =
-    for<'a> fn(&'a FaultTools<'a>, &'a MachineName, &'a Verb) -> LocalBoxFuture<'a, Result<Done>>;
+type Act = for<'a> fn(
+    &'a FaultTools<'a>,
+    &'a MachineName,
+    &'a Verb,
+) -> LocalBoxFuture<'a, Result<Confirmation>>;
 
 /// Looks at the cluster before a fault is injected into these machines.
 type Look = for<'a> fn(&'a FaultTools<'a>, &'a [MachineName]) -> LocalBoxFuture<'a, Result<()>>;
@@ -142,7 +145,7 @@ pub(super) fn args(args: &[&dyn Display]) -> Vec<String> {
 }
 
 /// What was done to a machine and confirmed.
-pub(super) struct Done {
+pub(super) struct Confirmation {
     /// The wall clock just before it.
     pub(super) begun: Timestamp,
     /// What was read back.

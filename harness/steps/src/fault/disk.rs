@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
 use super::etcd;
-use super::key::{Given, Key, Shape};
+use super::key::{FaultFields, Key, Shape};
 use crate::written;
 
 /// etcd takes two logs of 64 MB as soon as it starts, so this much is never free.
@@ -75,7 +75,7 @@ pub(super) static SLOW: Key = Key {
 };
 
 /// Reads whose volumes are meant. Without pods, the step must clearly mean etcd.
-fn decode_pods(given: &Given<'_>, problems: &mut Problems) -> Option<Selector> {
+fn decode_pods(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Selector> {
     if given.fields.get("pods").is_some() {
         return given.pods(problems);
     }
@@ -121,7 +121,7 @@ fn on_disk_of(pods: Option<&Selector>, of_etcd: FaultSpec) -> FaultSpec {
     }
 }
 
-fn decode_fill(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode_fill(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     let pods = decode_pods(given, problems);
     let leave = given
         .fields
@@ -141,7 +141,7 @@ fn decode_fill(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
     Some(Verb::FillDisk { leave, pods })
 }
 
-fn decode_slow(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode_slow(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     let pods = decode_pods(given, problems);
     let rate = given.fields.read("rate", problems, size::decode)?;
     let problem = format!("{}/s is too fast to slow anything down", format_size(rate));

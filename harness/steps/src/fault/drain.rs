@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::api::{LEAVE, PAUSE, beside, is_static, names, only};
-use super::definition::{Done, FaultSpec};
+use super::api::{EVICTION_TIMEOUT, PAUSE, beside, is_static, names, only};
+use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
-use super::key::{Given, Key, Shape};
+use super::key::{FaultFields, Key, Shape};
 use super::tools::FaultTools;
 use crate::written;
 
@@ -49,12 +49,12 @@ struct Drain {
     within: Duration,
 }
 
-fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     let within = given.fields.read("within", problems, duration::decode);
-    let within = within.unwrap_or(LEAVE);
+    let within = within.unwrap_or(EVICTION_TIMEOUT);
     let problem = "a drain may take at most 5m";
     let fix = "write `within: 5m` or less";
-    given.check("within", within <= LEAVE, problem, fix, problems)?;
+    given.check("within", within <= EVICTION_TIMEOUT, problem, fix, problems)?;
     Some(Verb::other(KEY.name(), json!(Drain { within })))
 }
 
@@ -68,11 +68,11 @@ fn spec() -> FaultSpec {
     }
 }
 
-async fn drain(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+async fn drain(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Confirmation> {
     let drain = verb.parameters(KEY.name());
     let within = tools
         .fleet
-        .timeout(drain.map_or(LEAVE, |it: Drain| it.within));
+        .timeout(drain.map_or(EVICTION_TIMEOUT, |it: Drain| it.within));
     let node = drainable(tools, machine).await;
     let node = node.map_err(FaultError::refused)?;
     let begun = Timestamp::now();
@@ -93,7 +93,7 @@ async fn drain(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Re
                 [] => "cordoned; there was no pod to evict".to_owned(),
                 pods => format!("cordoned; evicted {}", names(pods)),
             };
-            return Ok(Done { begun, proof });
+            return Ok(Confirmation { begun, proof });
         }
         if Instant::now() >= deadline {
             let within = format_duration(within);
@@ -202,7 +202,7 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<String> {
     tools.ask("evict a pod", request).await
 }
 
-async fn uncordon(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+async fn uncordon(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let gone = |reason| FaultError::Gone(format!("the fault did not last: {reason}"));
     let node = find(tools, machine).await?;
@@ -217,7 +217,7 @@ async fn uncordon(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done>
         (true, false) => "it stays cordoned, as it was before",
     };
     let proof = proof.to_owned();
-    Ok(Done { begun, proof })
+    Ok(Confirmation { begun, proof })
 }
 
 impl written::Fault {

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::definition::{FaultSpec, Script, args};
 use super::error::Result;
 use super::etcd;
-use super::key::{Given, Key, ON, Shape};
+use super::key::{FaultFields, Key, ON, Shape};
 use super::tools::FaultTools;
 use crate::written;
 
@@ -40,7 +40,7 @@ pub(super) static KEY: Key = Key {
     },
 };
 
-fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     let certificate = given
         .fields
         .read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use quorate_model::{MachineName, Service, Verb};
 use serde_json::{Value as Json, json};
 
-use super::definition::{Done, FaultSpec};
+use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::etcd;
 use super::key::Key;
@@ -65,7 +65,7 @@ async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
 /// Restarts the member with a quota slightly above the size of its database, and writes keys until
 /// the quota is reached. This raises an alarm for the whole cluster: no member accepts writes until
 /// the alarm is disarmed.
-async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let quota = etcd::size(tools, machine)
         .await
@@ -103,7 +103,7 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
     let raised = etcd::insist(tools, || async {
         Ok(etcd::alarms(tools, machine).await?.into_iter().next())
     });
-    Ok(Done {
+    Ok(Confirmation {
         begun,
         proof: format!(
             "etcd raised an alarm: {}; its quota is {quota} bytes; {full}",
@@ -113,7 +113,7 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
 }
 
 /// Puts the member's own quota back, and frees space as an operator would.
-async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let started = etcd::start_again(tools, machine).await?;
     let keys = json!({ "key": etcd::base64(KEYS), "range_end": etcd::base64(KEYS_END) });
@@ -145,7 +145,7 @@ async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> 
     let proof = format!(
         "{started}; deleted the keys, compacted and defragmented the database, and disarmed the alarm"
     );
-    Ok(Done { begun, proof })
+    Ok(Confirmation { begun, proof })
 }
 
 impl written::Fault {

@@ -9,14 +9,14 @@ use kube::ResourceExt;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
 use quorate_machines::machine::power::Together;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_model::record::Recorder;
 use quorate_model::text::format_duration;
 use quorate_model::{Layout, MachineName, Verb};
 use tokio_util::sync::CancellationToken;
 
 use super::active::Active;
-use super::definition::Done;
+use super::definition::Confirmation;
 use super::error::{FaultError, Result};
 use super::registry::VerbExt;
 use super::rules::describe;
@@ -25,14 +25,14 @@ use super::{network, pod};
 
 /// Separates what was done from a problem that does not change that: something else had ended the
 /// fault before, or the cluster did not let it finish.
-fn or_problem(result: Result<Done>) -> Result<(Done, Result<()>)> {
+fn or_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)> {
     let (begun, error) = match result {
         Err(error @ FaultError::Gone(_)) => (Timestamp::now(), error),
         Err(error @ FaultError::Blocked { begun, .. }) => (begun, error),
         result => return Ok((result?, Ok(()))),
     };
     let proof = error.to_string();
-    Ok((Done { begun, proof }, Err(error)))
+    Ok((Confirmation { begun, proof }, Err(error)))
 }
 
 /// What it takes to inject and revert faults.
@@ -167,7 +167,7 @@ impl FaultContext<'_> {
         machine: &MachineName,
         verb: &Verb,
         restores: bool,
-    ) -> Result<Done> {
+    ) -> Result<Confirmation> {
         let spec = verb.spec();
         let name = verb.as_str();
         let Some(prepare) = spec.script else {
@@ -201,7 +201,7 @@ impl FaultContext<'_> {
             (input.unwrap_or_default(), &script.inject)
         };
         let text = input + script.text;
-        Ok(Done {
+        Ok(Confirmation {
             begun,
             proof: tools.script(machine, name, &text, args).await?,
         })
@@ -266,12 +266,12 @@ impl FaultContext<'_> {
         machine: &MachineName,
         verb: &Verb,
         reverted: Vec<Verb>,
-        done: Done,
+        done: Confirmation,
     ) {
-        let Done { begun, proof } = done;
+        let Confirmation { begun, proof } = done;
         let machine = machine.to_string();
         let verb = verb.clone();
-        self.recorder.record(What::Fault {
+        self.recorder.record(EventKind::Fault {
             step: self.step,
             machine,
             verb,

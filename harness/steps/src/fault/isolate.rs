@@ -5,7 +5,7 @@ use quorate_machines::machine::capability::Capability;
 use quorate_model::{MachineName, Service, Verb};
 use serde_json::json;
 
-use super::definition::{Done, FaultSpec, args};
+use super::definition::{Confirmation, FaultSpec, args};
 use super::error::{FaultError, Result};
 use super::key::Key;
 use super::tools::FaultTools;
@@ -32,7 +32,7 @@ fn spec() -> FaultSpec {
 }
 
 /// Unplugs the cable, or plugs it in again.
-async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result<Done> {
+async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let before = tools
         .fleet
@@ -61,7 +61,7 @@ async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result
         .script(machine, "carrier", include_str!("carrier.sh"), &wanted)
         .await
         .map_err(FaultError::halfway)?;
-    Ok(Done {
+    Ok(Confirmation {
         begun,
         proof: format!("{}; in the machine {carrier}", link.proof),
     })

@@ -36,10 +36,10 @@ pub(super) enum Shape {
 pub(super) type Specify = fn(&Verb) -> Option<FaultSpec>;
 
 /// Reads the parameters of a fault.
-pub(super) type Decode = fn(&Given<'_>, &mut Problems) -> Option<Verb>;
+pub(super) type Decode = fn(&FaultFields<'_>, &mut Problems) -> Option<Verb>;
 
 /// A mapping whose machines were read.
-pub(super) struct Given<'a> {
+pub(super) struct FaultFields<'a> {
     pub(super) node: &'a Node,
     pub(super) fields: Fields<'a>,
     pub(super) on: Option<Target>,
@@ -108,7 +108,7 @@ impl Key {
             Shape::Mapping(decode) | Shape::Short(_, decode) => {
                 let fields = self.parameters().open(node, problems)?;
                 let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
-                let given = Given {
+                let given = FaultFields {
                     node,
                     fields,
                     on,
@@ -136,7 +136,7 @@ impl Key {
     }
 }
 
-impl<'a> Given<'a> {
+impl<'a> FaultFields<'a> {
     /// The place of a parameter, or else of all parameters.
     fn place(&self, name: &'static str) -> &'a Place {
         &self.fields.get(name).unwrap_or(self.node).place

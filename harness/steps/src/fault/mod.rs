@@ -3,7 +3,7 @@
 //! Every fault has a module with all that Quorate knows about it: how it is written in a scenario
 //! and in Rust, and how it is injected, proven and reverted. Similar faults share one. A new fault
 //! is such a module, its `mod` line here, and a line in `registry::KEYS`. Its verb is
-//! [`Verb::other`], unless plans or reports must treat it specially.
+//! `Verb::other`, unless plans or reports must treat it specially.
 //!
 //! `inject` injects and reverts faults, `active` remembers them, and `rules` says which of them
 //! exclude each other.

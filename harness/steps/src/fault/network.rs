@@ -8,7 +8,7 @@ use quorate_syntax::{Problems, target};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{Given, Key, ON, Shape};
+use super::key::{FaultFields, Key, ON, Shape};
 use crate::written;
 
 /// Drops packets in the machine.
@@ -80,8 +80,8 @@ pub(super) static BLOCK: Key = Key {
     },
 };
 
-fn decode_partition(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
-    let Given { fields, scope, .. } = given;
+fn decode_partition(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+    let FaultFields { fields, scope, .. } = given;
     let from = fields
         .read("from", problems, |n, p| target::decode_peers(n, scope, p))
         .unwrap_or(Peers::Others);
@@ -99,7 +99,7 @@ fn decode_partition(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> 
     Some(Verb::Partition { from, direction })
 }
 
-fn decode_block(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode_block(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     let direction = given
         .fields
         .read("direction", problems, |n, p| DIRECTION.decode(n, p))
@@ -125,7 +125,7 @@ fn decode_block(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
 }
 
 /// Whether there is another machine to be cut off from, as far as this is known.
-fn has_peers(given: &Given<'_>, from: &Peers) -> bool {
+fn has_peers(given: &FaultFields<'_>, from: &Peers) -> bool {
     let Some(Target::Machines(on)) = &given.on else {
         return true;
     };

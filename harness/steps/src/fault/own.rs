@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{Given, Key, Shape};
+use super::key::{FaultFields, Key, Shape};
 use crate::written;
 
 /// The time limit of `inject` and of `revert`.
@@ -113,7 +113,7 @@ impl OwnFault {
     }
 }
 
-fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     let name = given.fields.read("name", problems, |node, problems| {
         name::decode_label(node, "a fault", problems)
     });

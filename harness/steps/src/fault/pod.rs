@@ -12,10 +12,10 @@ use quorate_syntax::{Field, Problems, target, text_schema};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::api::{LEAVE, PAUSE, beside, is_static, names, only};
-use super::definition::{Done, FaultSpec};
+use super::api::{EVICTION_TIMEOUT, PAUSE, beside, is_static, names, only};
+use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
-use super::key::{Given, Key, Shape};
+use super::key::{FaultFields, Key, Shape};
 use super::tools::FaultTools;
 use crate::written;
 
@@ -71,7 +71,7 @@ fn schema(key: &Key) -> Json {
     json!({ "anyOf": [text_schema(), key.schema()] })
 }
 
-fn decode(key: &Key, given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode(key: &Key, given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     Some(Verb::other(key.name(), json!(given.pods(problems)?)))
 }
 
@@ -111,7 +111,11 @@ pub(super) async fn find(
     .map_err(FaultError::Refused)
 }
 
-async fn delete(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+async fn delete(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Confirmation> {
     let pods = find(tools, machine, verb.parameters(DELETE.name())).await?;
     if let Some(pod) = pods.iter().find(|pod| is_static(pod)) {
         return Err(FaultError::Refused(format!(
@@ -131,13 +135,13 @@ async fn delete(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> R
         };
         tools.ask("delete a pod", request).await?;
     }
-    let limit = tools.fleet.timeout(LEAVE);
+    let limit = tools.fleet.timeout(EVICTION_TIMEOUT);
     let deadline = Instant::now() + limit;
     loop {
         let remaining = tools.remaining(&pods).await?;
         if remaining.is_empty() {
             let proof = format!("deleted {}", names(&pods));
-            return Ok(Done { begun, proof });
+            return Ok(Confirmation { begun, proof });
         }
         if Instant::now() >= deadline {
             let limit = format_duration(limit);
@@ -156,7 +160,7 @@ async fn delete(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> R
     }
 }
 
-async fn kill(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+async fn kill(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Confirmation> {
     let pods = find(tools, machine, verb.parameters(KILL.name())).await?;
     let containers: Vec<String> = pods.iter().flat_map(running_containers).collect();
     if containers.is_empty() {
@@ -167,7 +171,7 @@ async fn kill(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Res
     let script = include_str!("kill-pod.sh");
     let killed = tools.script(machine, KILL.name(), script, &containers);
     let proof = format!("killed {} ({})", names(&pods), killed.await?);
-    Ok(Done { begun, proof })
+    Ok(Confirmation { begun, proof })
 }
 
 /// The ids of a pod's running containers, with its sidecars.

@@ -13,7 +13,7 @@ use quorate_model::{MachineName, Service, State, Verb};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use super::definition::{Done, FaultSpec};
+use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::Key;
 use super::restore;
@@ -103,7 +103,11 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
 }
 
 /// Switches a machine as the verb says, and waits until it is in the new state.
-async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Done> {
+async fn switch(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Confirmation> {
     let name = spec(verb).expect("only verbs of this module get here").name;
     let restarts = matches!(verb, Verb::Reboot | Verb::Crash);
     if restarts && !tools.fleet.can([machine], Capability::Power).await {
@@ -170,7 +174,7 @@ async fn switch(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> R
         .chain([proof])
         .collect::<Vec<_>>()
         .join("; ");
-    Ok(Done { begun, proof })
+    Ok(Confirmation { begun, proof })
 }
 
 /// Returns the proof of a power cut, if there is more than the new state of the machine.
@@ -245,7 +249,7 @@ async fn restart_from_inside(
     tools: &FaultTools<'_>,
     machine: &MachineName,
     verb: &Verb,
-) -> Result<Done> {
+) -> Result<Confirmation> {
     // In a container, only the first process is new.
     let read = r#"echo "boot $(cat /proc/sys/kernel/random/boot_id), first process $(cut -d ' ' -f 22 /proc/1/stat)""#;
     let before = tools.script(machine, "look at the boot", read, &[]).await?;
@@ -277,7 +281,7 @@ async fn restart_from_inside(
             && let Ok(proof) = tools.script(machine, "look at the boot", read, &[]).await
             && proof != before
         {
-            return Ok(Done { begun, proof });
+            return Ok(Confirmation { begun, proof });
         }
         tokio::time::sleep(POLL).await;
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quorate_model::problem::Problem;
-use quorate_model::{Keeper, Layout, Service, Verb};
+use quorate_model::{Layout, Service, Supervisor, Verb};
 
 use super::definition::FaultSpec;
 use super::registry::VerbExt;
@@ -34,7 +34,7 @@ pub fn reverts(verb: &Verb, active: &Verb) -> bool {
     let boots = matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash);
     let is_unit = active
         .service()
-        .is_some_and(|service| service.keeper() == Keeper::Unit);
+        .is_some_and(|service| service.supervisor() == Supervisor::Unit);
     let is_unit = is_unit || matches!(active, Verb::StopUnit { .. });
     (boots && is_unit) || inverse(active).as_ref() == Some(verb)
 }
@@ -74,6 +74,11 @@ pub fn conflict(active: &Verb, next: &Verb) -> bool {
         (EatMemory { .. }, _) => needs_memory(&other),
         (_, EatMemory { .. }) => needs_memory(&spec),
         (StopService { service }, _) => uses(*service) && spec.inverse.as_ref() != Some(next),
+        (StopUnit { .. }, _) => {
+            let needs_unit =
+                spec.subject == other.subject || spec.disables.iter().copied().any(uses);
+            needs_unit && spec.inverse.as_ref() != Some(next)
+        }
         // The member's manifest is set aside, so no other fault can do that.
         (FillEtcd, KillService { .. }) => false,
         // No member runs there, or one that starts again has no limit.
@@ -86,7 +91,7 @@ pub fn conflict(active: &Verb, next: &Verb) -> bool {
 pub fn impossible(verb: &Verb, layout: &Layout) -> Option<Problem> {
     let name = layout.name;
     if let Some(service) = verb.service()
-        && let Keeper::Part(unit) = layout.keeper(service)
+        && let Supervisor::Part(unit) = layout.supervisor(service)
     {
         let fix = match service {
             Service::Etcd => {

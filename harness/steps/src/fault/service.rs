@@ -2,14 +2,14 @@
 //! systemd. `kill-process` is for programs that are neither.
 
 use quorate_model::text::quoted;
-use quorate_model::{Keeper, Service, Verb};
+use quorate_model::{Service, Supervisor, Verb};
 use quorate_syntax::Problems;
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, text};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{Decode, Given, Key, ON, Shape};
+use super::key::{Decode, FaultFields, Key, ON, Shape};
 use super::restore;
 use crate::written;
 
@@ -24,7 +24,13 @@ pub(super) static STOP: Key = on_service(
     |given, problems| {
         Some(match service(given, problems)? {
             ServiceName::Known(service) => Verb::StopService { service },
-            ServiceName::Unit(unit) => Verb::StopUnit { unit },
+            ServiceName::Unit(unit) => {
+                let is_ssh = matches!(unit.trim_end_matches(".socket"), "ssh" | "sshd");
+                let problem = "without ssh, Quorate could not end this fault".to_owned();
+                let fix = "write `isolate` to cut the machine off";
+                given.check("service", !is_ssh, problem, fix, problems)?;
+                Verb::StopUnit { unit }
+            }
         })
     },
 );
@@ -99,7 +105,7 @@ enum ServiceName {
     Unit(String),
 }
 
-fn service(given: &Given<'_>, problems: &mut Problems) -> Option<ServiceName> {
+fn service(given: &FaultFields<'_>, problems: &mut Problems) -> Option<ServiceName> {
     let name = given.fields.read("service", problems, text)?;
     let Some(&(_, service)) = Service::WORDS.iter().find(|(word, _)| *word == name) else {
         return unit(name, given, problems).map(ServiceName::Unit);
@@ -112,7 +118,7 @@ fn service(given: &Given<'_>, problems: &mut Problems) -> Option<ServiceName> {
     Some(ServiceName::Known(balancer.unwrap_or(service)))
 }
 
-fn unit(name: &str, given: &Given<'_>, problems: &mut Problems) -> Option<String> {
+fn unit(name: &str, given: &FaultFields<'_>, problems: &mut Problems) -> Option<String> {
     let known = Service::WORDS.iter().map(|(word, _)| *word);
     let similar = nearest(name, known.clone()).or_else(|| nearest(&format!("kube-{name}"), known));
     if let Some(similar) = similar.filter(|_| !name.contains('.')) {
@@ -130,7 +136,7 @@ fn unit(name: &str, given: &Given<'_>, problems: &mut Problems) -> Option<String
     Some(name.strip_suffix(".service").unwrap_or(name).to_owned())
 }
 
-fn decode_process(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode_process(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     let name = given.fields.read("name", problems, text)?.to_owned();
     let is_good = name
         .chars()
@@ -167,8 +173,9 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
         }
         Verb::StopUnit { unit } => {
             let inverse = Some(Verb::StartUnit { unit: unit.clone() });
-            let is_unit =
-                |service: &Service| service.keeper() == Keeper::Unit && service.as_str() == unit;
+            let is_unit = |service: &Service| {
+                service.supervisor() == Supervisor::Unit && service.as_str() == unit
+            };
             let disables = Service::all().into_iter().filter(is_unit).collect();
             (
                 "stop",
@@ -188,7 +195,8 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
     };
     let name = name.to_owned();
     let service = verb.service();
-    let is_static_pod = service.is_some_and(|service| service.keeper() == Keeper::StaticPod);
+    let is_static_pod =
+        service.is_some_and(|service| service.supervisor() == Supervisor::StaticPod);
     Some(FaultSpec {
         subject: Some(name.clone()),
         acts_on: service,
@@ -199,8 +207,8 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
             &[]
         },
         script: Some(Box::new(move |tools, _| {
-            let is_static_pod =
-                service.is_some_and(|service| tools.layout.keeper(service) == Keeper::StaticPod);
+            let is_static_pod = service
+                .is_some_and(|service| tools.layout.supervisor(service) == Supervisor::StaticPod);
             Script {
                 text: if is_static_pod { STATIC_POD } else { UNIT },
                 inject: args(&[&action, &name, &tools.layout.manifests]),

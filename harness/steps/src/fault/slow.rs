@@ -11,7 +11,7 @@ use quorate_syntax::{Problems, duration, rate, share};
 use serde_json::{Value as Json, json};
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{Given, Key, ON, Shape};
+use super::key::{FaultFields, Key, ON, Shape};
 use crate::written;
 
 /// The proof waits this long for an answer.
@@ -52,8 +52,8 @@ fn schema() -> Json {
     schema
 }
 
-fn decode(given: &Given<'_>, problems: &mut Problems) -> Option<Verb> {
-    let Given { node, fields, .. } = given;
+fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+    let FaultFields { node, fields, .. } = given;
     let rate = fields.read("rate", problems, rate::decode);
     let delay = fields.read("delay", problems, duration::decode);
     let loss = fields.read("loss", problems, share::decode_whole);

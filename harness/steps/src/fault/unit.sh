@@ -5,12 +5,13 @@ show() { systemctl show --property "$1" --value "$unit"; }
 describe() { echo "$(show ActiveState) (pid $(show MainPID))"; }
 
 [ "$verb" = start ] || looking
-before=$(describe) pid=$(show MainPID)
+before=$(describe) pid=$(show MainPID) invocation=$(show InvocationID)
 case $verb-$before in
 stop-active* | kill-active* | restart-active* | start-inactive* | start-failed* | start-deactivating*) ;;
 start-*) gone "unit $unit is $before" ;;
 *) refuse "unit $unit is $before, so $verb would do nothing" ;;
 esac
+if [ "$verb" = kill ] && [ "${pid:-0}" = 0 ]; then refuse "unit $unit has no process to kill"; fi
 if [ "$verb" = stop ]; then
   # Starting it again would not start those.
   for other in $(show RequiredBy) $(show BoundBy) $(show ConsistsOf); do
@@ -28,7 +29,7 @@ for _ in $(seq 100); do
   case $verb-$(show ActiveState) in
   stop-inactive | stop-failed | start-active) done=yes ;;
   kill-*) if kill -0 "$pid" 2>/dev/null; then done=no; else done=yes; fi ;;
-  restart-active) if [ "$(show MainPID)" != "$pid" ]; then done=yes; else done=no; fi ;;
+  restart-active) if [ "$(show InvocationID)" != "$invocation" ]; then done=yes; else done=no; fi ;;
   *) done=no ;;
   esac
   if [ "$done" = yes ]; then

@@ -6,7 +6,7 @@ use quorate_model::{MachineName, Service, Verb};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::definition::{Done, FaultSpec};
+use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::etcd;
 use super::key::Key;
@@ -175,7 +175,7 @@ async fn has_data(tools: &FaultTools<'_>, machine: &MachineName) -> Result<bool>
         .is_empty())
 }
 
-async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let data = etcd::option(tools, machine, "data-dir")
         .await
         .map_err(FaultError::refused)?;
@@ -185,7 +185,7 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
         .script(machine, "wipe", include_str!("wipe.sh"), &[data])
         .await
         .map_err(FaultError::halfway)?;
-    Ok(Done {
+    Ok(Confirmation {
         begun,
         proof: format!("{stopped}; {wiped}"),
     })
@@ -229,7 +229,7 @@ async fn remove_other_wiped(
 
 /// Removes the dead member from the cluster and adds a new one. Quorum is safe: with the dead
 /// member gone, fewer have to agree.
-async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> {
+async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirmation> {
     let begun = Timestamp::now();
     let data = etcd::option(tools, machine, "data-dir").await?;
     tools
@@ -263,7 +263,7 @@ async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Done> 
     // A member with data ignores these options, so the original manifest can come back.
     let started = etcd::control(tools, machine, "start", &[]).await?;
     etcd::serves(tools, machine).await?;
-    Ok(Done {
+    Ok(Confirmation {
         begun,
         proof: format!("{helper} replaced the dead member with a new one: {cluster}; {started}"),
     })

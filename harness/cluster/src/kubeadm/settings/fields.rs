@@ -13,7 +13,7 @@ use super::rule::{
 
 /// The kind of a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum DocumentKind {
     Cluster,
     /// Some lines of a ClusterConfiguration, without `kind`.
     Unnamed,
@@ -26,7 +26,7 @@ pub(super) enum Kind {
 const OWN_TIMEOUTS: Rule = Rule::Replace("timeouts that suit this host");
 const NEEDS_PROXY: &str = "the network plugin of the topology needs kube-proxy";
 
-impl Kind {
+impl DocumentKind {
     /// The program that reads such a document.
     pub(super) fn program(self) -> Program {
         match self {

@@ -9,7 +9,7 @@ use quorate_model::{BroughtFile, Program, Treatment, WrittenSetting, merge_docum
 use quorate_syntax::{MapEntry, Node, Value, file, list, listed, text, yaml};
 use serde_json::{Value as Json, json};
 
-use super::fields::Kind;
+use super::fields::DocumentKind;
 use super::rule::Rule;
 use super::{Reader, address};
 
@@ -285,7 +285,7 @@ impl Reader<'_> {
                 fix,
             );
         }
-        let taken = self.fields(Kind::Kubelet, document);
+        let taken = self.fields(DocumentKind::Kubelet, document);
         merge_documents(&mut self.kubelet_patches, &taken);
     }
 

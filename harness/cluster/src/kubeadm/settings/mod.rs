@@ -15,7 +15,7 @@ mod timing;
 mod versions;
 mod walk;
 
-use fields::Kind;
+use fields::DocumentKind;
 use ipnet::Ipv4Net;
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
@@ -100,17 +100,17 @@ impl Reader<'_> {
         let taken = self.fields(kind, document);
         let kubeadm = &mut self.found.kubeadm;
         let target = match kind {
-            Kind::Cluster | Kind::Unnamed => &mut kubeadm.cluster,
-            Kind::Kubelet => &mut kubeadm.kubelet,
-            Kind::Proxy => &mut kubeadm.proxy,
-            Kind::Join if document.get("controlPlane").is_none() => &mut kubeadm.workers,
-            Kind::Init | Kind::Join => &mut kubeadm.masters,
+            DocumentKind::Cluster | DocumentKind::Unnamed => &mut kubeadm.cluster,
+            DocumentKind::Kubelet => &mut kubeadm.kubelet,
+            DocumentKind::Proxy => &mut kubeadm.proxy,
+            DocumentKind::Join if document.get("controlPlane").is_none() => &mut kubeadm.workers,
+            DocumentKind::Init | DocumentKind::Join => &mut kubeadm.masters,
         };
         merge_documents(target, &taken);
     }
 
     /// The kind of a document, if Quorate uses it.
-    fn kind(&mut self, document: &Node) -> Option<Kind> {
+    fn kind(&mut self, document: &Node) -> Option<DocumentKind> {
         if document.entries().is_none() {
             document
                 .expected("a document of kubeadm", self.problems)
@@ -121,11 +121,11 @@ impl Reader<'_> {
             return self.unnamed(document);
         };
         let kind = match named.scalar().unwrap_or_default() {
-            "ClusterConfiguration" => Kind::Cluster,
-            "InitConfiguration" => Kind::Init,
-            "JoinConfiguration" => Kind::Join,
-            "KubeletConfiguration" => return Some(Kind::Kubelet),
-            "KubeProxyConfiguration" => return Some(Kind::Proxy),
+            "ClusterConfiguration" => DocumentKind::Cluster,
+            "InitConfiguration" => DocumentKind::Init,
+            "JoinConfiguration" => DocumentKind::Join,
+            "KubeletConfiguration" => return Some(DocumentKind::Kubelet),
+            "KubeProxyConfiguration" => return Some(DocumentKind::Proxy),
             name @ ("UpgradeConfiguration" | "ResetConfiguration" | "ClusterStatus") => {
                 let why = Treatment::left_out("it does not say how the cluster is built");
                 self.note(&named.place, name, why);
@@ -164,8 +164,8 @@ impl Reader<'_> {
 
     /// The kind of a document that names none. Several unknown fields get one error: the document
     /// is probably for another program.
-    fn unnamed(&mut self, document: &Node) -> Option<Kind> {
-        let kind = Kind::Unnamed;
+    fn unnamed(&mut self, document: &Node) -> Option<DocumentKind> {
+        let kind = DocumentKind::Unnamed;
         let unknown = document.entries()?.iter().filter(|it| {
             it.key != "apiVersion"
                 && kind.section(&it.key).is_none()

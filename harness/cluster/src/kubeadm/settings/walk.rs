@@ -9,7 +9,7 @@ use quorate_model::{Program, Treatment, merge_documents};
 use quorate_syntax::{MapEntry, Node, Value, did_you_mean, list};
 use serde_json::{Map, Value as Json, json};
 
-use super::fields::Kind;
+use super::fields::DocumentKind;
 use super::rule::{Rule, Section};
 use super::{Reader, address, fields, files, flags};
 use crate::network::overlap;
@@ -47,11 +47,11 @@ impl Setting<'_> {
 
 impl Reader<'_> {
     /// What is taken of a document.
-    pub(super) fn fields(&mut self, kind: Kind, document: &Node) -> Json {
+    pub(super) fn fields(&mut self, kind: DocumentKind, document: &Node) -> Json {
         self.mapping(kind, "", document).unwrap_or_default()
     }
 
-    fn mapping(&mut self, kind: Kind, prefix: &str, node: &Node) -> Option<Json> {
+    fn mapping(&mut self, kind: DocumentKind, prefix: &str, node: &Node) -> Option<Json> {
         let Some(entries) = node.entries() else {
             node.expected("a mapping", self.problems)
                 .fix("write its fields below it, and indent them");
@@ -71,7 +71,13 @@ impl Reader<'_> {
         (!taken.is_empty()).then(|| taken.into())
     }
 
-    fn field(&mut self, kind: Kind, path: &str, entry: &MapEntry, parent: &Node) -> Option<Json> {
+    fn field(
+        &mut self,
+        kind: DocumentKind,
+        path: &str,
+        entry: &MapEntry,
+        parent: &Node,
+    ) -> Option<Json> {
         let node = &entry.value;
         let setting = Setting {
             program: kind.program(),
@@ -105,7 +111,7 @@ impl Reader<'_> {
                 self.remember(setting.program, entry.key.clone(), &entry.place);
                 self.mapping(kind, &format!("{path}."), node)
             }
-            Rule::Unknown if kind == Kind::Unnamed => {
+            Rule::Unknown if kind == DocumentKind::Unnamed => {
                 let problem = format!("a ClusterConfiguration has no field {}", quoted(path));
                 let fix = "correct it, or say what this is, such as `kind: KubeletConfiguration`";
                 self.refuse(&entry.place, problem, fix);

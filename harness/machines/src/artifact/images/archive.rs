@@ -12,7 +12,8 @@ use quorate_model::problem::Problem;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-const SAVE: &str = "write it with `docker save --output FILE NAME:TAG`, and do not compress it";
+const SAVE_TIMEOUT: &str =
+    "write it with `docker save --output FILE NAME:TAG`, and do not compress it";
 /// The name of an image in an OCI archive. Many programs write only the tag there.
 const OCI_NAME: &str = "org.opencontainers.image.ref.name";
 /// Where those programs write the full name.
@@ -59,11 +60,11 @@ pub fn images(archive: &Path) -> Result<Vec<(ImageName, Position)>, Problem> {
     let file = File::open(archive).map_err(|error| unreadable(&error))?;
     let Ok(Some(images)) = list(&file) else {
         let problem = format!("{path} is not an archive of container images");
-        return Err(Problem::new(problem, SAVE));
+        return Err(Problem::new(problem, SAVE_TIMEOUT));
     };
     if images.is_empty() {
         let problem = format!("no image in {path} has a name");
-        return Err(Problem::new(problem, SAVE));
+        return Err(Problem::new(problem, SAVE_TIMEOUT));
     }
     Ok(images)
 }

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
-use quorate_model::event::{Artifact, What};
+use quorate_model::event::{Artifact, EventKind};
 use quorate_model::record::Recorder;
 use quorate_model::source::{Place, Placed};
 use quorate_model::{ImageName, LocalImage, digits_of};
@@ -27,9 +27,9 @@ use crate::process::Command;
 /// How long a registry may take to say whether a tag in the cache has moved.
 const RECHECK: Duration = Duration::from_secs(5);
 /// How long it may take to answer for any other image.
-const ANSWER: Duration = Duration::from_secs(45);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(45);
 /// How long Docker may take to write an image to a file.
-const SAVE: Duration = Duration::from_secs(1800);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(1800);
 /// How many images are downloaded at once.
 const PARALLEL: usize = 4;
 
@@ -170,7 +170,9 @@ impl Images {
                 .await?
                 .unwrap_or(cached)
         } else {
-            origin.inspect(&entry, ANSWER, &context.cancel).await?
+            origin
+                .inspect(&entry, ANSWER_TIMEOUT, &context.cancel)
+                .await?
         };
         if store.file(&digest).is_none() {
             announce(format!("downloading the image {name}"));
@@ -226,7 +228,7 @@ impl Images {
                     .args(["save", "--output"])
                     .arg(entry.work().join(skopeo::ARCHIVE))
                     .arg(&id);
-                let saved = save.deadline(SAVE).run_async(cancel).await;
+                let saved = save.deadline(SAVE_TIMEOUT).run_async(cancel).await;
                 saved.map_err(ArtifactError::command(&format!("save {name}")))?;
                 let origin = Origin::archive(name, archive::Position::Docker(0));
                 origin.import(&entry, cancel).await?
@@ -265,7 +267,7 @@ impl Images {
 
     fn record(&self, name: &ImageName, digest: String, source: &str) {
         let digits = digits_of(&digest).unwrap_or_default();
-        self.recorder.record(What::Artifact(Artifact {
+        self.recorder.record(EventKind::Artifact(Artifact {
             name: format!("image {name}"),
             version: format!("{digits:.12}"),
             wanted: None,

@@ -23,7 +23,7 @@ pub(super) const ARCHIVE: &str = "archive.tar";
 /// The manifest that a name stands for, in the work folder. It may list one for each platform.
 const MANIFEST: &str = "manifest.json";
 /// How long a copy may take.
-const COPY: Duration = Duration::from_secs(3600);
+const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Where an image comes from.
 #[derive(Debug)]
@@ -98,7 +98,7 @@ impl Origin {
 
     /// Adds the image to the store, and returns its digest.
     pub(super) async fn import(&self, entry: &Entry, cancel: &CancellationToken) -> Result<String> {
-        let digest = self.inspect(entry, COPY, cancel).await?;
+        let digest = self.inspect(entry, COPY_TIMEOUT, cancel).await?;
         self.copy(entry, &digest, cancel).await?;
         Ok(digest)
     }
@@ -134,7 +134,7 @@ impl Origin {
             .args(["copy", "--quiet", "--preserve-digests", "--retry-times=2"])
             .args(self.is_plain().then_some("--src-tls-verify=false"))
             .args([&self.to_string(), "dir:image"]);
-        let copied = copy.deadline(COPY).run_async(cancel).await;
+        let copied = copy.deadline(COPY_TIMEOUT).run_async(cancel).await;
         copied.map_err(|error| self.explain(error))?;
         let image = entry.work().join("image");
         for manifest in [image.join(MANIFEST), entry.work().join(MANIFEST)] {

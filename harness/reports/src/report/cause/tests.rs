@@ -1,6 +1,6 @@
 //! Timelines of runs that fail after 100 s, and the cause that the report names.
 
-use quorate_model::event::{Crash, Phase, Verdict, What};
+use quorate_model::event::{Crash, EventKind, Phase, Verdict};
 use quorate_model::{Service, State, Verb};
 
 use crate::report::Summary;
@@ -64,7 +64,7 @@ fn failed(mut log: LogBuilder, message: &str) -> Failure {
 
 fn failed_with(faults: &[(f64, Verb, &str)], crash: Crash, message: &str) -> Failure {
     let mut log = log(faults);
-    log.add(101.0, What::Crash(crash));
+    log.add(101.0, EventKind::Crash(crash));
     failed(log, message)
 }
 
@@ -195,7 +195,7 @@ fn a_fault_that_has_ended_is_the_cause_only_on_the_machine_of_the_failure() {
     let mut changed = log(&faults);
     changed.add(
         55.0,
-        What::Procedure {
+        EventKind::Procedure {
             machines: vec!["master2".to_owned()],
         },
     );
@@ -225,14 +225,14 @@ fn a_fault_is_not_the_cause_of_an_outage_that_began_before_it_or_long_after_it()
         let invariant = "API outages stay below 20s".to_owned();
         log.add(
             0.0,
-            What::InvariantPlanned {
+            EventKind::InvariantPlanned {
                 invariant: invariant.clone(),
                 line: 1,
             },
         );
         log.add(
             100.0,
-            What::Violation {
+            EventKind::Violation {
                 invariant,
                 message: API.to_owned(),
                 since: Some(79.9),
@@ -240,7 +240,7 @@ fn a_fault_is_not_the_cause_of_an_outage_that_began_before_it_or_long_after_it()
         );
         log.add(
             110.0,
-            What::RunEnded {
+            EventKind::RunEnded {
                 verdict: Verdict::Failed,
                 reason: API.to_owned(),
                 violated: true,
@@ -258,7 +258,7 @@ fn a_fault_is_not_the_cause_of_an_outage_that_began_before_it_or_long_after_it()
 fn a_workload_that_crashes_before_the_first_step_is_the_cause() {
     for (name, expected) in [("shop", Some("master2: shop panics")), ("other", None)] {
         let mut log = log(&[]);
-        log.add(101.0, What::Crash(pod_crash(name)));
+        log.add(101.0, EventKind::Crash(pod_crash(name)));
         assert_eq!(cause(&broken(log)), expected);
     }
 }
@@ -276,7 +276,7 @@ fn the_events_of_a_pending_pod_are_shown_however_old_they_are() {
             let message = reason.to_lowercase();
             log.add(
                 101.0,
-                What::Warning {
+                EventKind::Warning {
                     object,
                     reason: reason.to_owned(),
                     message,
@@ -298,7 +298,7 @@ fn a_crash_in_an_old_log_can_be_read() {
     let old = r#"{"kind":"crash","machine":"master1","since":"2026-11-23T06:01:51Z","message":"etcd exited"}"#;
     assert!(matches!(
         serde_json::from_str(old).unwrap(),
-        What::Crash(Crash { restarts: None, .. })
+        EventKind::Crash(Crash { restarts: None, .. })
     ));
 }
 
@@ -319,13 +319,13 @@ fn the_cause_says_why_the_virtual_address_stayed_with_a_stopped_balancer() {
         );
         log.add(
             1.0,
-            What::Settings {
+            EventKind::Settings {
                 settings: [setting].into(),
             },
         );
         log.add(
             55.0,
-            What::VirtualAddress {
+            EventKind::VirtualAddress {
                 machine: holder.to_owned(),
                 held: true,
             },

@@ -1,6 +1,6 @@
 //! The files that a run left next to its report.
 
-use quorate_model::event::{Event, FileRole, What};
+use quorate_model::event::{Event, EventKind, FileRole};
 use serde::Serialize;
 
 use crate::report::summary::Failure;
@@ -18,7 +18,7 @@ pub(super) struct File {
 pub(super) fn files(events: &[Event], failure: Option<&Failure>) -> Vec<File> {
     let mut files: Vec<File> = Vec::new();
     for event in events {
-        let What::File {
+        let EventKind::File {
             path,
             role,
             machine,

@@ -16,7 +16,7 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, UndefinedBehavior, Value, context};
 use quorate_model::Adaptation;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_model::history::{History, Log};
 use quorate_model::text::time;
 use serde::Serialize;
@@ -47,7 +47,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let started = summary.run.started;
     let end = summary.run.seconds.max(f64::EPSILON);
     let scenario = match log.events.first().map(|event| &event.what) {
-        Some(What::RunStarted { text, .. }) => text.as_str(),
+        Some(EventKind::RunStarted { text, .. }) => text.as_str(),
         _ => "",
     };
     let mut story = story(&log.events, &summary);

@@ -98,7 +98,7 @@ fn text_from_events_cannot_become_markup() {
     log.sample(2.0, true, 5.0);
     log.add(
         2.1,
-        What::ApiSample {
+        EventKind::ApiSample {
             ok: false,
             status: None,
             latency_ms: 5.0,
@@ -108,7 +108,7 @@ fn text_from_events_cannot_become_markup() {
     );
     log.add(
         1.0,
-        What::StepPlanned {
+        EventKind::StepPlanned {
             step: 0,
             title: evil(),
             line: 1,
@@ -117,7 +117,7 @@ fn text_from_events_cannot_become_markup() {
     );
     log.add(
         1.0,
-        What::Machine {
+        EventKind::Machine {
             machine: evil(),
             state: State::Running,
             proof: evil(),
@@ -126,7 +126,7 @@ fn text_from_events_cannot_become_markup() {
     );
     log.add(
         1.0,
-        What::Watch {
+        EventKind::Watch {
             of: evil(),
             connected: false,
             error: Some(evil()),
@@ -135,7 +135,7 @@ fn text_from_events_cannot_become_markup() {
     let sha256 = [(evil(), evil())].into();
     log.add(
         1.0,
-        What::Artifact(Artifact {
+        EventKind::Artifact(Artifact {
             name: evil(),
             version: evil(),
             wanted: None,
@@ -145,20 +145,20 @@ fn text_from_events_cannot_become_markup() {
     );
     log.add(
         1.0,
-        What::Provider(Provider {
+        EventKind::Provider(Provider {
             name: evil(),
             reason: evil(),
         }),
     );
     log.add(
         1.0,
-        What::Violation {
+        EventKind::Violation {
             invariant: evil(),
             message: evil(),
             since: None,
         },
     );
-    log.add(1.0, What::Notice { message: evil() });
+    log.add(1.0, EventKind::Notice { message: evil() });
     log.file(1.0, EVIL, FileRole::Log, Some(EVIL), None);
     log.file(1.0, EVIL, FileRole::Config, Some(EVIL), Some(EVIL));
     log.file(

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::event::{Event, Pod, Ready, Silence, What};
+use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
 use quorate_model::history::History;
 use quorate_model::text::time;
 use quorate_model::{State, Verb};
@@ -223,17 +223,17 @@ pub(super) fn lanes(events: &[Event], history: &History, spans: &[Span], end: f6
     lanes
 }
 
-fn changes_state(what: &What) -> bool {
+fn changes_state(what: &EventKind) -> bool {
     matches!(
         what,
-        What::Machine { .. }
-            | What::Fault { .. }
-            | What::Node { .. }
-            | What::Etcd(_)
-            | What::Readyz(_)
-            | What::ComponentLease { .. }
-            | What::VirtualAddress { .. }
-            | What::Pod(_)
+        EventKind::Machine { .. }
+            | EventKind::Fault { .. }
+            | EventKind::Node { .. }
+            | EventKind::Etcd(_)
+            | EventKind::Readyz(_)
+            | EventKind::ComponentLease { .. }
+            | EventKind::VirtualAddress { .. }
+            | EventKind::Pod(_)
     )
 }
 
@@ -555,7 +555,7 @@ mod tests {
                 let machine = machine.map(str::to_owned);
                 log.add(
                     at,
-                    What::ComponentLease {
+                    EventKind::ComponentLease {
                         component,
                         machine,
                         holder,
@@ -649,7 +649,7 @@ mod tests {
             let node = Some("m1".to_owned());
             log.add(
                 at,
-                What::Pod(Pod {
+                EventKind::Pod(Pod {
                     owner,
                     pod,
                     node,

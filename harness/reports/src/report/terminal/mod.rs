@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use progress::Progress;
-use quorate_model::event::{Event, What};
+use quorate_model::event::{Event, EventKind};
 use quorate_model::output;
 use quorate_model::record::Recorder;
 use tokio::task::JoinHandle;
@@ -86,7 +86,7 @@ impl Terminal {
                         let Some(event) = event else { return self };
                         // Before a line break can split a secret.
                         self.event(&quorate_model::secret::masked(&event));
-                        if matches!(event.what, What::RunEnded { .. }) {
+                        if matches!(event.what, EventKind::RunEnded { .. }) {
                             return self;
                         }
                     }
@@ -127,7 +127,7 @@ impl Terminal {
         self.guarded(|terminal| {
             if !matches!(
                 terminal.events.last().map(|event| &event.what),
-                Some(What::RunEnded { .. })
+                Some(EventKind::RunEnded { .. })
             ) {
                 return Ok(());
             }

@@ -5,7 +5,7 @@ use std::io::{Result, Write};
 use std::time::Duration;
 
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
-use quorate_model::event::{Event, Phase, SpanId, Verdict, What};
+use quorate_model::event::{Event, EventKind, Phase, SpanId, Verdict};
 use quorate_model::text::time;
 
 use crate::report::describe::Describer;
@@ -61,14 +61,14 @@ impl Progress {
     pub(super) fn event(&mut self, event: &Event, out: &mut dyn Write) -> Result<()> {
         let text = self.describer.news(event);
         let line = match &event.what {
-            What::RunStarted {
+            EventKind::RunStarted {
                 run,
                 scenario,
                 path,
                 ..
             } => Some(format!("{scenario}: run {run} of {path}")),
-            What::SpanStarted { .. } => self.start(event),
-            What::Progress {
+            EventKind::SpanStarted { .. } => self.start(event),
+            EventKind::Progress {
                 span,
                 message,
                 done,
@@ -80,18 +80,18 @@ impl Progress {
                 }
                 None
             }
-            What::SpanEnded {
+            EventKind::SpanEnded {
                 span,
                 verdict,
                 took,
                 message,
             } => self.end(*span, *verdict, *took, message.as_deref()),
-            What::Provider(_) | What::Artifact(_) | What::Kubeconfig { .. } => text,
-            What::Fault { .. }
-            | What::Violation { .. }
-            | What::Unexplained { .. }
-            | What::Notice { .. }
-            | What::Caveat { .. } => text.map(|text| bold(&format!("! {text}"))),
+            EventKind::Provider(_) | EventKind::Artifact(_) | EventKind::Kubeconfig { .. } => text,
+            EventKind::Fault { .. }
+            | EventKind::Violation { .. }
+            | EventKind::Unexplained { .. }
+            | EventKind::Notice { .. }
+            | EventKind::Caveat { .. } => text.map(|text| bold(&format!("! {text}"))),
             _ => text
                 .filter(|_| self.verbose)
                 .map(|text| dim(&format!("  {text}"))),
@@ -137,7 +137,7 @@ impl Progress {
 
     /// Adds work that starts. Returns a heading if a new phase begins.
     fn start(&mut self, event: &Event) -> Option<String> {
-        let What::SpanStarted {
+        let EventKind::SpanStarted {
             span,
             phase: new,
             title,

@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 pub use schedule::Schedule;
-use schedule::{Aim, Hit, Kind, LONG, SHORT, Shape};
+use schedule::{Aim, FaultKind, Hit, LONG, SHORT, Shape};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +36,7 @@ pub struct Exploration {
     pub topology: Option<String>,
     shape: Shape,
     /// The kinds of faults that are left out.
-    excluded: Vec<Kind>,
+    excluded: Vec<FaultKind>,
 }
 
 /// What an exploration has tried and found.
@@ -70,7 +70,7 @@ impl Exploration {
     /// A schedule with a single fault for each kind of fault, to find out whether it can run.
     pub fn samples(&self) -> Vec<Schedule> {
         let sample = |kind| self.singles(SHORT).find(|it| it.0[0].kind == kind);
-        Kind::ALL.into_iter().filter_map(sample).collect()
+        FaultKind::ALL.into_iter().filter_map(sample).collect()
     }
 
     /// Leaves out all schedules with the fault of one of the [samples](Self::samples).
@@ -229,7 +229,7 @@ impl Exploration {
 /// Every kind of fault at every aim.
 fn hits(seconds: u32, overlaps: bool) -> impl Iterator<Item = Hit> {
     Aim::ALL.into_iter().flat_map(move |aim| {
-        Kind::ALL.map(|kind| Hit {
+        FaultKind::ALL.map(|kind| Hit {
             kind,
             aim,
             seconds,

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quorate_engine::scenario::Scenario;
-use quorate_model::{Keeper, Role, Service};
+use quorate_model::{Role, Service, Supervisor};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -15,7 +15,7 @@ pub(super) const LONG: u32 = 30;
 pub(super) const SHORT: u32 = 15;
 /// A schedule without faults lasts this many seconds, about as long as a pair.
 const IDLE: u32 = 60;
-/// The commands of [`Kind::FreezeEtcd`], as keys of a `fault`.
+/// The commands of [`FaultKind::FreezeEtcd`], as keys of a `fault`.
 const FREEZE_ETCD: &str = "inject: 'kill -STOP $(static_pod_pid etcd)', \
     verify: 'grep --quiet stopped /proc/$(static_pod_pid etcd)/status', \
     revert: 'kill -CONT $(static_pod_pid etcd)'";
@@ -25,7 +25,7 @@ const NAMES: [&str; 4] = ["first", "second", "third", "fourth"];
 /// What a fault does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Kind {
+pub(super) enum FaultKind {
     Kill,
     Pause,
     Isolate,
@@ -54,7 +54,7 @@ pub(super) enum Aim {
 /// A fault in a schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Hit {
-    pub(super) kind: Kind,
+    pub(super) kind: FaultKind,
     pub(super) aim: Aim,
     /// The time until its repair, or until a fault that overlaps it.
     pub(super) seconds: u32,
@@ -80,7 +80,7 @@ pub(super) struct Shape {
     api_port: u16,
 }
 
-impl Kind {
+impl FaultKind {
     pub(super) const ALL: [Self; 6] = [
         Self::Kill,
         Self::Pause,
@@ -174,11 +174,14 @@ impl Hit {
     /// then hit the same machine.
     fn spares(self, leader: Aim) -> bool {
         match leader {
-            Aim::EtcdLeader => self.kind == Kind::BlockApiServer,
+            Aim::EtcdLeader => self.kind == FaultKind::BlockApiServer,
             Aim::ControllerManagerLeader => {
-                self.kind == Kind::BlockApiServer || self.seconds < LONG
+                self.kind == FaultKind::BlockApiServer || self.seconds < LONG
             }
-            Aim::VipHolder => !matches!(self.kind, Kind::Kill | Kind::Pause | Kind::Isolate),
+            Aim::VipHolder => !matches!(
+                self.kind,
+                FaultKind::Kill | FaultKind::Pause | FaultKind::Isolate
+            ),
             // These choices skip machines with a fault.
             Aim::EtcdFollower | Aim::Worker | Aim::Same => false,
         }
@@ -200,7 +203,7 @@ impl Shape {
             masters: topology.masters().count(),
             workers: topology.of_role(Role::Worker).count(),
             has_external_etcd: topology.external_etcd(),
-            is_etcd_in_pods: topology.layout.keeper(Service::Etcd) == Keeper::StaticPod,
+            is_etcd_in_pods: topology.layout.supervisor(Service::Etcd) == Supervisor::StaticPod,
             holders: usize::from(has_address) * topology.address_candidates().count(),
             has_balancers_on_masters: topology.roles().balancer == Role::Master,
             api_port: topology.api_port(),
@@ -218,25 +221,29 @@ impl Shape {
     }
 
     /// Whether a fault is worth aiming there. Others would repeat what one of these does.
-    fn offers(self, kind: Kind, aim: Aim) -> bool {
+    fn offers(self, kind: FaultKind, aim: Aim) -> bool {
         match aim {
-            _ if kind == Kind::FreezeEtcd && !self.is_etcd_in_pods => false,
-            Aim::EtcdLeader | Aim::EtcdFollower => kind != Kind::BlockApiServer,
-            Aim::ControllerManagerLeader => matches!(kind, Kind::Kill | Kind::BlockApiServer),
-            Aim::VipHolder => self.holders > 1 && matches!(kind, Kind::Kill | Kind::Isolate),
-            Aim::Worker => matches!(kind, Kind::Kill | Kind::Isolate),
+            _ if kind == FaultKind::FreezeEtcd && !self.is_etcd_in_pods => false,
+            Aim::EtcdLeader | Aim::EtcdFollower => kind != FaultKind::BlockApiServer,
+            Aim::ControllerManagerLeader => {
+                matches!(kind, FaultKind::Kill | FaultKind::BlockApiServer)
+            }
+            Aim::VipHolder => {
+                self.holders > 1 && matches!(kind, FaultKind::Kill | FaultKind::Isolate)
+            }
+            Aim::Worker => matches!(kind, FaultKind::Kill | FaultKind::Isolate),
             Aim::Same => false,
         }
     }
 
     /// Whether the cluster claims to survive these faults at once, each on another machine.
-    fn survives(self, faults: &[(Kind, Aim)]) -> bool {
-        let count = |is_lost: &dyn Fn(Kind, Role) -> bool| {
+    fn survives(self, faults: &[(FaultKind, Aim)]) -> bool {
+        let count = |is_lost: &dyn Fn(FaultKind, Role) -> bool| {
             let lost = faults.iter().filter(|it| is_lost(it.0, self.role(it.1)));
             lost.count()
         };
         let etcd = self.role(Aim::EtcdLeader);
-        let members = count(&|kind, role| role == etcd && kind != Kind::BlockApiServer);
+        let members = count(&|kind, role| role == etcd && kind != FaultKind::BlockApiServer);
         let has_spare = |role, all| {
             let lost = count(&|_, its| its == role);
             lost == 0 || lost < all
@@ -268,10 +275,10 @@ impl Schedule {
             let aim = hits[self.chooser(index - 1)].aim;
             let is_possible = if later.aim == Aim::Same {
                 match later.kind {
-                    Kind::FreezeEtcd => earlier.kind.cuts_network(),
+                    FaultKind::FreezeEtcd => earlier.kind.cuts_network(),
                     // That would end the frozen process.
-                    Kind::Kill => false,
-                    _ => earlier.kind == Kind::FreezeEtcd,
+                    FaultKind::Kill => false,
+                    _ => earlier.kind == FaultKind::FreezeEtcd,
                 }
             } else {
                 let may_meet =
@@ -380,7 +387,7 @@ impl Schedule {
             let chooser = self.chooser(*index);
             let name = NAMES[chooser];
             reverts.push(kind.revert(name));
-            if kind == Kind::Kill {
+            if kind == FaultKind::Kill {
                 let check = match shape.role(self.0[chooser].aim) {
                     Role::Master => format!("api: {{ is: reachable, on: {name} }}"),
                     Role::Etcd => "etcd: healthy".to_owned(),

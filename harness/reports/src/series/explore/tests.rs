@@ -59,7 +59,7 @@ fn fails_if(condition: bool) -> Outcome {
 /// Finding 6: a follower was cut off for long, and then the leader is lost.
 fn reconnects_late(schedule: &Schedule) -> bool {
     schedule.0.windows(2).any(|pair| {
-        matches!(pair[0].kind, Kind::Partition | Kind::Isolate)
+        matches!(pair[0].kind, FaultKind::Partition | FaultKind::Isolate)
             && pair[0].aim == Aim::EtcdFollower
             && pair[0].seconds >= LONG
             && pair[1].aim == Aim::EtcdLeader
@@ -87,7 +87,7 @@ fn schedules_are_valid_scenarios_on_every_kind_of_topology() {
 #[test]
 fn two_members_are_lost_at_once_only_if_a_quorum_remains() {
     let hit = |aim, seconds, overlaps| Hit {
-        kind: Kind::Kill,
+        kind: FaultKind::Kill,
         aim,
         seconds,
         overlaps,
@@ -103,7 +103,8 @@ fn two_members_are_lost_at_once_only_if_a_quorum_remains() {
 
 #[test]
 fn no_fault_is_aimed_at_a_leader_that_an_active_fault_may_have_hit() {
-    let overlaps_block = |it: &&Schedule| it.0[0].kind == Kind::BlockApiServer && it.0[1].overlaps;
+    let overlaps_block =
+        |it: &&Schedule| it.0[0].kind == FaultKind::BlockApiServer && it.0[1].overlaps;
     let pairs = exploration("stacked-3").pairs();
     let aims: Vec<Aim> = pairs
         .iter()
@@ -257,5 +258,5 @@ fn excluded_faults_never_occur() {
         .candidates(1, |_| true)
         .take(200)
         .flat_map(|it| it.0);
-    assert!(hits.all(|hit| hit.kind != Kind::Kill));
+    assert!(hits.all(|hit| hit.kind != FaultKind::Kill));
 }

@@ -17,7 +17,7 @@ use quorate_model::{Chart, Machine, Manifest, WorkloadPart, WorkloadSource};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ready::Pods;
-use super::{PAUSE, SHORT, ready};
+use super::{CHANGE_TIMEOUT, PAUSE, ready};
 use crate::run::render::{Rendered, chart_arguments, explain};
 use crate::run::testbed::Testbed;
 use crate::run::{procedure, render};
@@ -25,7 +25,7 @@ use crate::run::{procedure, render};
 /// How long all pods must stay ready if an operator or a command may start more of them.
 const SETTLE: Duration = Duration::from_secs(10);
 /// The time limit for asking the cluster why a part is not ready.
-const ASK: Duration = Duration::from_secs(15);
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often a kind may be unknown. Its definition may be in the same manifest.
 const UNKNOWN_KIND_ATTEMPTS: u32 = 20;
 /// What `kubectl` says about mistakes that no further attempt can fix.
@@ -62,7 +62,7 @@ impl<'a> Installer<'a> {
                 sleep(PAUSE).await;
             }
         };
-        let found = timeout(testbed.fleet.timeout(SHORT), find);
+        let found = timeout(testbed.fleet.timeout(CHANGE_TIMEOUT), find);
         let found = testbed.cancel.run_until_cancelled(found).await;
         let none = |_| broken("cannot install the workload: no API server is ready");
         let (master, client) = found.ok_or(Failure::Interrupted)?.map_err(none)??;
@@ -104,7 +104,11 @@ impl<'a> Installer<'a> {
         let mut installed = within(fleet.timeout(part.within), &span, cancel, work).await;
         if let Err(Failure::Broken(reason)) = &mut installed {
             let pods = Pods::of(self.testbed, rendered);
-            let details = timeout(ASK, ready::details(&self.client, rendered, pods)).await;
+            let details = timeout(
+                DIAGNOSIS_TIMEOUT,
+                ready::details(&self.client, rendered, pods),
+            )
+            .await;
             reason.push_str(&details.unwrap_or_default());
         }
         end(&span, installed).map_err(|it| it.map(|reason| format!("cannot {title}: {reason}")))

@@ -32,9 +32,9 @@ use super::testbed::Testbed;
 /// The pause before the cluster is asked again.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How long a part waits for all nodes. Afterwards, the gate names a node that is not ready.
-const NODES: Duration = Duration::from_secs(40);
+const NODES_TIMEOUT: Duration = Duration::from_secs(40);
 /// The time limit for a small change, such as adding the storage class.
-const SHORT: Duration = Duration::from_secs(90);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Installs the workload of the topology on a new cluster.
 pub(super) async fn install_shared(testbed: &Testbed, recipe: &Recipe) -> Result<()> {
@@ -165,7 +165,7 @@ async fn await_nodes(installer: &Installer<'_>) {
     };
     let Testbed { fleet, cancel, .. } = installer.testbed;
     cancel
-        .run_until_cancelled(tokio::time::timeout(fleet.timeout(NODES), wait))
+        .run_until_cancelled(tokio::time::timeout(fleet.timeout(NODES_TIMEOUT), wait))
         .await;
 }
 
@@ -179,7 +179,7 @@ async fn spread_dns(installer: &Installer<'_>) -> Result<()> {
         deleted.map(drop).map_err(broken)
     };
     installer
-        .step("spread the pods of the DNS", SHORT, work)
+        .step("spread the pods of the DNS", CHANGE_TIMEOUT, work)
         .await
 }
 
@@ -195,7 +195,7 @@ async fn ask<T>(testbed: &Testbed, read: impl AsyncFn() -> kube::Result<T>) -> R
             tokio::time::sleep(PAUSE).await;
         }
     });
-    let answer = tokio::time::timeout(testbed.fleet.timeout(SHORT), attempts);
+    let answer = tokio::time::timeout(testbed.fleet.timeout(CHANGE_TIMEOUT), attempts);
     let answer = testbed.cancel.run_until_cancelled(answer).await;
     answer
         .ok_or(Failure::Interrupted)?

@@ -9,7 +9,7 @@ use std::time::Duration;
 use kube::Client;
 use quorate_engine::failure::{Failure, Result, broken};
 use quorate_engine::scenario::Step;
-use quorate_model::event::What;
+use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
 use quorate_model::{DEFAULT_NAMESPACE, Object, Replicated};
 use quorate_steps::check::Check;
@@ -47,11 +47,11 @@ impl Names {
         self.named.push((line, object));
     }
 
-    fn observe(&mut self, what: What, steps: &[Step]) {
+    fn observe(&mut self, what: EventKind, steps: &[Step]) {
         match what {
-            What::Pod(pod) => _ = self.seen.insert(pod.owner),
-            What::DaemonSet { name, .. } => _ = self.seen.insert(name),
-            What::SpanStarted {
+            EventKind::Pod(pod) => _ = self.seen.insert(pod.owner),
+            EventKind::DaemonSet { name, .. } => _ = self.seen.insert(name),
+            EventKind::SpanStarted {
                 step: Some(index), ..
             } if index < steps.len() => self.add_step(&steps[index]),
             _ => {}
@@ -169,7 +169,7 @@ mod tests {
         names.add(7, Some(&!check));
         for (name, unseen) in [("web", 1), ("shop/wep", 1), ("shop/web", 0)] {
             names.observe(
-                What::DaemonSet {
+                EventKind::DaemonSet {
                     name: name.into(),
                     exists: true,
                     desired: 1,

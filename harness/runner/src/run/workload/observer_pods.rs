@@ -19,7 +19,7 @@ use quorate_observe::probe;
 use quorate_steps::check::DnsResolves;
 use serde_json::Value as Json;
 
-use super::{PAUSE, SHORT, ready};
+use super::{CHANGE_TIMEOUT, PAUSE, ready};
 use crate::run::testbed::Testbed;
 
 const NAME: &str = "quorate-observer";
@@ -68,7 +68,13 @@ async fn repeat(
         }
         Ok(())
     };
-    let done = within(testbed.fleet.timeout(SHORT), &span, &testbed.cancel, work).await;
+    let done = within(
+        testbed.fleet.timeout(CHANGE_TIMEOUT),
+        &span,
+        &testbed.cancel,
+        work,
+    )
+    .await;
     end(&span, done).map_err(|it| it.map(|reason| format!("cannot {title}: {reason}")))
 }
 

@@ -3,7 +3,7 @@
 use quorate_engine::failure::Result;
 use quorate_model::STORAGE_CLASS;
 
-use super::SHORT;
+use super::CHANGE_TIMEOUT;
 use super::install::Installer;
 
 /// Creates the class, unless nothing can use it, or the workload has a class of the same name.
@@ -20,6 +20,6 @@ pub(super) async fn provide(installer: &Installer<'_>) -> Result<()> {
     }
     let work = installer.apply(include_str!("storage-class.yaml"), None);
     installer
-        .step("create the storage class", SHORT, work)
+        .step("create the storage class", CHANGE_TIMEOUT, work)
         .await
 }

@@ -164,7 +164,7 @@ fn a_member_that_leads_is_named() {
         "the etcd member on master1 leads",
         "the etcd member on master2 follows the one on master1",
     ];
-    Story::healthy().add(10.0, What::Etcd(leader)).misses(
+    Story::healthy().add(10.0, EventKind::Etcd(leader)).misses(
         &Check::new(EtcdIs::Leaderless),
         10.0,
         &words,
@@ -254,7 +254,7 @@ fn most_checks_have_no_details() {
 fn with_local_balancers_the_api_is_reachable_only_if_every_worker_reaches_it() {
     let file = Path::new("../../scenarios/topologies/stacked-3-local-balancers.yaml");
     let local = load_topology(Some(file), &LoadOptions::default()).unwrap();
-    let answer = |worker: &str, ok: bool| quorate_model::event::What::AppSample {
+    let answer = |worker: &str, ok: bool| quorate_model::event::EventKind::AppSample {
         app: format!("the API through the balancer on {worker}"),
         ok,
         latency_ms: 0.0,

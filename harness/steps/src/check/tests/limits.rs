@@ -37,7 +37,7 @@ impl Invariant {
 impl Story {
     /// An acknowledged write.
     fn written(self, at: f64) -> Self {
-        let write = What::Write {
+        let write = EventKind::Write {
             seq: 1,
             object: String::new(),
             acknowledged: true,
@@ -199,7 +199,7 @@ fn a_client_may_pause_for_less_than_the_tolerance() {
 #[test]
 fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a_stall() {
     let app = Probe::to(Destination::Api).on(name("master1"));
-    let answer = || What::AppSample {
+    let answer = || EventKind::AppSample {
         app: app.to_string(),
         ok: true,
         latency_ms: 0.0,
@@ -221,7 +221,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
     }
     let stalled = paused.clone().add(
         20.0,
-        What::Stall {
+        EventKind::Stall {
             from: 11.0,
             to: 19.0,
         },
@@ -239,7 +239,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
 #[test]
 fn failed_attempts_name_only_the_faults_and_the_workloads_that_they_can_be_about() {
     let app = App::Probe(Probe::to(Destination::Tcp("master1:80".to_owned())));
-    let attempt = |ok| What::AppSample {
+    let attempt = |ok| EventKind::AppSample {
         app: app.to_string(),
         ok,
         latency_ms: 0.0,

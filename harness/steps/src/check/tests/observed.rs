@@ -19,7 +19,7 @@ impl Story {
         let latency_ms = (done - sent) * 1000.0;
         self.add(
             done,
-            What::Write {
+            EventKind::Write {
                 seq,
                 object,
                 acknowledged,
@@ -49,7 +49,7 @@ impl Story {
             examples,
             ..WritesAudit::default()
         };
-        self.add(at, What::WritesAudit(audit))
+        self.add(at, EventKind::WritesAudit(audit))
     }
 
     pub(super) fn stream(
@@ -63,7 +63,7 @@ impl Story {
         let error = (state == Cut).then(|| "connection reset".to_owned());
         self.add(
             at,
-            What::Stream {
+            EventKind::Stream {
                 state,
                 gap,
                 revision: 1,
@@ -82,7 +82,7 @@ impl Story {
         let error = error.map(str::to_owned);
         self.add(
             at,
-            What::Readyz(Readyz {
+            EventKind::Readyz(Readyz {
                 machine,
                 ready,
                 status: None,
@@ -96,7 +96,7 @@ impl Story {
         let machine = machine.map(str::to_owned);
         self.add(
             at,
-            What::ComponentLease {
+            EventKind::ComponentLease {
                 component,
                 machine,
                 holder: String::new(),
@@ -107,7 +107,7 @@ impl Story {
     }
 
     fn alarm(self, at: f64, machine: &str, alarm: &str) -> Self {
-        let what = What::Etcd(Etcd {
+        let what = EventKind::Etcd(Etcd {
             machine: machine.to_owned(),
             healthy: false,
             member: Some("a".to_owned()),
@@ -436,7 +436,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
         let found = json!({ "machines": ["master1"] });
         story.add(
             began + 3.0,
-            What::Test(Test {
+            EventKind::Test(Test {
                 check,
                 began,
                 judgement,
@@ -538,7 +538,7 @@ fn a_pause_between_writes_counts_from_the_time_the_invariants_apply() {
 
 #[test]
 fn a_write_that_hangs_when_the_steps_begin_is_a_pause_from_then_on() {
-    let write = |seconds: f64| What::ClientWrite {
+    let write = |seconds: f64| EventKind::ClientWrite {
         of: "db".to_owned(),
         from: None,
         outcome: quorate_model::event::WriteOutcome::Acknowledged,
@@ -558,7 +558,7 @@ fn a_reused_connection_has_its_own_outages() {
     let app = App::api_over_reused_connection();
     let answered = Story::default().add(
         9.0,
-        What::AppSample {
+        EventKind::AppSample {
             app: app.to_string(),
             ok: true,
             latency_ms: 1.0,
@@ -568,7 +568,7 @@ fn a_reused_connection_has_its_own_outages() {
     let story = (0..100).fold(answered, |story, index| {
         let sent = 10.0 + f64::from(index) * 0.25;
         let error = Some("no answer within 4s".to_owned());
-        let what = What::AppSample {
+        let what = EventKind::AppSample {
             app: app.to_string(),
             ok: false,
             latency_ms: 4000.0,
@@ -722,7 +722,7 @@ fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
         let error = (!ok).then(|| "no answer".to_owned());
         story = story.add(
             at,
-            What::AppSample {
+            EventKind::AppSample {
                 app: app.to_string(),
                 ok,
                 latency_ms: 1.0,
@@ -751,7 +751,7 @@ fn the_api_is_balanced_when_each_master_has_answered_since_the_step_began() {
         let server = server.map(str::to_owned);
         story.add(
             at,
-            What::ApiSample {
+            EventKind::ApiSample {
                 ok,
                 status: None,
                 latency_ms: 100.0,

@@ -5,7 +5,7 @@ use std::path::Path;
 use jiff::{SignedDuration, Timestamp};
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_model::event::{Etcd, EtcdHash, Event, Pod, Ready, Silence, What, Window, names};
+use quorate_model::event::{Etcd, EtcdHash, Event, EventKind, Pod, Ready, Silence, Window, names};
 use quorate_model::history::History;
 use quorate_model::{Doubt, Judgement, MachineName, Placement, State, Topology, Verb};
 
@@ -115,7 +115,7 @@ impl Story {
             .hashes(10.0, &[("master1", 7), ("master2", 7), ("master3", 7)])
     }
 
-    pub(in crate::check) fn add(mut self, at: f64, what: What) -> Self {
+    pub(in crate::check) fn add(mut self, at: f64, what: EventKind) -> Self {
         self.0.apply(&Event {
             at,
             wall: wall(at),
@@ -132,7 +132,7 @@ impl Story {
         };
         self.add(
             at,
-            What::Node {
+            EventKind::Node {
                 node: node.into(),
                 ready,
                 reason: reason.into(),
@@ -144,7 +144,7 @@ impl Story {
     pub(in crate::check) fn lease(self, at: f64, node: &str, renewed: f64) -> Self {
         self.add(
             at,
-            What::NodeLease {
+            EventKind::NodeLease {
                 node: node.into(),
                 renewed: wall(renewed),
             },
@@ -161,7 +161,7 @@ impl Story {
     pub(in crate::check) fn daemon_set(self, at: f64, exists: bool) -> Self {
         self.add(
             at,
-            What::DaemonSet {
+            EventKind::DaemonSet {
                 name: "sh-cgi".into(),
                 exists,
                 desired: 3,
@@ -191,7 +191,7 @@ impl Story {
         ready: bool,
         terminating: bool,
     ) -> Self {
-        let what = What::Pod(Pod {
+        let what = EventKind::Pod(Pod {
             owner: "sh-cgi".into(),
             pod: pod.into(),
             node: node.map(str::to_owned),
@@ -236,7 +236,7 @@ impl Story {
         let started = Some(wall(started));
         self.add(
             at,
-            What::Pod(Pod {
+            EventKind::Pod(Pod {
                 owner,
                 pod,
                 node,
@@ -263,7 +263,7 @@ impl Story {
         let error = is.err().map(str::to_owned);
         self.add(
             at,
-            What::Etcd(Etcd {
+            EventKind::Etcd(Etcd {
                 machine,
                 healthy: is.is_ok(),
                 leader,
@@ -280,7 +280,7 @@ impl Story {
         let error = Some("no answer".to_owned());
         self.add(
             at,
-            What::Etcd(Etcd {
+            EventKind::Etcd(Etcd {
                 machine: machine.to_owned(),
                 error,
                 silence: Some(silence),
@@ -292,7 +292,7 @@ impl Story {
     pub(in crate::check) fn machine(self, at: f64, machine: &str, state: State) -> Self {
         self.add(
             at,
-            What::Machine {
+            EventKind::Machine {
                 machine: machine.to_owned(),
                 state,
                 proof: String::new(),
@@ -309,7 +309,7 @@ impl Story {
             .collect();
         self.add(
             at,
-            What::EtcdHash(EtcdHash {
+            EventKind::EtcdHash(EtcdHash {
                 revision: 100,
                 hashes,
                 behind: ["master3".to_owned()].into(),
@@ -329,7 +329,7 @@ impl Story {
         all.into_iter().fold(self, |story, of| {
             story.add(
                 at,
-                What::Watch {
+                EventKind::Watch {
                     of: of.into(),
                     connected: true,
                     error: None,
@@ -341,7 +341,7 @@ impl Story {
     pub(in crate::check) fn cut(self, at: f64, of: &str, error: &str) -> Self {
         self.add(
             at,
-            What::Watch {
+            EventKind::Watch {
                 of: of.into(),
                 connected: false,
                 error: Some(error.into()),
@@ -365,7 +365,7 @@ impl Story {
         let begun = wall(begun);
         self.add(
             at,
-            What::Fault {
+            EventKind::Fault {
                 step: None,
                 verb,
                 machine,
@@ -382,7 +382,7 @@ impl Story {
         let latency_ms = (done - sent) * 1000.0;
         self.add(
             done,
-            What::ApiSample {
+            EventKind::ApiSample {
                 ok,
                 status: None,
                 latency_ms,
@@ -398,7 +398,7 @@ impl Story {
         let server = Some(server.to_owned());
         self.add(
             sent + took,
-            What::ApiSample {
+            EventKind::ApiSample {
                 ok,
                 status: None,
                 latency_ms,
