@@ -30,7 +30,7 @@ external-etcd | kill-service: { service: etcd, on: etcd-leader }; kill: chosen
 external-etcd | kill: one-master; expect: { node: chosen, is: not-ready, within: 1m }
 kill: etcd-leader; expect: { node: chosen, is: not-ready, within: 90s }; start: chosen
 stop-service: { service: etcd, on: minority }; restore: chosen
-stop-service: { on: balancer, service: cron }; stop-service: { on: balancer, service: cron }; restore: balancer
+stop-service: { on: balancer, service: cron }; stop-service: { on: balancer, service: atd }; restore: balancer
 stop-service: { on: master1, service: cron }; reboot: master1; stop-service: { on: master1, service: cron }
 stacked-3-workers | kill: worker-of sh-cgi; start: chosen; kill: worker-of kube-system/coredns as lost; start: lost
 run: { command: sleep 1, within: 1m, while: { isolate: master2 } }; kill: master2
